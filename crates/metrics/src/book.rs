@@ -1,6 +1,5 @@
 //! What the home of all metrics has in memory: their names, the points of the hour, and where the older ones are.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::block::{At, Entry, Known};
 use crate::limits::{HOUR, MINUTE_MS, POINTS_BYTES_MAX, SERIES_BYTES_MAX, SERIES_MAX};
+use crate::line::Line;
 use crate::point::Point;
-use crate::points::{Line, Points};
+use crate::points::Points;
 use crate::question::Name;
 use crate::seconds::Seconds;
 use crate::series::Series;
@@ -235,7 +235,7 @@ impl Book {
     }
 
     /// The points in memory of a metric.
-    pub(crate) fn points(&self, id: u32) -> impl Iterator<Item = (u64, Cow<'_, Point>)> {
+    pub(crate) fn points(&self, id: u32) -> impl Iterator<Item = (u64, Point)> {
         let leaving = self.leaving.iter().map(|hour| &*hour.points);
         let all = leaving.chain([&self.open]);
         all.filter_map(move |points| points.of(id))
@@ -245,15 +245,18 @@ impl Book {
     /// Sets aside the hours before a minute, to be put away. They are found by questions until [`Book::has_left`].
     pub(crate) fn leave(&mut self, end: u64) -> Vec<Leaving> {
         let covered = self.covered.range(..end).copied();
-        let minutes = self.open.minutes_before(end).chain(covered);
+        let minutes = self
+            .open
+            .hours()
+            .filter(|begin| *begin < end)
+            .chain(covered);
         let hours: BTreeSet<u64> = minutes.map(|minute| minute / HOUR * HOUR).collect();
         for begin in hours {
-            let minutes = begin..begin + HOUR;
-            let covered = self.covered.range(minutes.clone());
+            let covered = self.covered.range(begin..begin + HOUR);
             self.leaving.push(Leaving {
                 begin,
                 covered: covered.fold(0, |bits, minute| bits | 1 << (minute - begin)),
-                points: Arc::new(self.open.take(&minutes)),
+                points: Arc::new(self.open.take_hour(begin)),
             });
         }
         self.leaving.clone()

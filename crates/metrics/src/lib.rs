@@ -10,6 +10,7 @@ mod book;
 mod collector;
 mod home;
 mod limits;
+mod line;
 mod logs;
 mod own;
 mod point;

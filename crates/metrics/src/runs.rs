@@ -12,9 +12,9 @@ use crate::home::{Home, INDEX, Known, Periods, READER};
 use crate::limits::{
     CHUNK, DAY, DIRECTORIES_MAX, FIVES_HOURS, HOUR, HOURS_HOURS, MINUTES_HOURS, PUT_BYTES,
 };
+use crate::line::Line;
 use crate::logs::Log;
 use crate::point::Point;
-use crate::points::Line;
 
 /// Minutes after an hour's end in which its last points come.
 const SLACK: u64 = 2;
@@ -370,7 +370,7 @@ fn chunk_of<'a>(lines: impl Iterator<Item = (u32, &'a Line)>) -> Chunk {
         line.points().map(move |(minute, point)| At {
             id,
             minute,
-            point: Some(point.into_owned()),
+            point: Some(point),
         })
     });
     Chunk {

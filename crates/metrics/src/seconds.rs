@@ -10,8 +10,9 @@ use crate::block;
 use crate::book::Book;
 use crate::home::{Home, Known, READ_BYTES, now_ms};
 use crate::limits::{MINUTE_MS, POINTS_AT_ONCE, SECONDS_BYTES_MAX, SECONDS_MS};
+use crate::line::Line;
 use crate::point::Point;
-use crate::points::{Line, Points};
+use crate::points::Points;
 use crate::question::{Add, Named, Query};
 
 /// Seconds that are forgotten together.
@@ -49,7 +50,6 @@ impl Seconds {
         points
             .flat_map(Line::points)
             .filter(move |(second, _)| seconds.contains(second))
-            .map(|(second, point)| (second, point.into_owned()))
     }
 
     /// Periods shorter than a minute: out of the seconds that are known, and for other minutes whatever these have, at their begin.

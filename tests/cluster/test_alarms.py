@@ -10,6 +10,7 @@ from support.operate import eventually
 
 # Figures are of whole minutes: two of them, and some seconds for an election.
 TOLD_WITHIN_S = 2 * 60 + 20
+BEFORE_THE_NEXT_MINUTE_S = 55
 TOPIC = "arn:aws:sns:us-east-1:000000000000:on-call"
 
 
@@ -50,19 +51,19 @@ def test_who_takes_over_tells_of_alarms():
         home = eventually(
             lambda: next((node for node in cluster.nodes if "an alarm has changed" in node.log_text()), None), TOLD_WITHIN_S
         )
-        # Who dies while it tells is followed by one who tells again.
-        cloudwatch = client(first, "cloudwatch")
-        eventually(lambda: cloudwatch.describe_alarm_history(AlarmName="before", HistoryItemType="Action")["AlarmHistoryItems"])
         others = [node for node in cluster.nodes if node is not home]
         watch(others[0], "after")
+        # The worst moment: the minute is over, and its alarms were not looked at yet.
+        time.sleep(60.7 - time.time() % 60)
         home.kill()
         sqs, said = client(others[0], "sqs"), []
         url = told.replace(first.endpoint, others[0].endpoint)
-        end = time.monotonic() + TOLD_WITHIN_S
+        end = time.monotonic() + BEFORE_THE_NEXT_MINUTE_S
         while "after" not in said:
             assert time.monotonic() < end, (said, [node.log_tail() for node in others])
             for message in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=2, MaxNumberOfMessages=10).get("Messages", []):
                 alarm = json.loads(message["Body"])
                 said += [alarm["AlarmName"]] if alarm["NewStateValue"] == "ALARM" else []
                 sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
+        print(f"told {time.time() % 60:.1f} s after the end of the period")
         assert sorted(said) == ["after", "before"]

@@ -23,6 +23,9 @@ pub(crate) struct Known {
     pub(crate) id: u32,
     #[prost(message, optional, tag = "2")]
     pub(crate) name: Option<Name>,
+    /// The last day on which it had a point, since 1970; 0 if that is not said.
+    #[prost(uint64, tag = "3")]
+    pub(crate) day: u64,
 }
 
 /// Metrics that were new.
@@ -45,6 +48,12 @@ pub(crate) struct Entry {
     /// Minutes before this one had been put away when it came.
     #[prost(uint64, tag = "4")]
     pub(crate) open_from: u64,
+    /// Its position in the journal. At any other it does not count.
+    #[prost(uint64, optional, tag = "5")]
+    pub(crate) position: Option<u64>,
+    /// A minute of which somebody has set out to take the cluster's own figures.
+    #[prost(uint64, optional, tag = "6")]
+    pub(crate) looked: Option<u64>,
 }
 
 /// A point of a metric.

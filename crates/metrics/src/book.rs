@@ -1,16 +1,16 @@
 //! What the home of all metrics has in memory: their names, the points of the hour, and where the older ones are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::block::{At, Entry, Known};
-use crate::limits::{HOUR, MINUTE_MS, POINTS_BYTES_MAX, SERIES_BYTES_MAX, SERIES_MAX};
+use crate::block::{At, Entry};
+use crate::limits::{DAY, HOUR, MINUTE_MS, POINTS_BYTES_MAX};
 use crate::line::Line;
+use crate::names::Names;
 use crate::point::Point;
 use crate::points::Points;
-use crate::question::Name;
 use crate::seconds::Seconds;
 use crate::series::Series;
 
@@ -43,6 +43,12 @@ pub(crate) struct Index {
     pub(crate) journal: u64,
     /// The same of what came late.
     pub(crate) late: u64,
+    /// From here on the log of names has all of them.
+    pub(crate) names: u64,
+    /// The day on which they were written there.
+    pub(crate) names_day: u64,
+    /// Lower numbers have stood for metrics, which may be forgotten.
+    pub(crate) next_id: u32,
 }
 
 /// Values of a metric, and their minute.
@@ -60,12 +66,7 @@ pub(crate) struct Leaving {
 
 #[derive(Debug, Default)]
 pub(crate) struct Book {
-    ids: BTreeMap<Arc<Series>, u32>,
-    /// By number: the metric, and the last minute in which it had a point.
-    series: Vec<(Arc<Series>, u64)>,
-    bytes: usize,
-    /// New since names were last written down.
-    pub(crate) news: Vec<Known>,
+    pub(crate) names: Names,
     open: Points,
     pub(crate) seconds: Seconds,
     /// What is being put away, until the index says where it is.
@@ -74,55 +75,13 @@ pub(crate) struct Book {
     pub(crate) index: Index,
     /// Records of the journal with their latest minutes, the oldest first.
     pub(crate) journal: Vec<(u64, u64)>,
+    /// The position behind the last record that was read or written.
+    pub(crate) journal_end: u64,
+    /// The last minute of which somebody has set out to take the cluster's own figures.
+    pub(crate) looked: u64,
 }
 
 impl Book {
-    /// The number of a metric. None, if there are too many.
-    fn id(&mut self, series: Series, news: &mut Vec<Known>) -> Option<u32> {
-        if let Some(id) = self.ids.get(&series) {
-            return Some(*id);
-        }
-        if self.series.len() >= SERIES_MAX || self.bytes + series.bytes() > SERIES_BYTES_MAX {
-            return None;
-        }
-        let id = u32::try_from(self.series.len()).ok()?;
-        news.push(Known {
-            id,
-            name: Some(Name::from(&series)),
-        });
-        self.learn(id, series);
-        Some(id)
-    }
-
-    /// The number of a metric that is known.
-    pub(crate) fn id_of(&self, series: &Series) -> Option<u32> {
-        self.ids.get(series).copied()
-    }
-
-    /// Learns a name that was written down.
-    pub(crate) fn learn(&mut self, id: u32, series: Series) {
-        if id as usize != self.series.len() {
-            return;
-        }
-        self.bytes += series.bytes();
-        let series = Arc::new(series);
-        self.series.push((Arc::clone(&series), 0));
-        self.ids.insert(series, id);
-    }
-
-    /// Whether there is room for all metrics that are named.
-    pub(crate) fn has_room_for(&self, points: &[Put]) -> bool {
-        let new: BTreeSet<&Series> = points
-            .iter()
-            .map(|(series, ..)| series)
-            .filter(|series| !self.ids.contains_key(*series))
-            .collect();
-        let bytes: usize = new.iter().map(|series| series.bytes()).sum();
-        new.is_empty()
-            || (self.series.len() + new.len() <= SERIES_MAX
-                && self.bytes + bytes <= SERIES_BYTES_MAX)
-    }
-
     /// Whether the points in memory are as many as may be.
     pub(crate) fn is_full(&self) -> bool {
         let leaving = self.leaving.iter().map(|hour| hour.points.bytes());
@@ -134,18 +93,17 @@ impl Book {
         let mut news = Vec::new();
         let points = points.into_iter().filter_map(|(series, minute, point)| {
             Some(At {
-                id: self.id(series, &mut news)?,
+                id: self.names.id(series, &mut news)?,
                 minute,
                 point: Some(point),
             })
         });
         let points = points.collect();
-        self.news.extend(news.iter().cloned());
         Entry {
             news,
             points,
-            covered: Vec::new(),
             open_from: self.index.open_from,
+            ..Entry::default()
         }
     }
 
@@ -154,30 +112,28 @@ impl Book {
         let minutes = entry.points.iter().map(|at| at.minute);
         let latest = minutes
             .chain(entry.covered.iter().copied())
+            .chain(entry.looked)
             .max()
             .unwrap_or(0);
         self.journal.push((position, latest));
         self.covered.extend(&entry.covered);
+        self.looked = entry.looked.unwrap_or(self.looked);
         for at in entry.points {
             let Some(point) = at.point else {
                 continue;
             };
-            if let Some((_, seen)) = self.series.get_mut(at.id as usize) {
-                *seen = at.minute.max(*seen);
-            }
+            self.names.seen(at.id, at.minute / DAY);
             self.open.add(at.id, at.minute, &point);
         }
     }
 
     /// Takes in again what is still to be put away, after another node was the home.
     pub(crate) fn replay(&mut self, position: u64, mut entry: Entry) {
+        if entry.position.is_some_and(|meant| meant != position) {
+            return;
+        }
         for known in std::mem::take(&mut entry.news) {
-            if let Some(name) = known.name.clone() {
-                if known.id as usize == self.series.len() {
-                    self.news.push(known.clone());
-                }
-                self.learn(known.id, name.into());
-            }
+            self.names.learn(known);
         }
         let (open_from, late) = (self.index.open_from, self.index.late);
         entry.points.retain(|at| {
@@ -190,48 +146,6 @@ impl Book {
         });
         entry.covered.retain(|minute| *minute >= open_from);
         self.take(position, entry);
-    }
-
-    /// The numbers that a query means.
-    pub(crate) fn matching(&self, wanted: &Series) -> Vec<u32> {
-        let first = Series {
-            unit: String::new(),
-            ..wanted.clone()
-        };
-        let all = self
-            .ids
-            .range::<Series, _>(first..)
-            .take_while(|(series, _)| {
-                series.answers(&Series {
-                    unit: String::new(),
-                    ..wanted.clone()
-                })
-            });
-        all.filter(|(series, _)| series.answers(wanted))
-            .map(|(_, id)| *id)
-            .collect()
-    }
-
-    /// Metrics of an account in a region that had a point after a minute.
-    pub(crate) fn list(&self, account: &str, region: &str, after: u64) -> Vec<Series> {
-        let wanted = |series: &Series| series.account == account && series.region == region;
-        let seen = |id: u32| {
-            self.series
-                .get(id as usize)
-                .is_some_and(|(_, seen)| *seen >= after)
-        };
-        let all = self
-            .ids
-            .iter()
-            .filter(|(series, id)| wanted(series) && seen(**id));
-        all.map(|(series, _)| Series::clone(series)).collect()
-    }
-
-    /// Whether a number stands for one of the cluster's own metrics.
-    pub(crate) fn is_own(&self, id: u32) -> bool {
-        self.series
-            .get(id as usize)
-            .is_some_and(|(series, _)| crate::own::is_own(series))
     }
 
     /// The points in memory of a metric.
@@ -259,6 +173,8 @@ impl Book {
                 points: Arc::new(self.open.take_hour(begin)),
             });
         }
+        // What comes for these hours from now on is late.
+        self.index.open_from = end;
         self.leaving.clone()
     }
 
@@ -279,37 +195,10 @@ pub(crate) const fn minute_of(ms: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn series(name: &str, unit: &str) -> Series {
-        Series {
-            account: "1".to_owned(),
-            region: "r".to_owned(),
-            namespace: "app".to_owned(),
-            name: name.to_owned(),
-            dimensions: vec![("host".to_owned(), "a".to_owned())],
-            unit: unit.to_owned(),
-        }
-    }
+    use crate::tests::series;
 
     fn named(series: &Series, minute: u64, value: f64) -> Put {
         (series.clone(), minute, Point::of(value, 1.0))
-    }
-
-    #[test]
-    fn a_query_without_a_unit_takes_all_of_them() {
-        let mut book = Book::default();
-        let all = [
-            series("a", "Bytes"),
-            series("a", "Count"),
-            series("ab", "Count"),
-        ];
-        let entry = book.entry(all.iter().map(|one| named(one, 5, 1.0)).collect());
-        assert_eq!(entry.news.len(), 3);
-        book.take(1, entry);
-        assert_eq!(book.matching(&series("a", "")), [0, 1]);
-        assert_eq!(book.matching(&series("a", "Count")), [1]);
-        assert_eq!(book.list("1", "r", 5).len(), 3);
-        assert!(book.list("1", "r", 6).is_empty() && book.list("2", "r", 0).is_empty());
     }
 
     #[test]
@@ -335,23 +224,5 @@ mod tests {
         assert_eq!(minutes(&first), [10, 11, 70, 130], "still found");
         first.has_left(Index::default());
         assert_eq!(minutes(&first), [130]);
-    }
-
-    #[test]
-    fn a_metric_too_many_is_seen_before_it_is_learned() {
-        let mut book = Book::default();
-        let long = Series {
-            name: "n".repeat(SERIES_BYTES_MAX / 2),
-            ..series("", "")
-        };
-        let first = named(&long, 1, 1.0);
-        assert!(book.has_room_for(&[first.clone(), first.clone()]));
-        book.entry(vec![first.clone()]);
-        assert!(book.has_room_for(&[first]));
-        let other = Series {
-            unit: "Count".to_owned(),
-            ..long
-        };
-        assert!(!book.has_room_for(&[named(&other, 1, 1.0)]));
     }
 }

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 use crate::alarms::{Actions, Pace, evaluate_all};
 use crate::home::now_ms;
-use crate::limits::{GATHER, MINUTE_MS, QUICK_MS};
+use crate::limits::{GATHER, MINUTE_MS, QUICK_MS, TAKEOVER};
 use crate::own::{OF_QUEUES, OF_STREAMS, of_queue, of_stream};
 use crate::point::Point;
 use crate::store::Metrics;
@@ -44,9 +44,10 @@ async fn look_quickly(metrics: Metrics, actions: Arc<dyn Actions>) -> Infallible
     loop {
         next(QUICK_MS).await;
         let now = now_ms();
-        if metrics.is_home() {
-            // What was reported at the period's end is on its way.
-            tokio::time::sleep(GATHER).await;
+        // What was reported at the period's end is on its way.
+        let gathered = tokio::time::sleep(GATHER);
+        if metrics.becomes_home(TAKEOVER).await {
+            gathered.await;
             evaluate_all(&metrics, &*actions, Pace::Quick, now).await;
         }
     }
@@ -59,6 +60,8 @@ async fn work_by_minute(metrics: Metrics, actions: Arc<dyn Actions>) -> Infallib
     loop {
         next(MINUTE_MS).await;
         let now = now_ms();
+        // The other nodes' figures of the minute are on their way.
+        let gathered = tokio::time::sleep(GATHER);
         metrics.sum_up_counts(now / MINUTE_MS - 1);
         if let Err(error) = metrics.flush().await {
             tracing::debug!(%error, "the home of metrics does not answer: figures wait");
@@ -67,11 +70,14 @@ async fn work_by_minute(metrics: Metrics, actions: Arc<dyn Actions>) -> Infallib
             tidying.abort_all();
             metrics.leave();
             before = Before::default();
-            continue;
+            if !metrics.becomes_home(TAKEOVER).await {
+                continue;
+            }
         }
         if let Err(error) = minute(&metrics, &mut before, now / MINUTE_MS - 1).await {
             tracing::warn!(%error, "the figures of a minute are not complete");
         }
+        gathered.await;
         evaluate_all(&metrics, &*actions, Pace::ByMinute, now).await;
         while tidying.try_join_next().is_some() {}
         if tidying.is_empty() {
@@ -87,6 +93,10 @@ async fn work_by_minute(metrics: Metrics, actions: Arc<dyn Actions>) -> Infallib
 
 /// What the home does for a minute that has just ended.
 async fn minute(metrics: &Metrics, before: &mut Before, minute: u64) -> Result<(), RouteError> {
+    if !metrics.begin_looking(minute).await? {
+        *before = Before::default();
+        return metrics.flush().await;
+    }
     let is_whole = look_at_queues(metrics, before, minute).await
         & look_at_streams(metrics, before, minute).await;
     before.has_looked = true;
@@ -95,8 +105,6 @@ async fn minute(metrics: &Metrics, before: &mut Before, minute: u64) -> Result<(
     if is_whole {
         metrics.cover(minute).await?;
     }
-    // The other nodes' figures of the minute are on their way.
-    tokio::time::sleep(GATHER).await;
     Ok(())
 }
 

@@ -7,17 +7,15 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
-use tokio::sync::OnceCell;
 
-use crate::block::{self, Entry, News};
+use crate::block::News;
 use crate::book::{Book, minute_of};
-use crate::limits::{
-    FIVES_HOURS, HOURS_HOURS, LISTED_MS, MINUTE_MS, MINUTES_HOURS, POINTS_AT_ONCE,
-};
+use crate::journal::Waiting;
+use crate::limits::{DAY_MS, FIVES_DAYS, HOURS_DAYS, MINUTE_MS, MINUTES_DAYS};
 use crate::logs::Log;
 use crate::own;
 use crate::point::Point;
-use crate::question::{Add, Asked, Found, Name, NoRoom, Query, Reply, Request};
+use crate::question::{Asked, Found, Name, Query, Reply, Request};
 use crate::runs::Directories;
 use crate::series::Series;
 use crate::store::refused;
@@ -25,10 +23,12 @@ use crate::store::refused;
 /// Under these names the cluster keeps where everything is.
 pub(crate) const READER: &str = "metrics";
 pub(crate) const INDEX: &str = "index";
-/// Bytes of records that are read at once.
-pub(crate) const READ_BYTES: usize = 4 << 20;
+/// What was not put away when a cluster was stopped is still there after a long weekend.
+const JOURNAL_DAYS: u64 = 4;
 /// The least that a stream keeps.
-const JOURNAL_HOURS: u32 = 24;
+const SECONDS_DAYS: u64 = 1;
+/// Streams keep runs so much longer than the index names them, which goes by the end of their day.
+const SPARE_DAYS: u64 = 2;
 
 /// The streams with the points.
 pub(crate) struct Logs {
@@ -56,13 +56,19 @@ impl Known {
     }
 }
 
-type Cell = Arc<OnceCell<Arc<Known>>>;
+/// The turn to write the journal, with a book that has all of it.
+pub(crate) struct Turn<'a> {
+    pub(crate) known: Arc<Known>,
+    _alone: tokio::sync::MutexGuard<'a, ()>,
+}
 
 pub(crate) struct Home {
     pub(crate) broker: Broker,
     pub(crate) logs: Logs,
     pub(crate) directories: Directories,
-    known: Mutex<Cell>,
+    pub(crate) waiting: Waiting,
+    turn: tokio::sync::Mutex<()>,
+    known: Mutex<Option<Arc<Known>>>,
 }
 
 impl Home {
@@ -70,27 +76,46 @@ impl Home {
         Self {
             broker,
             logs: Logs {
-                names: Log::new(":metrics-names", HOURS_HOURS),
-                journal: Log::new(":metrics-journal", JOURNAL_HOURS),
-                seconds: Log::new(":metrics-seconds", JOURNAL_HOURS),
-                minutes: Log::new(":metrics-minutes", MINUTES_HOURS),
-                fives: Log::new(":metrics-fives", FIVES_HOURS),
-                hours: Log::new(":metrics-hours", HOURS_HOURS),
+                names: Log::new(":metrics-names", HOURS_DAYS),
+                journal: Log::new(":metrics-journal", JOURNAL_DAYS),
+                seconds: Log::new(":metrics-seconds", SECONDS_DAYS),
+                minutes: Log::new(":metrics-minutes", MINUTES_DAYS + SPARE_DAYS),
+                fives: Log::new(":metrics-fives", FIVES_DAYS + SPARE_DAYS),
+                hours: Log::new(":metrics-hours", HOURS_DAYS),
             },
             directories: Directories::default(),
+            waiting: Waiting::default(),
+            turn: tokio::sync::Mutex::default(),
             known: Mutex::default(),
         }
     }
 
     /// Forgets everything: another node is the home, or has written the index.
     pub(crate) fn forget(&self) {
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Cell::default();
+        *self.in_memory() = None;
     }
 
-    /// What is known, read from the cluster the first time.
-    pub(crate) async fn known(&self) -> Result<Arc<Known>, RouteError> {
-        let cell = Arc::clone(&self.known.lock().unwrap_or_else(PoisonError::into_inner));
-        cell.get_or_try_init(|| self.load()).await.cloned()
+    fn in_memory(&self) -> MutexGuard<'_, Option<Arc<Known>>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for the turn. The book is read from the cluster if there is none, or if another home has written meanwhile.
+    pub(crate) async fn turn(&self) -> Result<Turn<'_>, RouteError> {
+        let alone = self.turn.lock().await;
+        let end = self.logs.journal.end(&self.broker).await?;
+        let in_memory = self.in_memory().clone();
+        let known = match in_memory.filter(|known| known.book().journal_end >= end) {
+            Some(known) => known,
+            None => {
+                self.forget();
+                let known = self.load().await?;
+                Arc::clone(self.in_memory().insert(known))
+            }
+        };
+        Ok(Turn {
+            known,
+            _alone: alone,
+        })
     }
 
     async fn load(&self) -> Result<Arc<Known>, RouteError> {
@@ -100,35 +125,22 @@ impl Home {
             let read = serde_json::from_slice(kept);
             book.index = read.map_err(|error| RouteError::Unreadable(error.to_string()))?;
         }
-        let (mut at, end) = (0, self.logs.names.end(&self.broker).await?);
-        while at < end {
-            let (records, next) = self
-                .logs
-                .names
-                .read(&self.broker, at, POINTS_AT_ONCE, READ_BYTES)
-                .await?;
-            for record in records {
-                for known in block::unpack::<News>(&record.payload)?.known {
-                    book.learn(known.id, known.name.unwrap_or_default().into());
+        let (broker, Logs { names, journal, .. }) = (&self.broker, &self.logs);
+        book.names.next_id = book.index.next_id;
+        let positions = book.index.names..names.end(broker).await?;
+        let learn = |_, news: News| {
+            for mut known in news.known {
+                if known.day == 0 {
+                    known.day = now_ms() / DAY_MS;
                 }
+                book.names.learn(known);
             }
-            at = next.max(at + 1);
-        }
-        let (mut at, end) = (
-            book.index.journal,
-            self.logs.journal.end(&self.broker).await?,
-        );
-        while at < end {
-            let (records, next) = self
-                .logs
-                .journal
-                .read(&self.broker, at, POINTS_AT_ONCE, READ_BYTES)
-                .await?;
-            for record in records {
-                book.replay(record.position, block::unpack(&record.payload)?);
-            }
-            at = next.max(at + 1);
-        }
+        };
+        names.read_each(broker, positions, learn).await?;
+        book.journal_end = journal.end(broker).await?;
+        let positions = book.index.journal..book.journal_end;
+        let replay = |position, entry| book.replay(position, entry);
+        journal.read_each(broker, positions, replay).await?;
         self.load_seconds(&mut book).await?;
         Ok(Arc::new(Known {
             book: Mutex::new(book),
@@ -136,9 +148,12 @@ impl Home {
         }))
     }
 
-    pub(crate) async fn answer(&self, request: Request) -> Reply {
+    pub(crate) async fn answer(self: &Arc<Self>, request: Request) -> Reply {
         let answered = match request.asked {
-            Some(Asked::Add(add)) => self.add(add).await,
+            Some(Asked::Add(add)) => self.add(add).await.map(|no_room| Reply {
+                no_room: no_room.map(Into::into),
+                ..Reply::default()
+            }),
             Some(Asked::List(list)) => self.list(&list.account, &list.region).await,
             Some(Asked::Read(read)) => self.read(read.queries).await,
             None => return refused("nothing was asked that this version knows"),
@@ -146,70 +161,9 @@ impl Home {
         answered.unwrap_or_else(refused)
     }
 
-    async fn add(&self, add: Add) -> Result<Reply, RouteError> {
-        let known = self.known().await?;
-        let by_second = add.points.iter().filter(|one| one.second.is_some());
-        let by_second: Vec<_> = by_second.cloned().collect();
-        let named = add.points.into_iter();
-        let points: Vec<_> = named
-            .filter_map(|one| Some((one.series?.into(), one.minute, one.point?)))
-            .collect();
-        let entry = {
-            let mut book = known.book();
-            let no_room = if book.is_full() {
-                Some(NoRoom::ForPoints)
-            } else if add.is_callers && !book.has_room_for(&points) {
-                Some(NoRoom::ForMetrics)
-            } else {
-                None
-            };
-            if let Some(no_room) = no_room {
-                return Ok(Reply {
-                    no_room: Some(no_room.into()),
-                    ..Reply::default()
-                });
-            }
-            book.entry(points)
-        };
-        self.write(&known, entry).await?;
-        if !by_second.is_empty() {
-            self.keep_seconds(&known, by_second).await?;
-        }
-        Ok(Reply::default())
-    }
-
-    /// Notes that the cluster's own figures were taken in a minute.
-    pub(crate) async fn cover(&self, minute: u64) -> Result<(), RouteError> {
-        let known = self.known().await?;
-        let mut entry = known.book().entry(Vec::new());
-        entry.covered.push(minute);
-        self.write(&known, entry).await
-    }
-
-    async fn write(&self, known: &Arc<Known>, entry: Entry) -> Result<(), RouteError> {
-        let record = vec![block::pack(&entry)];
-        let positions = match self.logs.journal.put(&self.broker, record).await {
-            Ok(positions) => positions,
-            Err(error) => {
-                // It may be there all the same, and with it names that have numbers now.
-                self.forget();
-                return Err(error);
-            }
-        };
-        // Else it is read anew from the journal, perhaps up to the entry before this one.
-        let cell = Arc::clone(&self.known.lock().unwrap_or_else(PoisonError::into_inner));
-        if !cell.get().is_some_and(|now| Arc::ptr_eq(now, known)) {
-            return Err(RouteError::Unavailable);
-        }
-        let position = positions.first().copied().unwrap_or(0);
-        known.book().take(position, entry);
-        Ok(())
-    }
-
     async fn list(&self, account: &str, region: &str) -> Result<Reply, RouteError> {
-        let known = self.known().await?;
-        let after = minute_of(now_ms().saturating_sub(LISTED_MS));
-        let found = known.book().list(account, region, after);
+        let known = self.turn().await?.known;
+        let found = known.book().names.list(account, region, now_ms() / DAY_MS);
         let mut all: BTreeSet<Series> = found.into_iter().collect();
         all.extend(own::all(&self.broker, account, region));
         Ok(Reply {
@@ -219,7 +173,7 @@ impl Home {
     }
 
     async fn read(&self, queries: Vec<Query>) -> Result<Reply, RouteError> {
-        let known = self.known().await?;
+        let known = self.turn().await?.known;
         let mut chunks = BTreeMap::new();
         let mut found = Vec::with_capacity(queries.len());
         for query in queries {
@@ -245,7 +199,7 @@ impl Home {
         let mut periods = Periods::new(query.from_ms, query.to_ms, query.period_secs, since);
         let (ids, runs) = {
             let book = known.book();
-            let ids = book.matching(&series);
+            let ids = book.names.matching(&series);
             periods.add_open(&book, &ids);
             (ids, book.index.runs.clone())
         };

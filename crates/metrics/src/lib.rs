@@ -9,9 +9,11 @@ mod block;
 mod book;
 mod collector;
 mod home;
+mod journal;
 mod limits;
 mod line;
 mod logs;
+mod names;
 mod own;
 mod point;
 mod points;
@@ -22,6 +24,8 @@ mod seconds;
 mod series;
 mod store;
 mod tally;
+#[cfg(test)]
+mod tests;
 
 pub use alarms::{
     Actions, Alarm, AlarmMetric, AlarmSettings, AlarmState, Comparison, HistoryItem, Missing,

@@ -23,11 +23,13 @@ pub(crate) const CHUNK: u32 = 16;
 /// Descriptions of runs that stay in memory.
 pub(crate) const DIRECTORIES_MAX: usize = 512;
 /// What nobody has reported for so long is not listed any more.
-pub(crate) const LISTED_MS: u64 = 14 * DAY_MS;
-/// For how long points are kept by the minute, by five minutes, and by the hour.
-pub(crate) const MINUTES_HOURS: u32 = 15 * 24;
-pub(crate) const FIVES_HOURS: u32 = 63 * 24;
-pub(crate) const HOURS_HOURS: u32 = 365 * 24;
+pub(crate) const LISTED_DAYS: u64 = 14;
+/// For how long after its end a day is kept by the minute, by five minutes, and by the hour.
+pub(crate) const MINUTES_DAYS: u64 = 15;
+pub(crate) const FIVES_DAYS: u64 = 63;
+pub(crate) const HOURS_DAYS: u64 = 365;
+/// Requests that wait for the journal. Beyond it callers are told to wait.
+pub(crate) const ADDS_WAITING_MAX: usize = 256;
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
 /// Minutes of an hour, and of a day.
@@ -38,6 +40,8 @@ pub(crate) const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// After a minute has ended its points have so long to come from all nodes.
 pub(crate) const GATHER: Duration = Duration::from_millis(1_500);
+/// Who becomes the home so soon after a period's end looks at the alarms, as the one before it may have died first.
+pub(crate) const TAKEOVER: Duration = Duration::from_secs(7);
 /// How often alarms are looked at whose periods are shorter than a minute, in milliseconds.
 pub(crate) const QUICK_MS: u64 = 10_000;
 /// How long a question between nodes may take.

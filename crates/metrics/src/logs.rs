@@ -1,6 +1,7 @@
 //! Where points are on the disks of a majority: streams of the broker's own. No user's request reaches them, as their names begin with a
 //! character that AWS does not allow.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,10 +11,12 @@ use levada_engine::proto::{Record, StreamRow, StreamStatus};
 use levada_types::{AccountId, Region, Timestamp};
 use tokio::sync::OnceCell;
 
-use crate::limits::PUT_BYTES;
+use crate::limits::{POINTS_AT_ONCE, PUT_BYTES};
 
 /// How long a new stream may take until it can be written to.
 const READY_MAX: Duration = Duration::from_secs(10);
+/// Bytes of records that are read at once.
+const READ_BYTES: usize = 4 << 20;
 /// KiB of a record.
 const RECORD_KIB_MAX: u32 = 10 * 1_024;
 
@@ -31,10 +34,10 @@ fn region() -> Region {
 }
 
 impl Log {
-    pub(crate) const fn new(name: &'static str, retention_hours: u32) -> Self {
+    pub(crate) const fn new(name: &'static str, kept_days: u64) -> Self {
         Self {
             name,
-            retention_hours,
+            retention_hours: (kept_days * 24) as u32,
             stream: OnceCell::const_new(),
         }
     }
@@ -125,8 +128,26 @@ impl Log {
             .map(|record| record.payload))
     }
 
+    /// Gives `take` each record at these positions that is still there.
+    pub(crate) async fn read_each<T: prost::Message + Default>(
+        &self,
+        broker: &Broker,
+        mut positions: Range<u64>,
+        mut take: impl FnMut(u64, T),
+    ) -> Result<(), RouteError> {
+        while !positions.is_empty() {
+            let read = self.read(broker, positions.start, POINTS_AT_ONCE, READ_BYTES);
+            let (records, next) = read.await?;
+            for record in records.iter().filter(|one| one.position < positions.end) {
+                take(record.position, crate::block::unpack(&record.payload)?);
+            }
+            positions.start = next.max(positions.start + 1);
+        }
+        Ok(())
+    }
+
     /// Records from a position on, and where to go on.
-    pub(crate) async fn read(
+    async fn read(
         &self,
         broker: &Broker,
         from: u64,

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bytes::Bytes;
 use levada_broker::RouteError;
 
-use crate::block::{self, At, Chunk, Directory, News};
+use crate::block::{self, At, Chunk, Directory};
 use crate::book::{Index, Leaving, Level, Run, minute_of};
 use crate::home::{Home, INDEX, Known, Periods, READER};
 use crate::limits::{
-    CHUNK, DAY, DIRECTORIES_MAX, FIVES_HOURS, HOUR, HOURS_HOURS, MINUTES_HOURS, PUT_BYTES,
+    CHUNK, DAY, DIRECTORIES_MAX, FIVES_DAYS, HOUR, HOURS_DAYS, MINUTES_DAYS, PUT_BYTES,
 };
 use crate::line::Line;
 use crate::logs::Log;
@@ -44,11 +44,11 @@ impl Level {
         }
     }
 
-    const fn kept_hours(self) -> u32 {
+    const fn kept_days(self) -> u64 {
         match self {
-            Self::Minutes => MINUTES_HOURS,
-            Self::Fives => FIVES_HOURS,
-            Self::Hours => HOURS_HOURS,
+            Self::Minutes => MINUTES_DAYS,
+            Self::Fives => FIVES_DAYS,
+            Self::Hours => HOURS_DAYS,
         }
     }
 }
@@ -177,43 +177,56 @@ impl Home {
     }
 
     async fn put_away(&self, minute: u64) -> Result<(), RouteError> {
-        let known = self.known().await?;
-        let open_from = minute.saturating_sub(SLACK) / HOUR * HOUR;
-        let (mut index, is_full) = {
-            let book = known.book();
-            (book.index.clone(), book.is_full())
+        let turn = self.turn().await?;
+        let known = Arc::clone(&turn.known);
+        let (today, open_from) = (minute / DAY, minute.saturating_sub(SLACK) / HOUR * HOUR);
+        let (mut index, names, hours) = {
+            let mut book = known.book();
+            if book.index.open_from >= open_from && !book.is_full() {
+                return Ok(());
+            }
+            let open_from = open_from.max(book.index.open_from);
+            let is_new_day = book.index.names_day != today;
+            if is_new_day {
+                book.names.forget_silent(today);
+            }
+            let (names, hours) = (book.names.records(is_new_day), book.leave(open_from));
+            book.journal.retain(|(_, latest)| *latest >= open_from);
+            let index = Index {
+                journal: book
+                    .journal
+                    .first()
+                    .map_or(book.journal_end, |first| first.0),
+                late: book.journal_end,
+                next_id: book.names.next_id,
+                ..book.index.clone()
+            };
+            (index, names, hours)
         };
-        if index.open_from >= open_from && !is_full {
-            return Ok(());
+        drop(turn);
+        if index.names_day != today {
+            (index.names, index.names_day) = (self.logs.names.end(&self.broker).await?, today);
         }
-        let news = std::mem::take(&mut known.book().news);
-        if !news.is_empty() {
-            let news = block::pack(&News { known: news });
-            self.logs.names.put(&self.broker, vec![news]).await?;
-        }
-        let end = self.logs.journal.end(&self.broker).await?;
-        let hours = known.book().leave(open_from);
+        self.logs.names.put(&self.broker, names).await?;
         for hour in hours {
             index.runs.push(self.put_hour(&hour).await?);
         }
-        index.open_from = open_from;
-        index.late = end;
-        index.journal = {
-            let mut book = known.book();
-            // What came late while the hours were put away is still in memory alone.
-            book.journal
-                .retain(|(position, latest)| *position >= end || *latest >= open_from);
-            book.journal.first().map_or(end, |(position, _)| *position)
-        };
-        index
-            .runs
-            .retain(|run| run.begin + u64::from(run.level.kept_hours()) * HOUR > minute);
         self.keep(&known, index.clone()).await?;
-        for day in unsummed(&index.runs, minute / DAY * DAY) {
+        for day in unsummed(&index.runs, open_from / DAY * DAY) {
+            let summed = self.sum_up(&known, &index.runs, day).await?;
             index
                 .runs
-                .extend(self.sum_up(&known, &index.runs, day).await?);
+                .retain(|run| run.level == Level::Minutes || run.begin != day);
+            index.runs.extend(summed);
             self.keep(&known, index.clone()).await?;
+        }
+        // By whole days, as each is read at one level.
+        let count = index.runs.len();
+        index
+            .runs
+            .retain(|run| run.begin / DAY + run.level.kept_days() >= today);
+        if index.runs.len() < count {
+            self.keep(&known, index).await?;
         }
         Ok(())
     }
@@ -260,7 +273,7 @@ impl Home {
             }
             {
                 let book = known.book();
-                for (_, line) in days.iter_mut().filter(|(id, _)| book.is_own(**id)) {
+                for (_, line) in days.iter_mut().filter(|(id, _)| book.names.is_own(**id)) {
                     line.add_zeros(day, &covered);
                 }
             }
@@ -297,15 +310,27 @@ impl Home {
     }
 }
 
-/// Days before today whose hours were not summed up.
+/// Days before today whose hours were not summed up. One that got points after that is summed up once more, on the last day on which all its
+/// minutes are kept. Runs are in the order in which they were written.
 fn unsummed(runs: &[Run], today: u64) -> Vec<u64> {
-    let of = |level: Level| -> BTreeSet<u64> {
-        let days = runs.iter().filter(|run| run.level == level);
-        days.map(|run| run.begin / DAY * DAY).collect()
+    let (mut summed, mut unsummed) = (BTreeSet::new(), BTreeSet::new());
+    for run in runs {
+        let day = run.begin / DAY * DAY;
+        if run.level == Level::Minutes {
+            unsummed.insert(day);
+        } else {
+            summed.insert(day);
+            unsummed.remove(&day);
+        }
+    }
+    let is_due = |day: &u64| {
+        if summed.contains(day) {
+            day + MINUTES_DAYS * DAY == today
+        } else {
+            *day < today
+        }
     };
-    let (minutes, hours) = (of(Level::Minutes), of(Level::Hours));
-    let missing = minutes.difference(&hours).copied();
-    missing.filter(|day| *day < today).collect()
+    unsummed.into_iter().filter(is_due).collect()
 }
 
 /// Writes a run, some records at a time.

@@ -8,8 +8,8 @@ use levada_types::Timestamp;
 
 use crate::block;
 use crate::book::Book;
-use crate::home::{Home, Known, READ_BYTES, now_ms};
-use crate::limits::{MINUTE_MS, POINTS_AT_ONCE, SECONDS_BYTES_MAX, SECONDS_MS};
+use crate::home::{Home, Known, now_ms};
+use crate::limits::{MINUTE_MS, SECONDS_BYTES_MAX, SECONDS_MS};
 use crate::line::Line;
 use crate::point::Point;
 use crate::points::Points;
@@ -91,7 +91,7 @@ impl Book {
             else {
                 continue;
             };
-            if let Some(id) = self.id_of(&series.into()) {
+            if let Some(id) = self.names.id_of(&series.into()) {
                 let second = named.minute * 60 + u64::from(second);
                 self.seconds.add(id, second, &point, now_ms);
             }
@@ -104,15 +104,18 @@ impl Home {
     pub(crate) async fn keep_seconds(
         &self,
         known: &Known,
-        points: Vec<Named>,
+        reports: Vec<Vec<Named>>,
     ) -> Result<(), RouteError> {
-        let add = Add {
+        let add = |points| Add {
             points,
             is_callers: true,
         };
-        let record = vec![block::pack(&add)];
-        self.logs.seconds.put(&self.broker, record).await?;
-        known.book().take_seconds(add.points, now_ms());
+        let adds: Vec<_> = reports.into_iter().map(add).collect();
+        let records = adds.iter().map(block::pack).collect();
+        self.logs.seconds.put(&self.broker, records).await?;
+        for add in adds {
+            known.book().take_seconds(add.points, now_ms());
+        }
         Ok(())
     }
 
@@ -121,17 +124,9 @@ impl Home {
         let now_ms = now_ms();
         let since = Timestamp::from_millis(now_ms.saturating_sub(SECONDS_MS));
         let log = &self.logs.seconds;
-        let (mut at, end) = log.since(&self.broker, since).await?;
-        while at < end {
-            let (records, next) = log
-                .read(&self.broker, at, POINTS_AT_ONCE, READ_BYTES)
-                .await?;
-            for record in records {
-                book.take_seconds(block::unpack::<Add>(&record.payload)?.points, now_ms);
-            }
-            at = next.max(at + 1);
-        }
-        Ok(())
+        let (from, end) = log.since(&self.broker, since).await?;
+        let take = |_, add: Add| book.take_seconds(add.points, now_ms);
+        log.read_each(&self.broker, from..end, take).await
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -96,6 +97,12 @@ impl Metrics {
     /// Whether this node is the home.
     pub(crate) fn is_home(&self) -> bool {
         self.broker.leads_part(self.broker.home_of(HOME))
+    }
+
+    /// Whether this node is the home, or becomes it within some time.
+    pub(crate) async fn becomes_home(&self, within: Duration) -> bool {
+        let leading = self.broker.until_leading(self.broker.home_of(HOME));
+        tokio::time::timeout(within, leading).await.is_ok()
     }
 
     /// Makes figures of a minute of what was counted.
@@ -256,6 +263,11 @@ impl Metrics {
     /// Puts away what is complete, and sums up what is old.
     pub(crate) async fn tidy(&self, now_ms: u64) -> Result<(), RouteError> {
         self.home.tidy(now_ms).await
+    }
+
+    /// Whether this node is the first that sets out to take the cluster's own figures of a minute.
+    pub(crate) async fn begin_looking(&self, minute: u64) -> Result<bool, RouteError> {
+        self.home.begin_looking(minute).await
     }
 
     /// Notes that the cluster's own figures were taken in a minute: what has none then was 0.

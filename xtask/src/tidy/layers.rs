@@ -271,8 +271,10 @@ fn judge(arrow: &Arrow) -> Option<String> {
             "{from} -> {to}: what is for development may be a dev-dependency only"
         ));
     }
+    // What is built on the broker is tested on a real node.
+    let is_rig = *test_only && to == "levada-node";
     if let (Some(above), Some(below)) = (level(from), level(to))
-        && above <= below
+        && (above < below || (above == below && !is_rig))
     {
         return Some(format!(
             "{from} (level {above}) -> {to} (level {below}): arrows point down only"

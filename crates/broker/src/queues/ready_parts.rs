@@ -86,6 +86,13 @@ impl Broker {
         self.router.led_by_watch(partition).is_some()
     }
 
+    /// Resolves when this node leads a partition.
+    #[boxed]
+    pub async fn until_leading(&self, partition: PartitionId) {
+        let mut led = self.router.led_changes();
+        while !self.leads_part(partition) && led.changed().await.is_ok() {}
+    }
+
     /// Whether a message of a queue can be claimed now in a part that this node leads.
     pub fn has_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
         self.router.led_by_watch(partition).is_some_and(|group| {

@@ -6,7 +6,7 @@ use levada_functions::Place;
 use levada_metrics::Actions;
 use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
-use levada_wire::sns::{self, PublishRequest, TopicArn};
+use levada_wire::sns::{PublishRequest, TopicArn};
 
 use crate::caller::Caller;
 use crate::failure::Failure;
@@ -55,7 +55,7 @@ impl Gateway {
         }
         let topic = TopicArn::parse(arn, "TopicArn")?;
         let caller = Caller::internal(account, region.clone());
-        let request = sns::Request::Publish(PublishRequest {
+        let request = PublishRequest {
             topic_arn: Some(topic.to_string()),
             message,
             // A subject is of one line, in ASCII.
@@ -67,7 +67,7 @@ impl Gateway {
                     .collect(),
             ),
             ..PublishRequest::default()
-        });
-        crate::sns::call(self, &caller, request).await.map(drop)
+        };
+        crate::sns::tell_once(self, &caller, &topic, &request).await
     }
 }

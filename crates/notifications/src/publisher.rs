@@ -27,6 +27,8 @@ pub struct Message<'a> {
     outgoing: sns::Outgoing<'a>,
     texts: Messages<'a>,
     id: Uuid,
+    /// Whether another node may publish it too, under the same id.
+    is_once: bool,
     deduplication_id: Option<Cow<'a, str>>,
     time_ms: u64,
 }
@@ -42,9 +44,22 @@ impl<'a> Message<'a> {
             texts: outgoing.messages()?,
             outgoing,
             id: Uuid::of(rand::random()),
+            is_once: false,
             deduplication_id,
             time_ms: clock::now_ms(),
         })
+    }
+
+    /// The same with an id that follows from its topic and its text: published by itself, and again by whoever takes
+    /// over, it arrives once ([`Broker::publish_once`]).
+    #[must_use]
+    pub fn once(self, topic: u64) -> Self {
+        let named = format!("{topic} {}", self.outgoing.message);
+        Self {
+            id: Uuid::of(hash(named.as_bytes())),
+            is_once: true,
+            ..self
+        }
     }
 }
 
@@ -94,7 +109,13 @@ impl Publisher<'_> {
                 let addressed = self.addressed(&wanted, &of_topic, message, &mut tally);
                 outgoing.push(addressed.await?);
             }
-            match self.broker.publish(&audience.topic, &outgoing).await {
+            let published = match (messages, &outgoing[..]) {
+                ([message], [one]) if message.is_once => {
+                    self.broker.publish_once(&audience.topic, one).await
+                }
+                _ => self.broker.publish(&audience.topic, &outgoing).await,
+            };
+            match published {
                 Ok(published) if published.len() == messages.len() => {
                     self.count(topic, messages, &tally);
                     return Ok(published);

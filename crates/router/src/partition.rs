@@ -4,16 +4,18 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use levada_engine::proto::{Command, Outcome, Tick, command};
+use levada_engine::proto::{Command, Outcome, Proposal, Tick, command};
 use levada_replica::Group;
 use levada_types::{NodeId, PartitionId, QueueId, boxed};
+use prost::Message as _;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::RouteError;
 use crate::lane::Lane;
 use crate::location::Location;
-use crate::proposer::Proposer;
+use crate::proposer::{EncodedProposal, Proposer};
 
 /// How long a tick may take.
 const TICK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,6 +23,7 @@ const TICK_TIMEOUT: Duration = Duration::from_secs(1);
 /// This node's route to one partition.
 pub struct Route {
     pub(crate) location: Arc<Location>,
+    proposer: Arc<Proposer>,
     /// Cancels the tasks of this node's copy, if it has one.
     copy: Mutex<CancellationToken>,
     /// For all commands but claims.
@@ -91,7 +94,8 @@ impl Route {
             writes: Lane::start(proposer.clone(), true),
             // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
             // delayed.
-            claims: Lane::start(proposer, false),
+            claims: Lane::start(proposer.clone(), false),
+            proposer,
             healthy: watch::Sender::new(false),
             recheck: Notify::new(),
             changed: Changed::default(),
@@ -148,6 +152,32 @@ impl Route {
         timeout: Duration,
     ) -> Result<(Outcome, u64), RouteError> {
         self.claims.submit(command, queue, timeout).await
+    }
+
+    /// Has a command applied under an origin and a sequence number (from 1) of the caller's. Whoever proposes under the
+    /// same ones within ten minutes, on any node, gets this outcome and changes nothing.
+    #[boxed]
+    pub async fn write_once(
+        &self,
+        (origin, sequence): (u64, u64),
+        kind: command::Kind,
+        timeout: Duration,
+    ) -> Result<Outcome, RouteError> {
+        let proposal = Proposal {
+            origin,
+            sequence,
+            answered_through: 0,
+            commands: vec![Command { kind: Some(kind) }],
+        };
+        let encoded = EncodedProposal {
+            proposal: proposal.encode_to_vec().into(),
+            claims_from: Vec::new(),
+            count: 1,
+            joins: false,
+        };
+        let deadline = Instant::now() + timeout;
+        let mut answered = self.proposer.propose(&encoded, deadline, &|| false).await?;
+        answered.outcomes.pop().ok_or(RouteError::Unavailable)
     }
 
     /// Waits for catalog changes that concern this partition, and takes them. For one task only.

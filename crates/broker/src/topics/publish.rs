@@ -9,7 +9,7 @@ use levada_engine::proto::{
     command, outcome,
 };
 use levada_engine::topic_config_of;
-use levada_router::RouteError;
+use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{NodeId, PartitionId, boxed};
 use thiserror::Error;
 
@@ -79,6 +79,50 @@ impl Broker {
         // Once a part may have the messages, the publish is finished there, as a send is.
         let part = self.router.nearest(topic.partitions());
         let part = part.ok_or(RouteError::Unavailable)?;
+        let publish = self.publish_command(topic, part, messages);
+        let done = self.publish_at(part, publish).await?;
+        match done.status() {
+            PublishStatus::Done => Ok(done.published),
+            PublishStatus::Full => Err(PublishError::Full),
+            PublishStatus::Stale => {
+                self.router.catch_up_catalog().await?;
+                Err(PublishError::Stale)
+            }
+        }
+    }
+
+    /// Publishes a message unless some node has published it by this call, under the same id, within ten minutes. Where
+    /// the topic refuses it at first, as it is full or has just changed, that holds no more, and it is published as any other.
+    #[boxed]
+    pub async fn publish_once(
+        &self,
+        topic: &Topic,
+        message: &Outgoing,
+    ) -> Result<Vec<Published>, PublishError> {
+        self.router.refuse_when_full()?;
+        let messages = std::slice::from_ref(message);
+        // The part that remembers it must be the same for every node.
+        let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
+        let route = self.router.route(part).ok_or(RouteError::Unavailable)?;
+        let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
+        // A refusal is remembered as a success is, so each attempt has a number of its own.
+        for attempt in 1..=ATTEMPTS_MAX as u64 {
+            let kind = command::Kind::Publish(self.publish_command(topic, part, messages));
+            let written = route.write_once((origin, attempt), kind, REQUEST_TIMEOUT);
+            match written.await?.kind {
+                Some(outcome::Kind::Publish(done)) if done.status() == PublishStatus::Done => {
+                    return Ok(done.published);
+                }
+                Some(outcome::Kind::Misconfigured(_)) => {
+                    self.bring_up_topic(topic.row.topic, part).await?
+                }
+                _ => {}
+            }
+        }
+        self.publish(topic, messages).await
+    }
+
+    fn publish_command(&self, topic: &Topic, part: PartitionId, messages: &[Outgoing]) -> Publish {
         let leader = self.router.route(part).and_then(|route| route.leader());
         let messages = messages.iter().map(|message| PublishedMessage {
             message_id: Bytes::copy_from_slice(&message.message_id),
@@ -93,19 +137,10 @@ impl Broker {
                 .filter_map(|to| self.resolve(to, leader, &message.group))
                 .collect(),
         });
-        let publish = Publish {
+        Publish {
             topic: topic.row.topic,
             version: topic.row.version,
             messages: messages.collect(),
-        };
-        let done = self.publish_at(part, publish).await?;
-        match done.status() {
-            PublishStatus::Done => Ok(done.published),
-            PublishStatus::Full => Err(PublishError::Full),
-            PublishStatus::Stale => {
-                self.router.catch_up_catalog().await?;
-                Err(PublishError::Stale)
-            }
         }
     }
 

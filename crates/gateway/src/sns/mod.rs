@@ -29,6 +29,7 @@ mod tags;
 mod unsubscribe;
 
 pub(crate) use certificates::certificate_page;
+pub(crate) use publish::tell_once;
 
 use levada_broker::RouteError;
 use levada_wire::AwsError;

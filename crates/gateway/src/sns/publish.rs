@@ -2,12 +2,14 @@
 
 use levada_notifications::topic::attributes_for_publishing;
 use levada_wire::AwsError;
-use levada_wire::sns::{PublishRequest, PublishResponse, PublishTarget};
+use levada_wire::sns::{PublishRequest, PublishResponse, PublishTarget, TopicArn};
 
 use super::context::Context;
 use super::direct;
 use super::outgoing;
+use crate::caller::Caller;
 use crate::failure::Failure;
+use crate::front::Gateway;
 use levada_notifications::Message;
 
 pub(super) async fn call(
@@ -19,11 +21,38 @@ pub(super) async fn call(
         PublishTarget::Endpoint(arn) => return direct::to_endpoint(cx, &request, &arn).await,
         PublishTarget::PhoneNumber(to) => return direct::to_number(cx, &request, to).await,
     };
-    let topic = cx.topic(&arn, "Publish").await?;
+    to_topic(cx, &arn, &request, false).await
+}
+
+/// Publishes what the cluster itself has to tell. The same text, told again by whoever takes over, arrives once.
+pub(crate) async fn tell_once(
+    gateway: &Gateway,
+    caller: &Caller,
+    arn: &TopicArn,
+    request: &PublishRequest,
+) -> Result<(), Failure> {
+    let cx = Context {
+        gateway,
+        broker: gateway.broker()?,
+        caller,
+    };
+    to_topic(&cx, arn, request, true).await.map(drop)
+}
+
+async fn to_topic(
+    cx: &Context<'_>,
+    arn: &TopicArn,
+    request: &PublishRequest,
+    is_once: bool,
+) -> Result<PublishResponse, Failure> {
+    let topic = cx.topic(arn, "Publish").await?;
     let facts = attributes_for_publishing(&topic.row).facts();
     request.check_against(&facts)?;
-    let message = Message::new(request.outgoing(), &facts)?;
-    let published = outgoing::publish(cx, &arn, topic.clone(), &[message]).await?;
+    let mut message = Message::new(request.outgoing(), &facts)?;
+    if is_once {
+        message = message.once(topic.row.topic);
+    }
+    let published = outgoing::publish(cx, arn, topic.clone(), &[message]).await?;
     let published = published.first().ok_or_else(AwsError::internal_failure)?;
     let (message_id, sequence_number) = outgoing::answer(&topic, published);
     Ok(PublishResponse {

@@ -222,3 +222,34 @@ async fn a_delivery_queue_is_nobodys_and_what_is_for_a_deleted_queue_holds_nothi
         node.shutdown().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn what_every_node_publishes_once_arrives_once() {
+    let (_dir, nodes) = start(3).await;
+    let brokers: Vec<Broker> = nodes.iter().map(Node::broker).collect();
+    let topic = create_topic(&brokers[0], "alarms", &[]).await;
+    let queue = create_queue(&brokers[0], "told").await;
+    subscribe(&brokers[0], &topic, &queue).await;
+    for broker in &brokers {
+        broker.catch_up_catalog().await.expect("a leader");
+        let audience = broker.audience(topic.row.topic).expect("the topic");
+        for number in [1, 2] {
+            let message = Outgoing {
+                message_id: [number; 16],
+                group: String::new(),
+                deduplication: None,
+                variants: vec![format!("message {number}").into()],
+                destinations: destinations(broker, &audience).await,
+            };
+            let published = broker.publish_once(&audience.topic, &message).await;
+            assert_eq!(published.expect("a leader")[0].message_id, [number; 16][..]);
+        }
+    }
+    let mut got = receive_all(&brokers[0], &queue, 2).await;
+    got.sort();
+    assert_eq!(got, expected(&queue, 1..3));
+    assert_at_rest(&nodes, &[queue]).await;
+    for node in nodes {
+        node.shutdown().await;
+    }
+}

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{Broker, Document as _};
+use levada_types::boxed;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::engine::Engine;
@@ -18,6 +19,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(100);
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
 /// Has Flink do what is wanted of applications. Every node runs it, and one of them works.
+#[boxed]
 pub async fn work(broker: Broker, engine: Arc<Engine>) -> Infallible {
     let mut rounds = broker.catalog_rounds();
     let mut workers = JoinSet::new();

@@ -22,6 +22,7 @@ impl Broker {
     }
 
     /// Resolves when that is not `than` any more.
+    #[boxed]
     pub async fn catalog_changed(&self, than: u64) {
         self.router.catalog_changed(than).await;
     }

@@ -4,6 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use levada_types::boxed;
 use maud::html;
 use tokio::sync::Semaphore;
 
@@ -47,6 +48,7 @@ impl Console {
     }
 
     /// The page that is asked for, or what becomes of a form.
+    #[boxed]
     pub async fn answer(&self, request: &Request, documents: &dyn Documents) -> Answer {
         let path = segments(&request.path);
         let path: Vec<&str> = path.iter().map(String::as_str).collect();

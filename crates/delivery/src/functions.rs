@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_types::boxed;
 
 use crate::client::{Client, Endpoint};
 use crate::lambda::Invocation;
@@ -46,6 +47,7 @@ impl Functions {
     }
 
     /// Invokes a function, without waiting until it has finished.
+    #[boxed]
     pub async fn send(&self, invocation: &Invocation, standing: Standing) -> Report {
         let (arn, event) = (&invocation.function_arn, &invocation.payload);
         if let Some(host) = self.host(arn) {
@@ -61,6 +63,7 @@ impl Functions {
     ///
     /// # Errors
     /// It could not be invoked, or has failed; in words.
+    #[boxed]
     pub async fn answer(&self, invocation: &Invocation) -> Result<Bytes, String> {
         let (arn, event) = (&invocation.function_arn, &invocation.payload);
         if let Some(host) = self.host(arn) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use levada_broker::{Broker, RouteError, Stream};
 use levada_engine::proto::{StreamRow, StreamStatus};
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, STREAM_RETENTION_HOURS_MIN};
-use levada_types::{AccountId, Region};
+use levada_types::{AccountId, Region, boxed};
 
 use crate::rows::{DeliveryStream, Place};
 
@@ -24,6 +24,7 @@ impl DeliveryStream {
     ///
     /// # Errors
     /// The cluster does not make it.
+    #[boxed]
     pub async fn make_buffer(&self, broker: &Broker, place: &Place) -> Result<(), RouteError> {
         let row = StreamRow {
             account: place.account.to_string(),
@@ -53,6 +54,7 @@ impl DeliveryStream {
     ///
     /// # Errors
     /// This node cannot say whether it is there.
+    #[boxed]
     pub async fn buffer(
         &self,
         broker: &Broker,
@@ -67,6 +69,7 @@ impl DeliveryStream {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn drop_buffer(&self, broker: &Broker, place: &Place) -> Result<(), RouteError> {
         if let Some(buffer) = self.buffer(broker, place).await? {
             // Refused: somebody else has done it.

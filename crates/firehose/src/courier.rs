@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use levada_broker::Broker;
 use levada_delivery::{Client, Functions};
+use levada_types::boxed;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -33,6 +34,7 @@ struct Working {
 
 /// Brings what waits in delivery streams to their destinations. Every node runs it, and one of them works. `functions` is where
 /// functions run.
+#[boxed]
 pub async fn deliver(
     broker: Broker,
     stores: Stores,

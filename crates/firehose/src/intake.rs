@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::{Broker, Counted, Put, RouteError, StreamRecord};
 use levada_delivery::{RecordIntake, Report};
+use levada_types::boxed;
 use thiserror::Error;
 
 use crate::rows::{DeliveryStream, Place};
@@ -29,6 +30,7 @@ impl DeliveryStream {
     ///
     /// # Errors
     /// The catalog's leader does not answer.
+    #[boxed]
     pub async fn look_up(broker: &Broker, place: &Place) -> Result<Option<Self>, RouteError> {
         if let Some(found) = Self::find(broker, place) {
             return Ok(Some(found));
@@ -41,6 +43,7 @@ impl DeliveryStream {
     ///
     /// # Errors
     /// None of them is.
+    #[boxed]
     pub async fn put(
         broker: &Broker,
         place: &Place,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Stream};
 use levada_engine::proto::Record;
+use levada_types::boxed;
 use prost::Message;
 
 use crate::rows::{DeliveryStream, Place, Progress, SourceRow};
@@ -58,6 +59,7 @@ impl SourceRow {
     ///
     /// # Errors
     /// One of its shards has no leader that answers.
+    #[boxed]
     pub async fn begin(
         broker: &Broker,
         stream: &Stream,

@@ -1,7 +1,7 @@
 //! How things stand with a delivery stream, for people.
 
 use levada_broker::{Broker, RouteError};
-use levada_types::{AccountId, Region};
+use levada_types::{AccountId, Region, boxed};
 
 use crate::destination::Destination;
 use crate::rows::{DeliveryStream, Place, Progress, Refusal};
@@ -45,6 +45,7 @@ pub struct Leaving {
 
 impl Standing {
     /// Of all delivery streams of an account in a region, behind a name.
+    #[boxed]
     pub async fn all(
         broker: &Broker,
         account: AccountId,
@@ -69,6 +70,7 @@ impl Standing {
     }
 
     /// Of one delivery stream, if it is there.
+    #[boxed]
     pub async fn of(broker: &Broker, place: &Place) -> Option<Self> {
         let row = DeliveryStream::find(broker, place)?;
         let (progress, _) = Progress::find(broker, place);

@@ -7,6 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use levada_types::boxed;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
 use object_store::path::Path;
 use object_store::{
@@ -151,6 +152,7 @@ impl Stores {
     ///
     /// # Errors
     /// What the store says, or why it cannot be asked; or the object is longer.
+    #[boxed]
     pub async fn get(
         &self,
         bucket: &str,

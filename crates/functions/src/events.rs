@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Broker, Queue, ReceiveOptions, ReceivedMessage, RouteError};
 use levada_engine::proto::{CreateQueue, NewMessage};
-use levada_types::{QueueName, Receipt, Region};
+use levada_types::{QueueName, Receipt, Region, boxed};
 use levada_wire::lambda::LATEST;
 use prost::Message;
 use serde_json::{Value, json};
@@ -103,6 +103,7 @@ impl Homes {
     ///
     /// # Errors
     /// The cluster does not take it.
+    #[boxed]
     pub async fn keep_event(
         &self,
         place: &Place,
@@ -132,6 +133,7 @@ impl Homes {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn forget_events(&self, place: &Place) -> Result<(), RouteError> {
         if let Some(queue) = queue_of(&self.broker, place) {
             // Refused: somebody else has done it.

@@ -149,6 +149,7 @@ impl Homes {
     ///
     /// # Errors
     /// There are too many workers, or the function's home does not answer.
+    #[boxed]
     pub async fn next(&self, place: &Place, word: Word) -> Result<Option<Job>, RouteError> {
         let place = place.to_string();
         if self.is_here(&place) {

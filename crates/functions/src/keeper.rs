@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use levada_types::boxed;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -38,6 +39,7 @@ struct Working {
 }
 
 /// Gives functions what queues, streams and callers have for them. Every node runs it, and works for the functions whose home it is.
+#[boxed]
 pub async fn work(homes: Homes, front: Arc<dyn Front>) -> Infallible {
     let mut rounds = homes.broker.catalog_rounds();
     let mut rows = Rows::default();

@@ -1,7 +1,7 @@
 //! What people want to know of a function and of what it is given.
 
 use levada_broker::{Broker, RouteError};
-use levada_types::QueueId;
+use levada_types::{QueueId, boxed};
 
 use crate::checkpoint::Checkpoint;
 use crate::home::{Standing, ask_standing};
@@ -31,6 +31,7 @@ pub struct SourceView {
 
 impl Overview {
     /// That of a function.
+    #[boxed]
     pub async fn of(broker: &Broker, place: &Place, function: Function) -> Self {
         let name = place.to_string();
         let mut mappings = Mapping::of(broker, place.account, &place.region);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Broker, Document, RouteError};
-use levada_types::{AccountId, Region, Timestamp};
+use levada_types::{AccountId, Region, Timestamp, boxed};
 use levada_wire::lambda::FunctionName;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -315,6 +315,7 @@ impl Mapping {
     ///
     /// # Errors
     /// One of the shards has no leader that answers.
+    #[boxed]
     pub async fn find_starts(&mut self, broker: &Broker) -> Result<(), RouteError> {
         let since = match self.start {
             Start::Horizon => return Ok(()),

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
+use levada_types::boxed;
 
 use levada_analytics::Engine;
 use levada_broker::{Broker, RouteError};
@@ -116,6 +117,7 @@ impl Gateway {
     }
 
     /// Puts what the audit log writes down into its stream, if it has one. Runs as long as the gateway; a second call ends at once.
+    #[boxed]
     pub async fn send_events(&self) {
         let events = self
             .events

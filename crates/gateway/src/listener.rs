@@ -65,6 +65,7 @@ impl std::fmt::Debug for Port {
 }
 
 /// Opens the port of plain text and begins to answer.
+#[boxed]
 pub async fn listen(address: SocketAddr, gateway: Arc<Gateway>) -> io::Result<Listening> {
     let listener = TcpListener::bind(address).await?;
     let local_address = listener.local_addr()?;

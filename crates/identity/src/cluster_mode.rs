@@ -75,6 +75,7 @@ fn judge(
 impl Identity {
     /// Finds out which mode holds, and has the cluster keep it. Nobody is let in before: this node's copy of the catalog may be from
     /// a time when more were. Answers whether the cluster keeps it; while it is being upgraded it cannot.
+    #[boxed]
     pub async fn settle(&self, now_ms: u64) -> bool {
         loop {
             match self.try_settle(now_ms).await {
@@ -117,6 +118,7 @@ impl Identity {
     }
 
     /// Waits until it is known which mode holds.
+    #[boxed]
     pub async fn settled(&self) {
         self.settled.wait().await;
     }

@@ -241,6 +241,7 @@ impl Identity {
     }
 
     /// Asks again and again whether this node's copy of the catalog is current. Runs as long as the node.
+    #[boxed]
     pub async fn stay_current(&self) {
         loop {
             let began = Instant::now();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_types::{QueueId, Timestamp};
+use levada_types::{QueueId, Timestamp, boxed};
 use tokio::task::JoinSet;
 
 use crate::alarms::{Actions, Pace, evaluate_all};
@@ -28,6 +28,7 @@ struct Before {
 }
 
 /// Brings each minute's figures to the home of all metrics, and does the home's work where this node is it.
+#[boxed]
 pub async fn work(metrics: Metrics, actions: Arc<dyn Actions>) -> Infallible {
     let quick = look_quickly(metrics.clone(), Arc::clone(&actions));
     futures::join!(work_by_minute(metrics, actions), quick).0

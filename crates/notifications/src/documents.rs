@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use levada_types::boxed;
 use levada_wire::sqs::StoredMessage;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
@@ -66,6 +67,7 @@ impl DocumentSigner {
     }
 
     /// Signs a message if its receiver gets a document that has no signature yet. It stays unsigned if that fails.
+    #[boxed]
     pub async fn sign(&self, message: &mut StoredMessage) {
         if !message.lacks_signature() {
             return;

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use levada_broker::{Audience, Broker, Counted, Outgoing, PublishError, RouteError, Topic};
 use levada_engine::proto::Published;
+use levada_types::boxed;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 use levada_wire::message::{StoredMessage, StoredNotification, Uuid};
 use levada_wire::sns::{self, Messages, SnsError, TopicAttributes, TopicFacts};
@@ -92,6 +93,7 @@ impl Publisher<'_> {
     ///
     /// # Errors
     /// [`PublishError::Stale`] if the topic changed during every attempt.
+    #[boxed]
     pub async fn publish(
         &self,
         topic: u64,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Broker, Put, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
-use levada_types::Region;
 use levada_types::limits::MAX_RECORD_SIZE_KIB_MIN;
+use levada_types::{Region, boxed};
 
 use crate::limits::SPARE_HOURS;
 use crate::rows::{Place, VideoStream};
@@ -88,6 +88,7 @@ impl VideoStream {
     ///
     /// # Errors
     /// The cluster does not make it.
+    #[boxed]
     pub async fn make_log(&self, broker: &Broker, place: &Place) -> Result<(), RouteError> {
         let row = StreamRow {
             account: place.account.to_string(),
@@ -117,6 +118,7 @@ impl VideoStream {
     ///
     /// # Errors
     /// This node cannot say.
+    #[boxed]
     pub async fn is_ready(&self, broker: &Broker, place: &Place) -> Result<bool, RouteError> {
         Ok(self.find_log(broker, place).await?.is_some())
     }
@@ -139,6 +141,7 @@ impl VideoStream {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn keep_for(&self, broker: &Broker, place: &Place) -> Result<(), RouteError> {
         for _ in 0..ATTEMPTS_MAX {
             let Some(log) = self.find_log(broker, place).await? else {
@@ -164,6 +167,7 @@ impl VideoStream {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn drop_log(&self, broker: &Broker, place: &Place) -> Result<(), RouteError> {
         if let Some(log) = self.find_log(broker, place).await? {
             // Refused: somebody else has done it.

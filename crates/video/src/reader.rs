@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use levada_broker::RouteError;
 use levada_engine::proto::{Record, ShardRow};
-use levada_types::Timestamp;
+use levada_types::{Timestamp, boxed};
 use thiserror::Error;
 
 use crate::Videos;
@@ -84,6 +84,7 @@ impl Videos {
     ///
     /// # Errors
     /// This node cannot say.
+    #[boxed]
     pub async fn open(&self, place: &Place) -> Result<Option<Recording>, RouteError> {
         let Some(row) = VideoStream::look_up(self.broker(), place).await? else {
             return Ok(None);
@@ -127,6 +128,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn places(&self) -> Result<Range<u64>, RouteError> {
         Ok(self.look().await?.places)
     }
@@ -135,6 +137,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn latest(&self, count: usize) -> Result<Vec<Fragment>, RouteError> {
         let mut look = self.look().await?;
         let Range { start, end } = look.places;
@@ -146,6 +149,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn find(&self, number: FragmentNumber) -> Result<Option<Fragment>, RouteError> {
         let mut look = self.look().await?;
         let places = look.places.clone();
@@ -167,6 +171,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn place_behind(&self, number: FragmentNumber) -> Result<u64, RouteError> {
         if let Some(found) = self.find(number).await? {
             return Ok(found.place + 1);
@@ -181,6 +186,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn place_at(&self, clock: Clock, at_ms: u64) -> Result<u64, RouteError> {
         let mut look = self.look().await?;
         let end = look.places.end;
@@ -210,6 +216,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer.
+    #[boxed]
     pub async fn range(
         &self,
         span: Span,
@@ -241,6 +248,7 @@ impl Recording {
     ///
     /// # Errors
     /// The cluster does not answer, or the video stream is gone.
+    #[boxed]
     pub async fn next(&self, place: u64, wait: Duration) -> Result<Option<Fragment>, RouteError> {
         let broker = self.videos.broker();
         let read = broker.await_shard(&self.log.entries, place, 1, 1, wait);
@@ -253,6 +261,7 @@ impl Recording {
     ///
     /// # Errors
     /// It has expired, or the cluster does not give it now.
+    #[boxed]
     pub async fn header(&self, fragment: &Fragment) -> Result<Bytes, ReadError> {
         let position = fragment.header_id();
         let mut found = self.read(&self.log.bytes, position, 1).await?;
@@ -276,6 +285,7 @@ impl Recording {
     ///
     /// # Errors
     /// It has expired, or the cluster does not give it now.
+    #[boxed]
     pub async fn cluster(&self, fragment: &Fragment) -> Result<Bytes, ReadError> {
         let mut parts = self.parts(fragment);
         let first = parts.next().await?.unwrap_or_default();
@@ -335,6 +345,7 @@ impl Parts {
     ///
     /// # Errors
     /// It has expired, or the cluster does not give it now.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, ReadError> {
         while self.read.is_empty() && self.next <= self.last {
             let recording = &self.recording;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use levada_broker::RouteError;
+use levada_types::boxed;
 use prost::Message as _;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -83,6 +84,7 @@ impl Recorder {
     ///
     /// # Errors
     /// The cluster does not say what that is.
+    #[boxed]
     pub async fn new(recording: Recording) -> Result<Self, RecordError> {
         let newest = recording.latest(1).await?.pop();
         Ok(Self {
@@ -115,6 +117,7 @@ impl Recorder {
     ///
     /// # Errors
     /// It is too long, or the cluster does not take it.
+    #[boxed]
     pub async fn header(&mut self, bytes: Bytes) -> Result<(), RecordError> {
         if bytes.len() > HEADER_BYTES_MAX {
             return Err(RecordError::HeaderTooLong);
@@ -140,6 +143,7 @@ impl Recorder {
     ///
     /// # Errors
     /// There was no header, or the cluster does not take it anew.
+    #[boxed]
     pub async fn begin(
         &mut self,
         producer_ms: u64,
@@ -171,6 +175,7 @@ impl Recorder {
     ///
     /// # Errors
     /// None is open, or the cluster does not take them.
+    #[boxed]
     pub async fn write(&mut self, mut data: Bytes) -> Result<(), RecordError> {
         while !data.is_empty() {
             let open = self.open.as_mut().ok_or(RecordError::NoHeader)?;
@@ -204,6 +209,7 @@ impl Recorder {
     ///
     /// # Errors
     /// None is open, or the cluster does not take it: then no reader finds it.
+    #[boxed]
     pub async fn keep(&mut self, end: End) -> Result<Fragment, RecordError> {
         self.put_part().await?;
         let open = self.open.take().ok_or(RecordError::NoHeader)?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Broker, Document, RouteError};
-use levada_types::{AccountId, Region};
+use levada_types::{AccountId, Region, boxed};
 use serde::{Deserialize, Serialize};
 
 levada_types::place!(
@@ -76,6 +76,7 @@ impl VideoStream {
     ///
     /// # Errors
     /// The catalog's leader does not answer.
+    #[boxed]
     pub async fn look_up(broker: &Broker, place: &Place) -> Result<Option<Self>, RouteError> {
         if let Some(found) = Self::find(broker, place) {
             return Ok(Some(found));

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use levada_types::boxed;
 use tokio::sync::{OwnedMutexGuard, watch};
 
 use crate::Videos;
@@ -46,6 +47,7 @@ impl std::fmt::Debug for Session {
 
 impl Videos {
     /// Takes over from the connection that sends to a stream by this node, if there is one. Waits until that has ended.
+    #[boxed]
     pub async fn begin_session(&self, place: &Place) -> Session {
         let (ended, receiver) = watch::channel(());
         let turn = {
@@ -87,6 +89,7 @@ impl Videos {
 
 impl Session {
     /// Resolves when a later connection wants to take over.
+    #[boxed]
     pub async fn displaced(&mut self) {
         // Or the sender is dropped, which means the same.
         let _ = self.ended.changed().await;

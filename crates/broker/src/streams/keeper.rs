@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use levada_engine::proto::{ShardRow, StreamQueueRow, StreamQueueStart, StreamRow, StreamStatus};
 use levada_engine::replaced_shards;
 use levada_router::{RouteError, Router};
-use levada_types::Timestamp;
+use levada_types::{Timestamp, boxed};
 
 use super::on_demand::Watch;
 use super::reshard::{steps_towards, with_children};
@@ -22,6 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// Runs until the process ends. Streams in on-demand mode are measured once in each window.
+#[boxed]
 pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
     let router = broker.router.clone();
     let mut rounds = router.catalog_rounds();

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use levada_engine::proto::CatalogRefusal;
 use levada_router::RouteError;
-use levada_types::Timestamp;
 use levada_types::limits::CONFIRMATION_TOKEN_MS;
+use levada_types::{Timestamp, boxed};
 
 use crate::Broker;
 
@@ -18,6 +18,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const PENDING_MAX: usize = 256;
 
 /// Runs until the process ends.
+#[boxed]
 pub async fn keep_topics(broker: Broker) {
     let mut rounds = broker.router.catalog_rounds();
     loop {

@@ -17,6 +17,7 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::TrySendError;
+use levada_types::boxed;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use tokio::net::TcpStream;
@@ -233,6 +234,7 @@ impl Client {
     }
 
     /// Connects to the host and port of a URL, for another protocol than HTTP.
+    #[boxed]
     pub async fn dial(
         &self,
         endpoint: &Endpoint,
@@ -249,15 +251,17 @@ impl Client {
     }
 
     /// Sends a request and reads its answer. Dropping the future closes the connection.
-    pub async fn call(&self, call: Call<'_>) -> Result<Answer, CallError> {
+    #[boxed]
+    pub async fn call<'a>(&'a self, call: Call<'a>) -> Result<Answer, CallError> {
         let time = self.0.attempt_time;
         self.call_within(call, time, ANSWER_BYTES_MAX).await
     }
 
     /// The same with other limits of time and of the answer, for programs that work on what they get.
-    pub async fn call_within(
-        &self,
-        call: Call<'_>,
+    #[boxed]
+    pub async fn call_within<'a>(
+        &'a self,
+        call: Call<'a>,
         limit: Duration,
         answer_bytes_max: usize,
     ) -> Result<Answer, CallError> {

@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, header};
 use http_body_util::BodyExt as _;
 use levada_identity::Principal;
-use levada_types::{AccountId, Region};
+use levada_types::{AccountId, Region, boxed};
 use serde_json::Value;
 
 use crate::caller::Caller;
@@ -126,6 +126,7 @@ impl<'a> Desk<'a> {
     ///
     /// # Errors
     /// The view's refusal, or that the visitor may not have it.
+    #[boxed]
     pub async fn ask(&self, view: &str, question: &Value) -> Result<Value, Refused> {
         let is_shown =
             |known: &&str| view == *known || (known.ends_with('/') && view.starts_with(known));
@@ -170,6 +171,7 @@ impl<'a> Desk<'a> {
     ///
     /// # Errors
     /// AWS's refusal.
+    #[boxed]
     pub async fn call(
         &self,
         target: &str,

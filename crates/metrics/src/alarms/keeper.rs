@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use levada_broker::{DocumentError, RouteError};
-use levada_types::{AccountId, Region};
+use levada_types::{AccountId, Region, boxed};
 use serde_json::json;
 
 use super::evaluate::{FURTHER, Rule, state_of};
@@ -142,6 +142,7 @@ async fn look_at(
 /// # Errors
 ///
 /// The home of the alarm did not answer.
+#[boxed]
 pub async fn tell_of_alarm(
     metrics: &Metrics,
     actions: &dyn Actions,

@@ -24,6 +24,7 @@ use crate::certificates;
 use crate::replays::carry_out_replays;
 use levada_broker::Broker;
 use levada_delivery::Couriers;
+use levada_types::boxed;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
@@ -79,6 +80,7 @@ impl Deliveries {
     }
 
     /// Claims no more messages, gives running attempts a moment to finish, and puts the rest back for the next leader.
+    #[boxed]
     pub async fn stop(mut self) {
         self.stop.cancel();
         if let Err(error) = (&mut self.workers).await {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::MessageSigner;
 use levada_delivery::{SignatureVersion, Signer, SigningError};
+use levada_types::boxed;
 use tracing::error;
 
 /// The key's directory, below the data directory.
@@ -16,6 +17,7 @@ pub struct NodeSigner(Arc<Signer>);
 
 impl NodeSigner {
     /// Reads the node's key, or creates one, which takes up to some seconds.
+    #[boxed]
     pub async fn open(data_dir: &Path) -> Result<Self, SigningError> {
         let directory = data_dir.join(DIRECTORY);
         let opened = tokio::task::spawn_blocking(move || Signer::open(&directory)).await;

@@ -2,14 +2,19 @@
 
 /// Two small digits for each byte.
 pub fn hex(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let digit = |n: u8| DIGITS[usize::from(n)];
     let mut digits = vec![0; bytes.len() * 2];
-    let (pairs, _) = digits.as_chunks_mut();
-    for ([high, low], byte) in pairs.iter_mut().zip(bytes) {
-        (*high, *low) = (digit(byte >> 4), digit(byte & 15));
-    }
+    write_hex(bytes, &mut digits);
     String::from_utf8(digits).unwrap_or_default()
+}
+
+/// The same into room for twice as many digits as there are bytes.
+#[inline]
+pub fn write_hex(bytes: &[u8], digits: &mut [u8]) {
+    // Without a table, so that the compiler vectorises it.
+    let digit = |n: u8| n + b'0' + u8::from(n > 9) * (b'a' - b'0' - 10);
+    for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(bytes) {
+        *pair = [digit(byte >> 4), digit(byte & 15)];
+    }
 }
 
 /// The bytes of an even number of digits, small or large.

@@ -18,7 +18,7 @@ pub mod time;
 /// that it awaits, is compiled again in each of those crates.
 pub use async_recursion::async_recursion as boxed;
 pub use attribute::{AttributeValue, Item};
-pub use hex::{from_hex, hex};
+pub use hex::{from_hex, hex, write_hex};
 pub use ids::{LogId, NodeId, PartitionId, QueueId, Receipt};
 pub use names::{AccountId, QueueArn, QueueName, Region, is_fifo_or_standard_name};
 pub use number::Number;

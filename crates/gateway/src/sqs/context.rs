@@ -45,17 +45,16 @@ impl Context<'_> {
     /// A queue, if the caller may do this to it.
     pub(super) async fn authorized(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
         let access = &self.gateway.access;
-        if access.is_free(self.caller, queue.account, policy_of(&queue)) {
+        if access.is_free(self.caller, queue.account, policy_of(&queue))
+            || self.check(&queue).is_ok()
+        {
             return Ok(queue);
         }
         // Boxed: otherwise every request's future would be as large as this one.
-        Box::pin(self.judged(queue)).await
+        Box::pin(self.judged_anew(queue)).await
     }
 
-    async fn judged(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
-        if self.check(&queue).is_ok() {
-            return Ok(queue);
-        }
+    async fn judged_anew(&self, queue: Arc<Queue>) -> Result<Arc<Queue>, Failure> {
         // Another node may have just changed the policy: it is evaluated again on the current catalog.
         self.broker.catch_up_catalog().await?;
         let (account, region) = (queue.account, &queue.region);

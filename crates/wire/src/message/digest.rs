@@ -16,8 +16,6 @@ use crate::protocol::xml::Plain;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Md5(pub [u8; 16]);
 
-const HEX: &[u8; 16] = b"0123456789abcdef";
-
 impl Md5 {
     /// Of some bytes.
     pub fn of(bytes: &[u8]) -> Self {
@@ -31,10 +29,7 @@ impl Md5 {
 
     fn with_hex<R>(self, f: impl FnOnce(&str) -> R) -> R {
         let mut text = [0; 32];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
-            pair[0] = HEX[usize::from(byte >> 4)];
-            pair[1] = HEX[usize::from(byte & 15)];
-        }
+        levada_types::write_hex(&self.0, &mut text);
         f(std::str::from_utf8(&text).unwrap_or_default())
     }
 }

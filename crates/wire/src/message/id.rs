@@ -5,8 +5,6 @@ use std::fmt;
 /// Characters of a UUID.
 const UUID_LEN: usize = 36;
 
-const HEX: &[u8; 16] = b"0123456789abcdef";
-
 /// A UUID of version 4.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Uuid(pub [u8; 16]);
@@ -27,14 +25,13 @@ impl Uuid {
     /// 8-4-4-4-12 small hexadecimal digits.
     pub fn text(self) -> UuidText {
         let mut text = [b'-'; UUID_LEN];
-        let mut at = 0;
-        for (n, byte) in self.0.into_iter().enumerate() {
-            if matches!(n, 4 | 6 | 8 | 10) {
-                at += 1;
-            }
-            text[at] = HEX[usize::from(byte >> 4)];
-            text[at + 1] = HEX[usize::from(byte & 15)];
-            at += 2;
+        let mut digits = [0; 32];
+        levada_types::write_hex(&self.0, &mut digits);
+        for (dashes, group) in [0..8, 8..12, 12..16, 16..20, 20..32]
+            .into_iter()
+            .enumerate()
+        {
+            text[dashes..][group.clone()].copy_from_slice(&digits[group]);
         }
         UuidText(text)
     }

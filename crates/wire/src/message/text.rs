@@ -7,13 +7,13 @@ pub(crate) const VALID_CHARACTERS: &str =
 /// Whether every character is one that a message may hold: `#x9 #xA #xD #x20-#xD7FF #xE000-#xFFFD
 /// #x10000-#x10FFFF`.
 pub(crate) fn is_message_text(text: &str) -> bool {
-    let bytes = text.as_bytes();
-    // U+FFFE and U+FFFF are EF BF BE and EF BF BF.
-    let mut allowed = true;
-    for &b in bytes {
-        allowed &= b >= 0x20 || b == b'\t' || b == b'\n' || b == b'\r';
+    // One pass without a branch, which the compiler vectorises. U+FFFE and U+FFFF are EF BF BE and EF BF BF.
+    let (mut allowed, mut has_ef) = (true, false);
+    for b in text.bytes() {
+        allowed &= (b >= 0x20) | (b == b'\t') | (b == b'\n') | (b == b'\r');
+        has_ef |= b == 0xEF;
     }
-    allowed && !(bytes.contains(&0xEF) && (text.contains('\u{FFFE}') || text.contains('\u{FFFF}')))
+    allowed && !(has_ef && (text.contains('\u{FFFE}') || text.contains('\u{FFFF}')))
 }
 
 /// A decimal number, with a sign, a fraction and an exponent if need be. Any number of digits.

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use http::header::CONTENT_LENGTH;
 use http::{HeaderMap, Method, Uri};
 
 /// A request, as far as a signature covers it.
@@ -21,7 +22,7 @@ pub struct Signed<'a> {
 
 impl Signed<'_> {
     /// The canonical request, with `host` as the host that the client called.
-    pub(super) fn canonical(&self, signed_headers: &str, host: &str, body_hash: &str) -> String {
+    pub(super) fn canonical(&self, signed_headers: &str, host: &str, body_hash: &[u8]) -> Vec<u8> {
         let mut text = String::with_capacity(512);
         text.push_str(self.method.as_str());
         text.push('\n');
@@ -29,47 +30,46 @@ impl Signed<'_> {
         text.push('\n');
         write_query(&mut text, self.uri.query().unwrap_or(""));
         text.push('\n');
+        let mut text = text.into_bytes();
         for name in signed_headers.split(';') {
-            text.push_str(name);
-            text.push(':');
+            text.extend_from_slice(name.as_bytes());
+            text.push(b':');
             self.write_header(&mut text, name, host);
-            text.push('\n');
+            text.push(b'\n');
         }
-        text.push('\n');
-        text.push_str(signed_headers);
-        text.push('\n');
-        text.push_str(body_hash);
+        for line in [signed_headers.as_bytes(), body_hash] {
+            text.push(b'\n');
+            text.extend_from_slice(line);
+        }
         text
     }
 
     /// The values of a header, in the order in which they came.
-    fn write_header(&self, text: &mut String, name: &str, host: &str) {
+    fn write_header(&self, text: &mut Vec<u8>, name: &str, host: &str) {
         match name {
             // HTTP/2 has it by another name, and some clients sign it by that.
-            "host" | ":authority" => return text.push_str(host),
+            "host" | ":authority" => return text.extend_from_slice(host.as_bytes()),
             // A proxy may have sent the body on in pieces.
-            "content-length" if !self.headers.contains_key(name) => {
-                let _ = write!(text, "{}", self.body.len());
-                return;
+            "content-length" if !self.headers.contains_key(CONTENT_LENGTH) => {
+                return text.extend(self.body.len().to_string().bytes());
             }
             _ => {}
         }
         for (n, value) in self.headers.get_all(name).iter().enumerate() {
             if n > 0 {
-                text.push(',');
+                text.push(b',');
             }
-            if !value.as_bytes().iter().any(u8::is_ascii_whitespace)
-                && let Ok(value) = value.to_str()
-            {
-                text.push_str(value);
+            let value = value.as_bytes();
+            if value.iter().fold(true, |all, b| all & b.is_ascii_graphic()) {
+                text.extend_from_slice(value);
                 continue;
             }
-            let value = String::from_utf8_lossy(value.as_bytes());
+            let value = String::from_utf8_lossy(value);
             for (n, word) in value.split_ascii_whitespace().enumerate() {
                 if n > 0 {
-                    text.push(' ');
+                    text.push(b' ');
                 }
-                text.push_str(word);
+                text.extend_from_slice(word.as_bytes());
             }
         }
     }

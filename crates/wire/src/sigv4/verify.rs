@@ -5,10 +5,11 @@
 
 use std::borrow::Cow;
 
-use http::{HeaderMap, Uri, header};
+use http::{HeaderMap, HeaderName, Uri, header};
 use levada_types::calendar::BasicTime;
-use levada_types::{Region, from_hex, hex};
+use levada_types::{Region, write_hex};
 use ring::{digest, hmac};
+use subtle::ConstantTimeEq as _;
 
 use super::{ALGORITHM, Signature, Signed};
 use crate::error::AwsError;
@@ -19,11 +20,11 @@ const SKEW_SECS_MAX: i64 = 900;
 const EXPIRES_SECS_MAX: i64 = 604_800;
 /// `YYYYMMDD`, which a time begins with.
 const DAY_LEN: usize = 8;
-const DATE: &str = "x-amz-date";
-const TOKEN: &str = "x-amz-security-token";
+const DATE: HeaderName = HeaderName::from_static("x-amz-date");
+const TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
 /// What a header changes that nobody has signed: whom the request is for.
-const TARGET: &str = "x-amz-target";
-const BODY_HASH: &str = "x-amz-content-sha256";
+const TARGET: HeaderName = HeaderName::from_static("x-amz-target");
+const BODY_HASH: HeaderName = HeaderName::from_static("x-amz-content-sha256");
 /// What clients sign in the place of a body that they do not know yet.
 const UNKNOWN_BODIES: [&str; 2] = ["UNSIGNED-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"];
 
@@ -43,23 +44,26 @@ impl Signature {
     /// AWS's answer to what is wrong.
     pub fn terms(&self, uri: &Uri, headers: &HeaderMap, now: BasicTime) -> Result<Terms, AwsError> {
         let in_query = |wanted: &str| {
-            let mut pairs = form_urlencoded::parse(uri.query().unwrap_or("").as_bytes());
+            let mut pairs = form_urlencoded::parse(uri.query()?.as_bytes());
             pairs.find_map(|(name, value)| (name == wanted).then(|| value.into_owned()))
         };
-        let in_header = |name: &str| {
+        let in_header = |name: HeaderName| {
             let value = headers.get(name)?;
             Some(String::from_utf8_lossy(value.as_bytes()).trim().to_owned())
         };
         if !self.presigned && in_query("X-Amz-Signature").is_some() {
             return Err(AwsError::wrong_signature(""));
         }
-        let is_signed = |name: &str| self.signed_headers.split(';').any(|signed| signed == name);
+        let is_signed = |name: &str| {
+            let mut all = self.signed_headers.as_bytes().split(|b| *b == b';');
+            all.any(|signed| signed == name.as_bytes())
+        };
         if !is_signed("host") && !is_signed(":authority") {
             return Err(AwsError::wrong_signature(
                 "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.",
             ));
         }
-        if headers.contains_key(TARGET) && !is_signed(TARGET) {
+        if !is_signed(TARGET.as_str()) && headers.contains_key(TARGET) {
             return Err(AwsError::wrong_signature(
                 "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
             ));
@@ -67,7 +71,7 @@ impl Signature {
         let written = if self.presigned {
             in_query("X-Amz-Date")
         } else {
-            in_header(DATE).or_else(|| in_header(header::DATE.as_str()))
+            in_header(DATE).or_else(|| in_header(header::DATE))
         };
         let Some(written) = written.filter(|written| !written.is_empty()) else {
             return Err(AwsError::incomplete_signature(if self.presigned {
@@ -140,46 +144,63 @@ impl Signature {
             let mut unknown = UNKNOWN_BODIES.into_iter();
             unknown.find(|words| said.as_bytes() == words.as_bytes())
         });
-        let body_hash = match unknown {
-            Some(words) => words.to_owned(),
-            None => hex(digest::digest(&digest::SHA256, request.body).as_ref()),
-        };
-        // Clients write small letters.
-        let is_small = !self.signature.bytes().any(|b| b.is_ascii_uppercase());
-        let given = from_hex(self.signature.as_bytes()).filter(|_| is_small);
-        let given = given.unwrap_or_default();
+        let hashed = digits(digest::digest(&digest::SHA256, request.body).as_ref());
+        let body_hash = unknown.map_or(&hashed[..], str::as_bytes);
         let mut expected = None;
         for host in hosts {
-            let canonical = request.canonical(&self.signed_headers, host, &body_hash);
-            let canonical_hash =
-                hex(digest::digest(&digest::SHA256, canonical.as_bytes()).as_ref());
-            let (date, region, service) = (&*self.date, &*self.region, &*self.service);
-            let to_sign = [
-                ALGORITHM,
-                "\n",
-                &terms.time,
-                "\n",
-                date,
-                "/",
-                region,
-                "/",
-                service,
-                "/aws4_request\n",
-                &canonical_hash,
-            ]
-            .concat();
-            let is_right = hmac::verify(&key.0, to_sign.as_bytes(), &given).is_ok();
-            if is_right && said.is_none_or(|said| said.as_bytes() == body_hash.as_bytes()) {
+            let canonical = request.canonical(&self.signed_headers, host, body_hash);
+            let to_sign = self.string_to_sign(&terms.time, &canonical);
+            let right = digits(hmac::sign(&key.0, &to_sign).as_ref());
+            if is_same(&right, self.signature.as_bytes())
+                && said.is_none_or(|said| said.as_bytes() == body_hash)
+            {
                 return Ok(());
             }
-            expected.get_or_insert((canonical, to_sign));
+            expected.get_or_insert([canonical, to_sign]);
         }
-        let (canonical, to_sign) = expected.unwrap_or_default();
+        let expected = expected.unwrap_or_default();
+        let [canonical, to_sign] = expected
+            .each_ref()
+            .map(|text| String::from_utf8_lossy(text));
         Err(AwsError::wrong_signature(format!(
             "{}\n\nThe Canonical String for this request should have been\n'{canonical}'\n\nThe String-to-Sign should have been\n'{to_sign}'\n",
             AwsError::signature_does_not_match().message
         )))
     }
+
+    fn string_to_sign(&self, time: &str, canonical: &[u8]) -> Vec<u8> {
+        let mut text = Vec::with_capacity(192);
+        for (part, end) in [
+            (ALGORITHM, b'\n'),
+            (time, b'\n'),
+            (&self.date, b'/'),
+            (&self.region, b'/'),
+            (&self.service, b'/'),
+            ("aws4_request", b'\n'),
+        ] {
+            text.extend_from_slice(part.as_bytes());
+            text.push(end);
+        }
+        text.extend(digits(digest::digest(&digest::SHA256, canonical).as_ref()));
+        text
+    }
+}
+
+/// A SHA-256 in small hexadecimal digits.
+fn digits(hash: &[u8]) -> [u8; 64] {
+    let mut digits = [0; 64];
+    write_hex(hash, &mut digits);
+    digits
+}
+
+/// How long it takes does not tell how much of a signature is right.
+fn is_same(right: &[u8; 64], given: &[u8]) -> bool {
+    let words = |digits: &[u8; 64]| -> [u64; 8] {
+        std::array::from_fn(|n| u64::from_ne_bytes(digits.as_chunks().0[n]))
+    };
+    given
+        .try_into()
+        .is_ok_and(|given| words(right).ct_eq(&words(given)).into())
 }
 
 /// For how many seconds a URL is signed.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A policy's statements.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +19,12 @@ impl Statements {
     /// All of them.
     pub fn iter(&self) -> impl Iterator<Item = &Value> {
         self.0.iter().map(|(_, statement)| statement)
+    }
+
+    /// The text of the policy.
+    pub fn document(&self) -> String {
+        let statements: Vec<&Value> = self.iter().collect();
+        json!({ "Version": "2012-10-17", "Id": "default", "Statement": statements }).to_string()
     }
 
     /// Adds one, unless there is one of that id. Whether it was added.

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use http::request::Parts;
-use http::{HeaderMap, HeaderName, Method, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
 use levada_identity::AuthMode;
@@ -123,9 +123,6 @@ pub(crate) fn name_of(path: &str) -> Option<&str> {
 
 /// The outbox, or an entry of it, if that is what is asked for by GET: for people, and for tests that look for a mail.
 pub(crate) async fn view(gateway: &Gateway, peer: SocketAddr, head: &Parts) -> Option<Answer> {
-    if head.method != Method::GET && head.method != Method::HEAD {
-        return None;
-    }
     if let Some(page) = gateway.page(head.uri.path()) {
         return Some(match may_not_read(gateway, peer, head).await {
             Some(refusal) => refusal,

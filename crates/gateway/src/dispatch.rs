@@ -92,11 +92,13 @@ async fn answer_to(
         return Box::pin(console::answer(gateway, connection, peer, &head, body)).await;
     }
     if pages::is_reading(&head.method)
-        && let Some(page) = sns::certificate_page(gateway, head.uri.path()).await
+        && let Some(page) = Box::pin(sns::certificate_page(gateway, head.uri.path())).await
     {
         return page;
     }
-    if let Some(view) = admin_access::view(gateway, peer, &head).await {
+    if pages::is_reading(&head.method)
+        && let Some(view) = Box::pin(admin_access::view(gateway, peer, &head)).await
+    {
         return view;
     }
     let body_room = connection.body_room(&gateway.bodies, is_h2);
@@ -107,15 +109,15 @@ async fn answer_to(
         let callers = admin_access::callers_of(&gateway.options, name, &head.headers);
         return match admin_access::refusal(callers, peer, &head.headers) {
             Some(refusal) => answer::closing(refusal),
-            None => operate(gateway, peer, &head, name, body, body_room).await,
+            None => Box::pin(operate(gateway, peer, &head, name, body, body_room)).await,
         };
     }
     if store_events::is_for(head.uri.path()) {
         return Box::pin(store_events::answer(gateway, &head, body, body_room)).await;
     }
     if function_urls::is_for(head.uri.path()) {
-        let address = Some(peer.ip().to_canonical().to_string());
-        let answered = function_urls::answer(gateway, &head, body, body_room, address);
+        let from = (peer.ip(), connection.terms().is_tls);
+        let answered = function_urls::answer(gateway, &head, body, body_room, from);
         return Box::pin(answered).await;
     }
     let begun = Instant::now();
@@ -285,7 +287,7 @@ async fn call(
             .await
             .map(|r| r.encode(protocol, request_id.as_str())),
         (Ok(Call::DynamoDb(request)), Ok(caller)) => {
-            match dynamodb::call(gateway, &caller, *request).await {
+            match Box::pin(dynamodb::call(gateway, &caller, *request)).await {
                 Ok(encoded) => match room.wait_for(encoded.len()).await {
                     Ok(taken) => {
                         share = taken;
@@ -297,7 +299,7 @@ async fn call(
             }
         }
         (Ok(Call::Kinesis(request)), Ok(caller)) => {
-            match kinesis::call(gateway, &caller, request, protocol).await {
+            match Box::pin(kinesis::call(gateway, &caller, request, protocol)).await {
                 Ok(Answered::Stream(frames)) => {
                     gateway.metrics().count(slot, Outcome::Ok, begun.elapsed());
                     return answer::stream(frames, event_stream::CONTENT_TYPE, request_id);
@@ -489,17 +491,16 @@ async fn operate(
             admin_access::refused(StatusCode::BAD_REQUEST, "the request's body did not come");
         return answer::closing(refusal);
     };
-    // Boxed: nearly no request is an operation.
-    let operator = Box::pin(admin_access::operator(gateway, head, &body.bytes, name)).await;
+    let operator = admin_access::operator(gateway, head, &body.bytes, name).await;
     if let Some(audit) = &gateway.audit {
         let request = (head, &*body.bytes);
         let operator = operator.as_ref().map(Option::as_ref).map_err(drop);
-        Box::pin(audit.operated(name, request, peer.ip(), operator)).await;
+        audit.operated(name, request, peer.ip(), operator).await;
     }
     match operator {
         Err(refusal) => refusal,
         Ok(_) if name == explain::NAME => {
-            let answer = Box::pin(explain::answer(gateway, &body.bytes)).await;
+            let answer = explain::answer(gateway, &body.bytes).await;
             admin_access::answered(answer)
         }
         Ok(_) => admin_access::answered(gateway.admin.operate(name, body.bytes.clone()).await),

@@ -4,6 +4,7 @@
 //! request. Who may ask is for `AuthType` to say, and for the function's policy where callers must prove who they are.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -15,12 +16,16 @@ use http::{HeaderMap, StatusCode};
 use hyper::body::Incoming;
 use levada_functions::{Function, InvokeError, Job, Place, limits};
 use levada_types::Timestamp;
+use levada_wire::Fault;
 use levada_wire::sns::timestamp;
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
+use crate::access;
 use crate::answer::{self, Answer};
+use crate::authentication::Claim;
 use crate::body::{self, BodyError};
+use crate::caller::Caller;
 use crate::clock;
 use crate::front::Gateway;
 use crate::memory::Room;
@@ -41,6 +46,8 @@ pub(crate) fn is_for(path: &str) -> bool {
 
 /// Why a function is not asked.
 type Refusal = (StatusCode, &'static str);
+
+const FORBIDDEN: Refusal = (StatusCode::FORBIDDEN, "Forbidden");
 
 /// What an address names.
 struct Asked {
@@ -75,13 +82,13 @@ pub(crate) async fn answer(
     head: &Parts,
     body: Incoming,
     room: Room<'_>,
-    address: Option<String>,
+    (address, is_tls): (IpAddr, bool),
 ) -> Answer {
-    let opened = match open(gateway, head.uri.path()).await {
+    let opened = match open(gateway, head).await {
         Ok(opened) => opened,
         Err((status, message)) => return answer::closing(said(status, message)),
     };
-    let (asked, function) = opened;
+    let (asked, mut function, claim) = opened;
     let body = match body::collect(body, room, limits::PAYLOAD_BYTES_MAX).await {
         Ok(body) => body,
         Err(error) => {
@@ -94,7 +101,36 @@ pub(crate) async fn answer(
         }
     };
     let id = random::uuid().text().to_string();
-    let event = event(&asked, head, &body.bytes, &id, address);
+    let mut event = event(&asked, head, &body.bytes, &id, address);
+    if let Some(claim) = claim {
+        let (options, signature) = (&gateway.options, claim.signature());
+        let access_key = signature.map(|signature| signature.access_key.clone());
+        let caller = Caller::of(
+            &head.uri,
+            &head.headers,
+            signature,
+            options,
+            is_tls,
+            address,
+        );
+        let proved = claim.prove(gateway, head, &body.bytes, "lambda");
+        let caller = proved.ok().flatten().map(|who| caller.proved(who, false));
+        let Some(caller) = caller.filter(|caller| may_ask(gateway, caller, &asked, &mut function))
+        else {
+            return said(FORBIDDEN.0, FORBIDDEN.1);
+        };
+        let (context, account) = (&mut event["requestContext"], caller.account.to_string());
+        context["accountId"] = json!(account);
+        context["authorizer"]["iam"] = json!({
+            "accessKey": access_key,
+            "accountId": account,
+            "callerId": caller.user_id(),
+            "cognitoIdentity": null,
+            "principalOrgId": null,
+            "userArn": caller.arn(),
+            "userId": caller.user_id(),
+        });
+    }
     drop(body);
     let job = Job {
         id,
@@ -123,12 +159,15 @@ fn said(status: StatusCode, message: &str) -> Answer {
     answer::page(status, JSON, json!({ "Message": message }).to_string())
 }
 
-/// The function of an address, if the caller may ask it.
-async fn open(gateway: &Gateway, path: &str) -> Result<(Asked, Function), Refusal> {
+/// The function of an address, and what the caller has still to prove when its body is there.
+async fn open(
+    gateway: &Gateway,
+    head: &Parts,
+) -> Result<(Asked, Function, Option<Claim>), Refusal> {
     let unknown = (StatusCode::NOT_FOUND, "There is no function URL here.");
     let unavailable = (StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable");
     let away = |_| unavailable;
-    let asked = asked(path).ok_or(unknown)?;
+    let asked = asked(head.uri.path()).ok_or(unknown)?;
     let must_prove = gateway.must_prove().await.map_err(|_| unavailable)?;
     let broker = gateway.broker().map_err(away)?;
     let find = || {
@@ -144,6 +183,13 @@ async fn open(gateway: &Gateway, path: &str) -> Result<(Asked, Function), Refusa
         found => found,
     };
     let (mut function, config) = found.ok_or(unknown)?;
+    if must_prove && config["AuthType"] == "AWS_IAM" {
+        return match gateway.claim(head).await {
+            Ok(claim @ Claim::Named(_)) => Ok((asked, function, Some(claim))),
+            Err(error) if error.fault == Fault::Receiver => Err(unavailable),
+            _ => Err(FORBIDDEN),
+        };
+    }
     let is_open = config["AuthType"] == "NONE" && {
         let policy = function.policy_mut(asked.qualifier.as_deref());
         policy.iter().any(opens)
@@ -151,10 +197,30 @@ async fn open(gateway: &Gateway, path: &str) -> Result<(Asked, Function), Refusa
     if must_prove && !is_open {
         return Err((
             StatusCode::FORBIDDEN,
-            "Forbidden: AuthType must be NONE, and the function's policy must allow lambda:InvokeFunctionUrl to everybody",
+            "Forbidden: with the AuthType NONE the function's policy must allow lambda:InvokeFunctionUrl to everybody",
         ));
     }
-    Ok((asked, function))
+    Ok((asked, function, None))
+}
+
+/// Whether the caller's policies, or the function's, let it ask. Of another account both must.
+fn may_ask(gateway: &Gateway, caller: &Caller, asked: &Asked, function: &mut Function) -> bool {
+    let policy = function.policy_mut(asked.qualifier.as_deref());
+    let policy = (!policy.is_empty()).then(|| policy.document());
+    let resource = match &asked.qualifier {
+        Some(qualifier) => format!("{}:{qualifier}", asked.place.arn()),
+        None => asked.place.arn(),
+    };
+    let asked = access::Asked {
+        action: ACTION,
+        resource: &resource,
+        owner: asked.place.account,
+        keys: &[("lambda:FunctionUrlAuthType", "AWS_IAM")],
+    };
+    gateway
+        .access
+        .check(caller, policy.as_deref(), asked)
+        .is_ok()
 }
 
 /// Whether a statement lets everybody ask. One with conditions on who asks does not.
@@ -171,7 +237,7 @@ fn opens(statement: &Value) -> bool {
 }
 
 /// The request as the function sees it. Repeated headers and parameters are joined by commas, as AWS joins them.
-fn event(asked: &Asked, head: &Parts, body: &Bytes, id: &str, address: Option<String>) -> Value {
+fn event(asked: &Asked, head: &Parts, body: &Bytes, id: &str, address: IpAddr) -> Value {
     let (cookies, headers) = headers(&head.headers);
     let query = head.uri.query().unwrap_or_default();
     let host = headers.get("host").cloned().unwrap_or_default();
@@ -192,7 +258,7 @@ fn event(asked: &Asked, head: &Parts, body: &Bytes, id: &str, address: Option<St
                 "method": head.method.as_str(),
                 "path": path,
                 "protocol": format!("{:?}", head.version),
-                "sourceIp": address.unwrap_or_default(),
+                "sourceIp": address.to_canonical().to_string(),
                 "userAgent": headers.get(USER_AGENT.as_str()).cloned().unwrap_or_default(),
             },
             "requestId": id,

@@ -319,7 +319,7 @@ impl Call<'_> {
         if version.policy.is_empty() {
             return Err(super::policies::none().into());
         }
-        let policy = super::policies::shown(&version.policy);
+        let policy = version.policy.document();
         let shown = json!({ "Policy": policy, "RevisionId": version.revision });
         Ok(answer(200, &shown))
     }

@@ -182,7 +182,10 @@ impl Call<'_> {
 
     /// Whether the caller may do this.
     fn permit(&self, resource: &str) -> Result<(), AwsError> {
-        let action = format!("lambda:{}", self.request.action().name());
+        let action = match self.request.action() {
+            Action::Invoke => "lambda:InvokeFunction".to_owned(),
+            other => format!("lambda:{}", other.name()),
+        };
         let asked = Asked {
             action: &action,
             resource,
@@ -218,7 +221,13 @@ impl Call<'_> {
             region: region.clone(),
             name: called.name,
         };
-        self.permit(&place.arn())?;
+        // Policies say which version or alias somebody may invoke.
+        match called.qualifier.as_ref().or(asked.as_ref()) {
+            Some(qualifier) if self.request.action() == Action::Invoke => {
+                self.permit(&format!("{}:{qualifier}", place.arn()))?
+            }
+            _ => self.permit(&place.arn())?,
+        }
         let qualifier = match (called.qualifier, asked) {
             (Some(named), Some(asked)) if named != asked => {
                 let message = "The derived qualifier from the function name does not match the specified qualifier.";

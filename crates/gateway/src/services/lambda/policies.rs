@@ -122,12 +122,6 @@ pub(super) fn none() -> AwsError {
     Kind::ResourceNotFound.error("No policy is associated with the given resource.")
 }
 
-/// The text of a policy.
-pub(super) fn shown(policy: &Statements) -> String {
-    let statements: Vec<&Value> = policy.iter().collect();
-    json!({ "Version": "2012-10-17", "Id": "default", "Statement": statements }).to_string()
-}
-
 impl Call<'_> {
     pub(super) async fn get_policy(&self) -> Answer {
         let unknown = || {
@@ -145,7 +139,7 @@ impl Call<'_> {
         if policy.is_empty() {
             return Err(unknown());
         }
-        let policy = shown(policy);
+        let policy = policy.document();
         let shown = json!({ "Policy": policy, "RevisionId": target.revision });
         Ok(answer(200, &shown))
     }

@@ -5,20 +5,18 @@ import json
 import urllib.request
 import uuid
 
-import boto3
 import pytest
 from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
-from botocore.config import Config
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
 from support.aws import receive_one, refused
+from support.keys import ROOT, allow, client, new_user
 from support.nodes import Cluster
 from support import operate
 from support.operate import levada
 from support.video import Camera, clients, cluster, header
 
-ROOT = ("AKIAROOTROOTROOTROOT", "s" * 40)
 KEYS = {"AWS_ACCESS_KEY_ID": ROOT[0], "AWS_SECRET_ACCESS_KEY": ROOT[1]}
 ACCOUNT = "000000000000"
 DENIED = {"AccessDenied", "AccessDeniedException", "AuthorizationError"}
@@ -39,25 +37,6 @@ def nodes():
         yield cluster
 
 
-def client(node, service, key=ROOT, token=None):
-    """A boto3 client of one node that tries once."""
-    return boto3.session.Session().client(
-        service,
-        endpoint_url=node.endpoint,
-        aws_access_key_id=key[0],
-        aws_secret_access_key=key[1],
-        aws_session_token=token,
-        region_name="us-east-1",
-        config=Config(retries={"total_max_attempts": 1}),
-    )
-
-
-def allow(*actions, resource="*", **more):
-    """A policy with one statement."""
-    statement = {"Effect": "Allow", "Action": list(actions), "Resource": resource, **more}
-    return json.dumps({"Version": "2012-10-17", "Statement": [statement]})
-
-
 @pytest.fixture
 def iam(nodes):
     return client(nodes.nodes[0], "iam")
@@ -65,11 +44,7 @@ def iam(nodes):
 
 @pytest.fixture
 def ada(iam):
-    """A user without permissions: the name, and a key."""
-    name = f"ada-{uuid.uuid4().hex[:8]}"
-    iam.create_user(UserName=name)
-    key = iam.create_access_key(UserName=name)["AccessKey"]
-    return name, (key["AccessKeyId"], key["SecretAccessKey"])
+    return new_user(iam)
 
 
 @pytest.fixture

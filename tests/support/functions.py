@@ -80,7 +80,8 @@ def wanted(name, **settings):
 class Running:
     """A function that runs beside the broker, one event at a time unless said otherwise."""
 
-    def __init__(self, directory, endpoint, name, *options, concurrency=1):
+    def __init__(self, directory, endpoint, name, *options, concurrency=1, key=("any", "any")):
+        self.key = key
         self.directory = Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.name = name
@@ -93,7 +94,7 @@ class Running:
 
     def __enter__(self):
         environment = {key: value for key, value in os.environ.items() if not key.startswith(("AWS_", "LEVADA_"))}
-        environment |= {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_REGION": "us-east-1"}
+        environment |= {"AWS_ACCESS_KEY_ID": self.key[0], "AWS_SECRET_ACCESS_KEY": self.key[1], "AWS_REGION": "us-east-1"}
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen(
                 self.command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment

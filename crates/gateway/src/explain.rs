@@ -135,6 +135,11 @@ async fn policy_of(
                 let topic = broker.find_topic(owner, region, name).await?;
                 topic.and_then(|topic| topic.row.attributes.get(ATTRIBUTE).cloned())
             }
+            ("dynamodb", _) => {
+                let name = name.strip_prefix("table/").unwrap_or_default();
+                let table = broker.find_table(owner, region, name).await?;
+                table.and_then(|table| crate::dynamodb::policy_of_table(&table).map(str::to_owned))
+            }
             ("kinesis", _) => {
                 let name = name.strip_prefix("stream/").unwrap_or_default();
                 let stream = broker.find_stream(owner, region, name).await?;

@@ -4,25 +4,45 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, Table};
 use levada_engine::proto::{CatalogRefusal, TableRow};
+use levada_types::AccountId;
 use levada_wire::AwsError;
-use levada_wire::dynamodb::{Action, DynamoDbError, DynamoDbErrorKind, table_name};
+use levada_wire::dynamodb::{DynamoDbError, DynamoDbErrorKind, table_name};
 
 use super::refusal;
-use crate::access::Asked;
+use super::reserved::policy_of_table;
+use crate::access::{Asked, denial};
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::front::Gateway;
 use crate::limits::CHANGE_ATTEMPTS_MAX;
+
+/// What a table's policy can allow to other accounts.
+const SHARED: [&str; 8] = [
+    "ConditionCheckItem",
+    "DeleteItem",
+    "DescribeTable",
+    "GetItem",
+    "PutItem",
+    "Query",
+    "Scan",
+    "UpdateItem",
+];
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {
     pub(super) gateway: &'a Gateway,
     pub(super) broker: &'a Broker,
     pub(super) caller: &'a Caller,
-    pub(super) action: Action,
+    /// The action, as policies name it.
+    pub(super) action: &'static str,
 }
 
 impl Context<'_> {
+    /// For a part of the request that takes the permission of another action.
+    pub(super) const fn doing(&self, action: &'static str) -> Self {
+        Self { action, ..*self }
+    }
+
     /// The table of a request that reads or writes items.
     pub(super) async fn table(&self, given: Option<&str>) -> Result<Arc<Table>, Failure> {
         let found = self.find(given).await?;
@@ -36,34 +56,69 @@ impl Context<'_> {
         Ok(found.ok_or_else(|| DynamoDbError::table_not_found(table_name(given)))?)
     }
 
-    /// A table of the caller's account in the request's region. Others are reported as missing.
+    /// A table in the request's region, if the caller may do this to it. One of another account that has no policy is reported as missing.
     async fn find(&self, given: Option<&str>) -> Result<Option<Arc<Table>>, Failure> {
-        let (account, region) = (self.caller.account, &self.caller.region);
-        if let Some(arn) = given.filter(|given| given.starts_with("arn:")) {
-            let own = format!(":dynamodb:{region}:{account}:table/");
-            if !arn.contains(&own) {
-                return Ok(None);
-            }
-        }
+        let Some(owner) = self.owner_of(given) else {
+            return Ok(None);
+        };
         let name = table_name(given);
-        self.check(name)?;
-        Ok(self.broker.find_table(account, region, name).await?)
+        match self.judged(owner, name).await {
+            Ok(None) if owner != self.caller.account => {}
+            Err(Failure::Aws(_)) => {}
+            found => return found,
+        }
+        // Another node may have just changed the policy: it is evaluated again on the current catalog.
+        self.broker.catch_up_catalog().await?;
+        self.judged(owner, name).await
     }
 
-    /// Refuses a caller whose own policies keep it from this. Tables have none of their own here.
-    fn check(&self, table: &str) -> Result<(), AwsError> {
-        let (account, region) = (self.caller.account, &self.caller.region);
-        if self.gateway.access.is_free(self.caller, account, None) {
+    /// Whose table a name or an ARN means, if this action can reach it.
+    fn owner_of(&self, given: Option<&str>) -> Option<AccountId> {
+        let Some(arn) = given.filter(|given| given.starts_with("arn:")) else {
+            return Some(self.caller.account);
+        };
+        let (_, rest) = arn.split_once(&format!(":dynamodb:{}:", self.caller.region))?;
+        let owner = rest.split_once(":table/")?.0.parse().ok()?;
+        (owner == self.caller.account || SHARED.contains(&self.action)).then_some(owner)
+    }
+
+    async fn judged(&self, owner: AccountId, name: &str) -> Result<Option<Arc<Table>>, Failure> {
+        let table = self
+            .broker
+            .find_table(owner, &self.caller.region, name)
+            .await?;
+        let policy = table.as_deref().and_then(policy_of_table);
+        if owner != self.caller.account && policy.is_none() {
+            return Ok(None);
+        }
+        // No policy locks its owner out for good.
+        let is_root = self.caller.principal().is_some_and(|who| who.is_root());
+        let is_way_out = is_root && self.action == "DeleteResourcePolicy";
+        self.check(owner, name, policy.filter(|_| !is_way_out))?;
+        Ok(table)
+    }
+
+    /// Refuses a caller whom its own policies, or that of the table, keep from this.
+    pub(super) fn check(
+        &self,
+        owner: AccountId,
+        table: &str,
+        policy: Option<&str>,
+    ) -> Result<(), AwsError> {
+        let (access, region) = (&self.gateway.access, &self.caller.region);
+        if access.is_free(self.caller, owner, policy) {
             return Ok(());
         }
         let partition = region.partition();
         let asked = Asked {
-            action: &format!("dynamodb:{}", self.action.name()),
-            resource: &format!("arn:{partition}:dynamodb:{region}:{account}:table/{table}"),
-            owner: account,
+            action: &format!("dynamodb:{}", self.action),
+            resource: &format!("arn:{partition}:dynamodb:{region}:{owner}:table/{table}"),
+            owner,
             keys: &[],
         };
-        self.gateway.access.permit(self.caller, asked)
+        let words = |refusal| denial(self.caller, asked.action, asked.resource, refusal);
+        let checked = access.check(self.caller, policy, asked);
+        checked.map_err(|refusal| AwsError::access_denied(words(refusal)))
     }
 
     /// Changes a table, and returns it as it was before and after. If another request changed it meanwhile, `edit` is

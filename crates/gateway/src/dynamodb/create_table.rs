@@ -14,7 +14,8 @@ use levada_wire::dynamodb::{
 
 use super::context::Context;
 use super::describe::describe;
-use super::{encryption, refusal};
+use super::reserved::is_reserved;
+use super::{encryption, policy, refusal};
 use crate::failure::Failure;
 use crate::random;
 
@@ -26,7 +27,12 @@ pub(super) async fn call(
     request: CreateTableRequest,
 ) -> Result<TableDescriptionResponse, Failure> {
     let name = request.table_name.clone().unwrap_or_default();
-    let row = row_of(cx, &request)?;
+    let mut row = row_of(cx, &request)?;
+    if let Some(text) = &request.resource_policy {
+        cx.doing("PutResourcePolicy")
+            .check(cx.caller.account, &name, None)?;
+        policy::attach(&mut row, text)?;
+    }
     let (account, region) = (cx.caller.account, &cx.caller.region);
     cx.broker.catch_up_catalog().await?;
     if cx.broker.tables(account, region, None, TABLES_MAX).len() >= TABLES_MAX {
@@ -248,7 +254,7 @@ pub(super) fn put_tags(
         }
         of.insert(key, value.unwrap_or_default());
     }
-    let own = of.keys().filter(|key| *key != encryption::KEY);
+    let own = of.keys().filter(|key| !is_reserved(key));
     if own.count() > TABLE_TAGS_MAX {
         return Err(DynamoDbError::validation(format!(
             "Too many tags: a table can have {TABLE_TAGS_MAX} at most"

@@ -1,13 +1,10 @@
 //! The encryption key of a table: it is stored and returned, but nothing is encrypted.
-//!
-//! It is stored as one of the table's tags, under a name that callers can't give to a tag.
 
 use levada_broker::Table;
 use levada_engine::proto::TableRow;
 use levada_wire::dynamodb::{EncryptionDescription, EncryptionInput};
 
-/// The tag that holds the key. Requests that set a tag beginning with `aws:` are refused.
-pub(super) const KEY: &str = "aws:levada:encryption-key";
+use super::reserved::KEY;
 
 /// Applies the encryption settings of a request. Without any the key stays as it is.
 pub(super) fn set(row: &mut TableRow, wanted: Option<&EncryptionInput>) {

@@ -10,7 +10,9 @@ mod encryption;
 mod items;
 mod keys;
 mod pages;
+mod policy;
 mod refusal;
+mod reserved;
 mod settings;
 mod tables;
 mod transactions;
@@ -24,6 +26,7 @@ use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::front::Gateway;
 use context::Context;
+pub(crate) use reserved::policy_of_table;
 pub(crate) use settings::tags_of_table;
 
 /// The error while the memory for answers with items is used up.
@@ -51,7 +54,7 @@ pub(crate) async fn call(
         gateway,
         broker: gateway.broker()?,
         caller,
-        action: request.action(),
+        action: request.action().name(),
     };
     // Boxed: otherwise every connection's future would be as large as that of the largest action.
     let answered = Box::pin(async move {
@@ -78,14 +81,17 @@ async fn attempt(cx: &Context<'_>, request: Request) -> Result<Response, Failure
         BatchWriteItem => batches::write,
         CreateTable => create_table::call,
         DeleteItem => items::delete,
+        DeleteResourcePolicy => policy::delete,
         DeleteTable => tables::delete,
         DescribeContinuousBackups => settings::describe_backups,
         DescribeTable => tables::describe_table,
         DescribeTimeToLive => settings::describe_time_to_live,
         GetItem => items::get,
+        GetResourcePolicy => policy::get,
         ListTables => tables::list,
         ListTagsOfResource => settings::list_tags,
         PutItem => items::put,
+        PutResourcePolicy => policy::put,
         Query => pages::query,
         Scan => pages::scan,
         TagResource => settings::tag,

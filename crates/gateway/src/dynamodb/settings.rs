@@ -16,7 +16,7 @@ use levada_wire::dynamodb::{
 
 use super::context::Context;
 use super::create_table::put_tags;
-use super::encryption;
+use super::reserved::is_reserved;
 use crate::failure::Failure;
 
 /// The recovery period that AWS sets if a request gives none.
@@ -40,7 +40,7 @@ pub(super) async fn untag(
     let edit = |table: &Table| {
         let mut row = table.row.clone();
         row.tags
-            .retain(|key, _| key == encryption::KEY || !keys.contains(key));
+            .retain(|key, _| is_reserved(key) || !keys.contains(key));
         Ok(row)
     };
     cx.change(request.resource_arn.as_deref(), edit).await?;
@@ -62,7 +62,7 @@ pub(super) async fn list_tags(
 /// What users have tagged a table with.
 pub(crate) fn tags_of_table(table: &Table) -> BTreeMap<String, String> {
     let tags = table.row.tags.iter();
-    tags.filter(|(key, _)| *key != encryption::KEY)
+    tags.filter(|(key, _)| !is_reserved(key))
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect()
 }

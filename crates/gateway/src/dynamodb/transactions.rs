@@ -129,6 +129,13 @@ async fn write_of_part(
     bytes: &mut usize,
 ) -> Result<(Arc<Table>, ItemWrite), Failure> {
     let part = one.part()?;
+    // Policies know no transactions: each part takes the permission of what it does.
+    let cx = cx.doing(match part.action {
+        TransactAction::Check(_) => "ConditionCheckItem",
+        TransactAction::Put(_) => "PutItem",
+        TransactAction::Delete(_) => "DeleteItem",
+        TransactAction::Update(..) => "UpdateItem",
+    });
     let table = cx.table(Some(part.table)).await?;
     let (item, action) = match part.action {
         TransactAction::Put(item) => {
@@ -187,7 +194,7 @@ pub(super) async fn get(
     let mut reads = Vec::new();
     for one in request.transact_items.iter().flatten() {
         let Some(get) = &one.get else { continue };
-        let table = cx.table(get.table_name.as_deref()).await?;
+        let table = cx.doing("GetItem").table(get.table_name.as_deref()).await?;
         let key = get.key.clone().unwrap_or_default();
         keys::check_key(&table, &key)?;
         reads.push(ItemRead {

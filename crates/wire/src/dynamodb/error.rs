@@ -45,6 +45,8 @@ kinds! {
     ItemCollectionSizeLimitExceeded, "com.amazonaws.dynamodb.v20120810", "ItemCollectionSizeLimitExceededException";
     /// A bound of the account.
     LimitExceeded, "com.amazonaws.dynamodb.v20120810", "LimitExceededException";
+    /// A table has no policy, or not the one expected.
+    PolicyNotFound, "com.amazonaws.dynamodb.v20120810", "PolicyNotFoundException";
     /// Too much at one time.
     ProvisionedThroughputExceeded, "com.amazonaws.dynamodb.v20120810", "ProvisionedThroughputExceededException";
     /// It exists already, or is in a state in which it cannot be changed.

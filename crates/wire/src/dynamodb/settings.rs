@@ -12,7 +12,7 @@ use crate::model::Violations;
 use crate::model::{input, output, values};
 use crate::protocol::member::EpochTime;
 
-const ARN: Text = Text::new(None, 1, TABLE_ARN_LEN_MAX);
+pub(super) const ARN: Text = Text::new(None, 1, TABLE_ARN_LEN_MAX);
 const TAG_KEY: Text = Text::new(None, 1, TAG_KEY_LEN_MAX);
 const TAG_VALUE: Text = Text::new(None, 0, TAG_VALUE_LEN_MAX);
 const TTL_ATTRIBUTE: Text = Text::new(None, 1, TABLE_NAME_LEN_MAX);

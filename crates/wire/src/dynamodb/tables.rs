@@ -178,6 +178,8 @@ input! {
         pub provisioned_throughput: Option<ThroughputInput>,
         /// Refused, if it is on.
         pub stream_specification: Option<StreamSpecificationInput>,
+        /// Its policy.
+        pub resource_policy: Option<String>,
         /// Its tags.
         pub tags: Option<Vec<TagInput>>,
         /// Kept, and told.

@@ -182,6 +182,15 @@ impl Group {
         self.applied.last_index().unwrap_or(0)
     }
 
+    /// The last entry that is applied here and, if this replica leads, has reached every member.
+    pub(crate) fn settled_index(&self) -> u64 {
+        let metrics = self.raft.metrics();
+        let m = metrics.borrow_watched();
+        let matched = m.replication.iter().flatten().map(|(_, log)| *log);
+        let least = matched.fold(m.last_applied, Ord::min);
+        least.map_or(0, |id| id.index)
+    }
+
     /// The last entry that it knows to be committed.
     pub fn committed_index(&self) -> u64 {
         let metrics = self.raft.metrics();

@@ -522,15 +522,19 @@ impl Replicas {
 
     /// Sends the heartbeats of every group that is led here, for as long as it is polled. All groups send at the same
     /// time, so that those to one peer share a packet: an idle node of 24 groups is woken a few times a second and not
-    /// hundreds of times.
+    /// hundreds of times. Frees the memory of settled entries at the same time.
     #[boxed]
     pub async fn beat(&self) {
         let mut beat = tokio::time::interval(Duration::from_millis(self.options.heartbeat_ms));
         beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             beat.tick().await;
-            for group in self.groups().iter().filter(|g| g.is_leader()) {
-                group.send_heartbeat().await;
+            for group in self.groups().iter() {
+                if group.is_leader() {
+                    group.send_heartbeat().await;
+                }
+                // Nobody asks for the entries before it unless the leader changes. The log counts from 1.
+                self.log.release_through(group.id(), group.settled_index());
             }
         }
     }

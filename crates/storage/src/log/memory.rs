@@ -261,7 +261,8 @@ impl Memory {
         }
     }
 
-    fn evict(&mut self, partition: PartitionId, last: u64) {
+    /// Takes the entries up to `last` out of the cache, as far as they are on the disk.
+    pub(super) fn evict(&mut self, partition: PartitionId, last: u64) {
         let written = self.written_seq;
         let Some(log) = self.partitions.get_mut(&partition) else {
             return;

@@ -267,6 +267,14 @@ impl LogStore {
         });
     }
 
+    /// Frees the memory of the entries up to and including `index`, as far as they are on the disk. They can still be read.
+    pub fn release_through(&self, partition: PartitionId, index: u64) {
+        let memory = &mut self.shared.front().memory;
+        memory.evict(partition, index);
+        let cache_bytes = &self.shared.stats.cache_bytes;
+        cache_bytes.store(memory.cache_bytes() as u64, Ordering::Relaxed);
+    }
+
     /// Writes a small durable value.
     pub fn put_state(&self, partition: PartitionId, key: StateKey, value: Bytes, done: Done) {
         self.submit(partition, value.len(), Some(done), |memory, _| {

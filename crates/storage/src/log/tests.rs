@@ -133,6 +133,17 @@ fn what_memory_forgets_is_read_from_the_disk() {
 }
 
 #[test]
+fn what_is_released_is_read_from_the_disk() {
+    let dir = tempfile::tempdir().unwrap();
+    let log = open(dir.path());
+    append(&log, P0, 1..11, 1_000);
+    log.release_through(P0, 7);
+    assert!(log.stats().cache_bytes.load(Ordering::Relaxed) < 4_000);
+    assert_eq!(log.read(P0, 1..11, 50_000).unwrap(), entries(1..11, 1_000));
+    assert_eq!(log.stats().disk_reads.load(Ordering::Relaxed), 7);
+}
+
+#[test]
 fn truncation_holds_with_and_without_a_later_append() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());

@@ -13,7 +13,7 @@ use raft_engine::{Command, LogBatch};
 
 use super::entry::Records;
 use super::memory::Purged;
-use super::{KEY_END, KEY_FLOOR, NO_END, Operation, Shared, What, region};
+use super::{KEY_END, KEY_FLOOR, NO_END, Operation, QUEUE_BYTES_MAX, Shared, What, region};
 use crate::fatal::panic_text;
 
 /// Bytes of entries in one batch. More would make the first callers of a batch wait for the last.
@@ -176,6 +176,8 @@ fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
     if let Some(last) = operations.last() {
         front.memory.written(last.seq);
     }
+    // A notification is a system call, whether anybody waits or not.
+    let was_full = front.queue_bytes > QUEUE_BYTES_MAX;
     front.queue_bytes -= operations.iter().map(|op| op.bytes).sum::<usize>();
     shared
         .stats
@@ -186,7 +188,9 @@ fn finish(shared: &Shared, operations: &mut Vec<Operation>) {
         .cache_bytes
         .store(front.memory.cache_bytes() as u64, Relaxed);
     drop(front);
-    shared.room.notify_all();
+    if was_full {
+        shared.room.notify_all();
+    }
     for op in operations.drain(..) {
         if let Some(done) = op.done {
             done(Ok(()));

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::RouteError;
+use crate::pace::{OVERLAPPING_MAX, Pace, Wait};
 use crate::proposer::{EncodedProposal, Proposer};
 
 /// Limit of commands that wait in a lane; beyond it a caller is refused at once.
@@ -30,15 +31,6 @@ const PROPOSAL_BYTES_MAX: usize = 1024 * 1024;
 const BULK_BYTES: usize = PROPOSAL_BYTES_MAX / 4 * 3;
 /// Limit of proposals of that size in flight at one time: one is encoded, one sent, one written.
 const BULK_IN_FLIGHT_MAX: usize = 3;
-/// On a single-node cluster so many proposals overlap: while one is written, the callers of the other are answered and
-/// send again. Where an entry must reach other nodes, two entries cost more than the waiting.
-const OVERLAPPING_MAX: usize = 2;
-/// The estimate of concurrent callers falls by 1/16 with each proposal that had fewer.
-const CALLERS_DECAY: usize = 16;
-/// The callers that a proposal answers send again at about the same time. The next proposal waits this long for as many
-/// commands as the last one had: it saves an entry, and with it a sync and a wake-up of every thread on every replica.
-/// The runtime's timers count in milliseconds, so this is the least that there is.
-const GATHER: Duration = Duration::from_millis(1);
 
 /// A command and where its outcome goes.
 struct Job {
@@ -57,8 +49,8 @@ pub(crate) struct Lane {
 }
 
 impl Lane {
-    /// Starts the lane's task; it ends when every handle is dropped. With `gathers` a proposal waits up to [`GATHER`]
-    /// for as many commands as the last one had.
+    /// Starts the lane's task; it ends when every handle is dropped. With `gathers` a proposal waits for more
+    /// commands, as [`Pace`] says.
     pub(crate) fn start(proposer: Arc<Proposer>, gathers: bool) -> Self {
         let (jobs, queue) = mpsc::channel(LANE_COMMANDS_MAX);
         tokio::spawn(run(proposer, queue, gathers));
@@ -92,16 +84,21 @@ impl Lane {
 /// A proposal in flight.
 struct Flight {
     commands: usize,
-    is_bulk: bool,
+    bytes: usize,
+    sent: Instant,
 }
 
 impl Flight {
     fn of(jobs: &[Job]) -> Self {
-        let bytes: usize = jobs.iter().map(|job| job.bytes).sum();
         Self {
             commands: jobs.len(),
-            is_bulk: bytes >= BULK_BYTES,
+            bytes: jobs.iter().map(|job| job.bytes).sum(),
+            sent: Instant::now(),
         }
+    }
+
+    const fn is_bulk(&self) -> bool {
+        self.bytes >= BULK_BYTES
     }
 }
 
@@ -135,7 +132,7 @@ impl Numbers {
         let mut flights = self.in_flight.values();
         count == 0
             || (overlap && count < OVERLAPPING_MAX)
-            || (count < BULK_IN_FLIGHT_MAX && flights.all(|flight| flight.is_bulk))
+            || (count < BULK_IN_FLIGHT_MAX && flights.all(Flight::is_bulk))
     }
 
     fn commands_in_flight(&self) -> usize {
@@ -149,21 +146,27 @@ async fn run(proposer: Arc<Proposer>, mut queue: mpsc::Receiver<Job>, gathers: b
     let mut pace = Pace::default();
     let mut batch = Vec::new();
     loop {
-        let overlap = gathers && proposer.is_alone();
+        let overlap = gathers && proposer.is_alone() && pace.overlaps();
         tokio::select! {
             Some(sequence) = in_flight.next() => {
-                numbers.in_flight.remove(&sequence);
+                if let Some(flight) = numbers.in_flight.remove(&sequence) {
+                    let took = flight.sent.elapsed();
+                    pace.committed(flight.bytes, took);
+                    if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
+                        pace.answered(flight.commands, queue.len(), took);
+                    }
+                }
             }
             count = queue.recv_many(&mut batch, PROPOSAL_COMMANDS_MAX), if numbers.has_room(overlap) => {
                 if count == 0 {
                     break;
                 }
                 if gathers {
-                    let wanted = pace.wanted(overlap);
+                    let wait = pace.wait(overlap);
                     let landed = |sequence| {
                         numbers.in_flight.remove(&sequence);
                     };
-                    gather(&mut queue, &mut batch, wanted, &mut in_flight, landed).await;
+                    gather(&mut queue, &mut batch, wait, &mut in_flight, landed).await;
                 }
                 pace.gathered(batch.len(), numbers.commands_in_flight());
                 // The callers of these have gone away. A claim above all would hide messages for nothing.
@@ -180,47 +183,15 @@ async fn run(proposer: Arc<Proposer>, mut queue: mpsc::Receiver<Job>, gathers: b
     while in_flight.next().await.is_some() {}
 }
 
-/// Estimates how many commands the next proposal should wait for.
-#[derive(Default)]
-struct Pace {
-    /// Commands of the last proposal.
-    last_count: usize,
-    /// Estimate of concurrent callers: the peak of commands gathered and in flight, decaying with each proposal.
-    callers: usize,
-}
-
-impl Pace {
-    /// How many commands the next proposal waits for, up to [`GATHER`]. A single caller never waits.
-    fn wanted(&self, overlap: bool) -> usize {
-        let wanted = if overlap {
-            self.callers.div_ceil(OVERLAPPING_MAX)
-        } else {
-            self.last_count
-        };
-        wanted.min(PROPOSAL_COMMANDS_MAX)
-    }
-
-    /// Notes that `count` commands were gathered while `in_flight` were in flight.
-    fn gathered(&mut self, count: usize, in_flight: usize) {
-        self.last_count = count;
-        let fewer = self.callers - self.callers.div_ceil(CALLERS_DECAY);
-        self.callers = fewer.max(count + in_flight);
-    }
-}
-
-/// Waits up to [`GATHER`] for `wanted` jobs, and meanwhile calls `landed` for each proposal that is answered.
+/// Waits for more jobs, and meanwhile calls `landed` for each proposal that is answered.
 async fn gather<T>(
     queue: &mut mpsc::Receiver<Job>,
     batch: &mut Vec<Job>,
-    wanted: usize,
+    Wait { commands, until }: Wait,
     in_flight: &mut (impl Stream<Item = T> + Unpin),
     mut landed: impl FnMut(T),
 ) {
-    if batch.len() >= wanted {
-        return;
-    }
-    let until = Instant::now() + GATHER;
-    while batch.len() < wanted {
+    while batch.len() < commands.min(PROPOSAL_COMMANDS_MAX) && Instant::now() < until {
         let more = queue.recv_many(batch, PROPOSAL_COMMANDS_MAX - batch.len());
         tokio::select! {
             Some(answered) = in_flight.next() => landed(answered),
@@ -329,6 +300,7 @@ fn fresh_origin() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pace::GATHER;
 
     fn job(bytes: usize) -> Job {
         let (reply, _) = oneshot::channel();
@@ -356,10 +328,11 @@ mod tests {
     fn numbers(proposals: usize, bulk: usize) -> Numbers {
         let mut numbers = Numbers::new(1);
         for place in 0..proposals {
-            numbers.take(Flight {
-                commands: 1,
-                is_bulk: place < bulk,
-            });
+            numbers.take(Flight::of(&[job(if place < bulk {
+                BULK_BYTES
+            } else {
+                1
+            })]));
         }
         numbers
     }
@@ -377,26 +350,15 @@ mod tests {
             "what comes makes the next one larger"
         );
         assert!(numbers(1, 0).has_room(true));
-        assert!(!Flight::of(&[job(BULK_BYTES / 2), job(1)]).is_bulk);
-        assert!(Flight::of(&[job(BULK_BYTES / 2), job(BULK_BYTES / 2)]).is_bulk);
+        assert!(!Flight::of(&[job(BULK_BYTES / 2), job(1)]).is_bulk());
+        assert!(Flight::of(&[job(BULK_BYTES / 2), job(BULK_BYTES / 2)]).is_bulk());
     }
 
-    #[test]
-    fn half_of_the_callers_are_waited_for_and_those_that_are_gone_are_forgotten() {
-        let mut pace = Pace::default();
-        assert_eq!(pace.wanted(true), 0);
-        pace.gathered(1, 0);
-        assert_eq!(pace.wanted(true), 1, "one that is alone never waits");
-        pace.gathered(63, numbers(1, 0).commands_in_flight());
-        assert_eq!(pace.wanted(true), 32);
-        let mut rounds = 0;
-        while pace.wanted(true) > 1 {
-            pace.gathered(1, 0);
-            assert!(pace.wanted(true) < 32);
-            rounds += 1;
+    fn wait(commands: usize) -> Wait {
+        Wait {
+            commands,
+            until: Instant::now() + GATHER,
         }
-        assert!(rounds < 60, "{rounds}");
-        assert_eq!(pace.wanted(false), 1);
     }
 
     #[tokio::test(start_paused = true)]
@@ -407,7 +369,7 @@ mod tests {
         in_flight.push(async { jobs.try_send(job(1)).is_ok() });
         let mut landed = Vec::new();
         let begun = Instant::now();
-        gather(&mut queue, &mut batch, 2, &mut in_flight, |sent| {
+        gather(&mut queue, &mut batch, wait(2), &mut in_flight, |sent| {
             landed.push(sent);
         })
         .await;
@@ -420,7 +382,7 @@ mod tests {
         let (jobs, mut queue) = mpsc::channel(8);
         let mut batch = vec![job(1)];
         let mut none = futures::stream::empty::<()>();
-        gather(&mut queue, &mut batch, 1, &mut none, |()| {}).await;
+        gather(&mut queue, &mut batch, wait(1), &mut none, |()| {}).await;
         assert_eq!(batch.len(), 1, "one caller after another never waits");
         let later = jobs.clone();
         tokio::spawn(async move {
@@ -428,13 +390,13 @@ mod tests {
             later.try_send(job(1)).ok();
             later.try_send(job(1)).ok();
         });
-        gather(&mut queue, &mut batch, 3, &mut none, |()| {}).await;
+        gather(&mut queue, &mut batch, wait(3), &mut none, |()| {}).await;
         assert_eq!(batch.len(), 3);
         let begun = Instant::now();
-        gather(&mut queue, &mut batch, 4, &mut none, |()| {}).await;
+        gather(&mut queue, &mut batch, wait(4), &mut none, |()| {}).await;
         assert_eq!((batch.len(), begun.elapsed()), (3, GATHER));
         drop(jobs);
-        gather(&mut queue, &mut batch, 4, &mut none, |()| {}).await;
+        gather(&mut queue, &mut batch, wait(4), &mut none, |()| {}).await;
         assert_eq!(batch.len(), 3);
     }
 

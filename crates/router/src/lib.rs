@@ -23,6 +23,7 @@ mod loads;
 mod location;
 mod members;
 pub mod method;
+mod pace;
 mod partition;
 mod partition_events;
 mod proposer;

@@ -1,0 +1,150 @@
+//! Decides what a lane's next proposal waits for. An entry costs every replica a sync and a wake-up of every thread,
+//! however few commands it has.
+//!
+//! Most callers send again as soon as they are answered. Without a wait they fall into two groups that take turns, and
+//! each waits for the other's commit before its own. So a proposal waits for the callers of the last one. Where they
+//! do not come back, that costs the others half a commit at most. A caller who is alone never waits.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// The shortest wait: the runtime's timers count in milliseconds.
+pub(crate) const GATHER: Duration = Duration::from_millis(1);
+/// Callers are waited for half as long as their commit took, but not longer than this: it may have seen an election.
+const GATHER_MAX: Duration = Duration::from_millis(10);
+/// On a single-node cluster so many proposals overlap: while one is written, the callers of the other are answered and
+/// send again. Where an entry must reach other nodes, two entries cost more than the waiting.
+pub(crate) const OVERLAPPING_MAX: usize = 2;
+/// Where no commit is quicker, a second sync costs more than the overlap gains.
+const SLOW_COMMIT: Duration = Duration::from_millis(2);
+/// A proposal of more bytes is slow by its size, and says nothing of the disk.
+const SMALL_BYTES_MAX: usize = 128 * 1024;
+/// Estimates forget their extreme by 1/16 with each proposal.
+const DECAY: u8 = 16;
+
+/// A proposal is sent when it has so many commands, or at that time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Wait {
+    pub(crate) commands: usize,
+    pub(crate) until: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct Pace {
+    /// Commands of the last proposal.
+    last_count: usize,
+    /// Estimate of concurrent callers: the peak of commands gathered and in flight.
+    callers: usize,
+    /// Estimate of the quickest commit.
+    quickest: Duration,
+    /// For the callers that were answered last.
+    expected: Option<Wait>,
+}
+
+impl Pace {
+    /// Whether a single node does better with proposals that overlap.
+    pub(crate) fn overlaps(&self) -> bool {
+        self.quickest < SLOW_COMMIT
+    }
+
+    /// Notes how long a proposal of so many bytes took.
+    pub(crate) fn committed(&mut self, bytes: usize, took: Duration) {
+        self.quickest = if bytes > SMALL_BYTES_MAX {
+            Duration::ZERO
+        } else {
+            took.min(self.quickest + SLOW_COMMIT / u32::from(DECAY))
+        };
+    }
+
+    /// Notes that callers were answered just now, while commands of others wait and none is in flight.
+    pub(crate) fn answered(&mut self, answered: usize, waiting: usize, took: Duration) {
+        self.expected = Some(Wait {
+            commands: answered + waiting,
+            until: Instant::now() + (took / 2).clamp(GATHER, GATHER_MAX),
+        });
+    }
+
+    /// What the next proposal waits for, now that it has its first command.
+    pub(crate) fn wait(&self, overlap: bool) -> Wait {
+        let commands = match self.expected {
+            _ if overlap => self.callers.div_ceil(OVERLAPPING_MAX),
+            Some(expected) => return expected,
+            None => self.last_count,
+        };
+        let until = Instant::now() + GATHER;
+        Wait { commands, until }
+    }
+
+    /// Notes that `count` commands were gathered while `in_flight` were in flight.
+    pub(crate) fn gathered(&mut self, count: usize, in_flight: usize) {
+        self.expected = None;
+        self.last_count = count;
+        let fewer = self.callers - self.callers.div_ceil(usize::from(DECAY));
+        self.callers = fewer.max(count + in_flight);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COMMIT: Duration = Duration::from_millis(8);
+
+    fn waits(pace: &Pace) -> (usize, Duration) {
+        let wait = pace.wait(false);
+        (wait.commands, wait.until - Instant::now())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn two_groups_of_callers_become_one() {
+        let mut pace = Pace::default();
+        pace.answered(12, 9, COMMIT);
+        assert_eq!(waits(&pace), (21, COMMIT / 2));
+        pace.gathered(21, 0);
+        pace.answered(21, 0, Duration::from_secs(1));
+        assert_eq!(waits(&pace), (21, GATHER_MAX));
+        pace.answered(1, 0, COMMIT);
+        assert_eq!(waits(&pace).0, 1, "one that is alone never waits");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nobody_waits_for_callers_that_were_answered_long_ago() {
+        let mut pace = Pace::default();
+        pace.answered(10, 0, COMMIT);
+        tokio::time::advance(COMMIT).await;
+        assert_eq!(waits(&pace).1, Duration::ZERO);
+    }
+
+    #[test]
+    fn proposals_overlap_unless_every_small_one_is_slow() {
+        let mut pace = Pace::default();
+        for (bytes, took) in [(1, GATHER), (SMALL_BYTES_MAX + 1, COMMIT)] {
+            pace.committed(1, COMMIT);
+            assert!(pace.overlaps());
+            (0..DECAY).for_each(|_| pace.committed(1, COMMIT));
+            assert!(!pace.overlaps());
+            pace.committed(bytes, took);
+            assert!(pace.overlaps());
+        }
+    }
+
+    #[test]
+    fn half_of_the_callers_are_waited_for_and_those_that_are_gone_are_forgotten() {
+        let wanted = |pace: &Pace| pace.wait(true).commands;
+        let mut pace = Pace::default();
+        assert_eq!(wanted(&pace), 0);
+        pace.gathered(1, 0);
+        assert_eq!(wanted(&pace), 1, "one that is alone never waits");
+        pace.gathered(63, 1);
+        assert_eq!(wanted(&pace), 32);
+        let mut rounds = 0;
+        while wanted(&pace) > 1 {
+            pace.gathered(1, 0);
+            assert!(wanted(&pace) < 32);
+            rounds += 1;
+        }
+        assert!(rounds < 60, "{rounds}");
+        assert_eq!(pace.wait(false).commands, 1);
+    }
+}

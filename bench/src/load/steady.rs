@@ -32,6 +32,19 @@ pub(crate) async fn fan_out(plan: &Plan, queues: &[String]) -> Report {
     flow(plan, queues).await
 }
 
+/// Receives and deletes so many messages that wait, or as many of them as the plan has time for.
+pub(crate) async fn consume(plan: &Plan, messages: u64) -> Report {
+    let recorder = Arc::new(Recorder::start(plan));
+    let mut tasks = JoinSet::new();
+    for index in 0..plan.receivers {
+        let (plan, recorder) = (plan.clone(), Arc::clone(&recorder));
+        tasks.spawn(async move {
+            receiver(&plan, index, &recorder, &Semaphore::new(0), messages).await
+        });
+    }
+    recorder.finish(plan, tasks).await
+}
+
 async fn flow(plan: &Plan, queues: &[String]) -> Report {
     let recorder = Arc::new(Recorder::start(plan));
     let window = Arc::new(Semaphore::new(plan.window));
@@ -49,7 +62,7 @@ async fn flow(plan: &Plan, queues: &[String]) -> Report {
         for index in 0..plan.receivers {
             let plan = plan.clone();
             let (recorder, window) = (Arc::clone(&recorder), Arc::clone(&window));
-            tasks.spawn(async move { receiver(&plan, index, &recorder, &window).await });
+            tasks.spawn(async move { receiver(&plan, index, &recorder, &window, u64::MAX).await });
         }
     }
     recorder.finish(plan, tasks).await
@@ -78,12 +91,18 @@ async fn sender(
     }
 }
 
-async fn receiver(plan: &Plan, index: usize, recorder: &Recorder, window: &Semaphore) {
+async fn receiver(
+    plan: &Plan,
+    index: usize,
+    recorder: &Recorder,
+    window: &Semaphore,
+    messages_max: u64,
+) {
     let endpoint = plan.endpoint(index);
     let mut line = Line::to(endpoint);
     let receive = Template::receive(endpoint, &plan.queue, RECEIVE_MAX, WAIT_S);
     let url = queue_url(endpoint, &plan.queue);
-    while recorder.running() {
+    while recorder.running() && recorder.messages() < messages_max {
         let Some(answer) = line.call(receive.bytes(), recorder).await else {
             continue;
         };

@@ -62,6 +62,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "one node and three: SendMessage on encrypted disks, against the same in clear",
     ),
     ("steady", "three nodes: send, receive and delete at once"),
+    (
+        "consume",
+        "three nodes: receive and delete in batches of ten, against sends",
+    ),
     ("backlog", "one node: a queue of 5,000,000 waiting messages"),
     (
         "fifo-backlog",
@@ -308,6 +312,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "users" => users::users(bench).await,
         "encryption" => security::encryption(bench).await,
         "steady" => throughput::steady(bench).await,
+        "consume" => throughput::consume(bench).await,
         "backlog" => backlog::standard(bench).await,
         "fifo-backlog" => backlog::fifo(bench).await,
         "idle" => idle::idle(bench).await,

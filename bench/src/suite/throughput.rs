@@ -7,14 +7,17 @@ use std::time::{Duration, Instant};
 
 use super::server::Server;
 use super::table::{Figure, ms};
-use super::{Bench, create, delete};
+use super::{Bench, CONNECTIONS, create, delete};
 use crate::load::{Latency, Plan, Report, histogram, send, steady};
 
 /// The targets, as parts of the reference's messages a second.
-const ONE_SEND: f64 = 0.50;
-const ONE_BATCH: f64 = 0.35;
+const ONE_SEND: f64 = 0.65;
+const ONE_BATCH: f64 = 0.55;
 const THREE_SEND: f64 = 0.22;
 const THREE_BATCH: f64 = 0.13;
+
+/// Receives and deletes, as a part of sends; all in batches of ten.
+const CONSUME: f64 = 0.60;
 
 /// One client's SendMessage on one node.
 const LATENCY_P50_US: u64 = 600;
@@ -169,5 +172,48 @@ pub(super) async fn steady(bench: &mut Bench) -> Result<(), String> {
         ratio: None,
     });
     bench.table.load(report);
+    Ok(())
+}
+
+pub(super) async fn consume(bench: &mut Bench) -> Result<(), String> {
+    let nodes = bench.cluster("consume").await?;
+    let (mut sends, mut receives) = (Vec::new(), Vec::new());
+    for round in 0..(if bench.quick { 1 } else { 3 }) {
+        let queue = format!("bench-{round}");
+        create(&nodes[0], &queue).await?;
+        let plan = Plan {
+            batch: 10,
+            ..bench.plan("three nodes, filling by batches of 10", &nodes, &queue)
+        };
+        let sent = send::run(&plan).await;
+        let plan = Plan {
+            receivers: CONNECTIONS,
+            warmup: Duration::ZERO,
+            ..bench.plan(
+                "three nodes, receive + delete of 10 (times are the messages' ages)",
+                &nodes,
+                &queue,
+            )
+        };
+        // What the warm-up has sent stays, so that no poll waits at the end.
+        receives.push(steady::consume(&plan, sent.messages).await);
+        sends.push(sent);
+        delete(&nodes[0], &queue).await?;
+    }
+    let (sent, received) = (median(sends), median(receives));
+    let part = received.messages_per_s / sent.messages_per_s;
+    bench.table.figure(Figure {
+        name: "three nodes, receive + delete in batches of 10, 64 connections".to_owned(),
+        measured: format!(
+            "{:.0} messages/s ({:.0} % of sends in batches of 10)",
+            received.messages_per_s,
+            100.0 * part
+        ),
+        target: format!("{:.0} %", 100.0 * CONSUME),
+        met: Some(part >= CONSUME),
+        ratio: None,
+    });
+    bench.table.load(sent);
+    bench.table.load(received);
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use levada_notifications::topic::attributes_for_publishing;
 use levada_wire::AwsError;
-use levada_wire::sns::{PublishRequest, PublishResponse, PublishTarget, TopicArn};
+use levada_wire::sns::{PublishRequest, PublishResponse, PublishTarget, Request, TopicArn};
 
 use super::context::Context;
 use super::direct;
@@ -31,6 +31,7 @@ pub(crate) async fn tell_once(
     arn: &TopicArn,
     request: &PublishRequest,
 ) -> Result<(), Failure> {
+    Request::Publish(request.clone()).validate()?;
     let cx = Context {
         gateway,
         broker: gateway.broker()?,

@@ -6,8 +6,6 @@ The pictures of docs/console.md are made here: LEVADA_PICTURES=docs/console pyte
 import os
 from pathlib import Path
 
-PICTURE_BYTES_MAX = 100_000
-
 
 def test_the_third_click_sends_it_back(troubled, visit, tmp_path):
     directory = Path(os.environ.get("LEVADA_PICTURES", tmp_path))
@@ -15,9 +13,7 @@ def test_the_third_click_sends_it_back(troubled, visit, tmp_path):
     page = visitor.page
 
     def picture(name):
-        path = directory / f"{name}.png"
-        page.screenshot(path=path)
-        assert path.stat().st_size < PICTURE_BYTES_MAX
+        page.screenshot(path=directory / f"{name}.png")
 
     visitor.go()
     trouble = page.locator("li.problem, li.warning", has_text="dead letters of orders")

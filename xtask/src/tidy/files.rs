@@ -41,6 +41,16 @@ pub(super) fn check(path: &str, text: &str, executable: bool) -> Vec<String> {
     findings
 }
 
+/// Each version of a picture or an archive stays whole in every clone.
+const BINARY_KIB_MAX: usize = 110;
+
+/// The rule for a file that is no text.
+pub(super) fn check_binary(path: &str, bytes: usize) -> Option<String> {
+    let kib = bytes.div_ceil(1024);
+    (kib > BINARY_KIB_MAX)
+        .then(|| format!("{path}: {kib} KiB, and a file that is no text may have {BINARY_KIB_MAX}"))
+}
+
 /// True where the file's owner may execute it.
 #[cfg(unix)]
 pub(super) fn executable(path: &Path) -> bool {
@@ -155,6 +165,12 @@ mod tests {
         assert_eq!(found("a.md", concat!("FIX", "ME(ann) # soon")), 1);
         assert_eq!(found("a.md", concat!("TO", "DO(#12): later")), 0);
         assert_eq!(found("a.md", concat!("mas", "TO", "DON")), 0);
+    }
+
+    #[test]
+    fn pictures_are_small() {
+        assert_eq!(check_binary("a.png", BINARY_KIB_MAX * 1024), None);
+        assert!(check_binary("a.png", BINARY_KIB_MAX * 1024 + 1).is_some());
     }
 
     #[test]

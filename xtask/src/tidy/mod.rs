@@ -41,13 +41,17 @@ fn collect(root: &Path) -> Result<Vec<String>, String> {
     let paths = tracked(root)?;
     let mut findings = Vec::new();
     for path in &paths {
-        // Deleted in the working tree but not yet in the index, or a picture: no text to judge.
-        let Ok(text) = std::fs::read_to_string(root.join(path)) else {
+        // Deleted in the working tree but not yet in the index.
+        let Ok(bytes) = std::fs::read(root.join(path)) else {
+            continue;
+        };
+        let Ok(text) = std::str::from_utf8(&bytes) else {
+            findings.extend(files::check_binary(path, bytes.len()));
             continue;
         };
         findings.extend(files::check(
             path,
-            &text,
+            text,
             files::executable(&root.join(path)),
         ));
     }

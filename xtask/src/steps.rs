@@ -8,17 +8,18 @@ use std::process::{Command, Stdio};
 use crate::tidy;
 
 /// Workspaces of their own: the simulator, and the library for Rust.
-const OTHERS: [(&str, &str); 2] = [
-    ("formatting of sim", "sim/Cargo.toml"),
-    ("formatting of clients/rust", "clients/rust/Cargo.toml"),
-];
+const OTHERS: [&str; 2] = ["sim", "clients/rust"];
 
 /// Checks everything and changes nothing. The last line is `N passed, N failed`, which `.ci/run` sums.
 pub(crate) fn verify(root: &Path) -> bool {
     let mut tally = Tally::default();
     tally.cargo(root, "formatting", &["fmt", "--all", "--check"]);
-    for (name, manifest) in OTHERS {
-        tally.cargo(root, name, &["fmt", "--manifest-path", manifest, "--check"]);
+    for other in OTHERS {
+        let (name, root) = (format!("formatting of {other}"), root.join(other));
+        tally.cargo(&root, &name, &["fmt", "--check"]);
+        // A new dependency of a crate here changes the lock file of whoever depends on that crate.
+        let name = format!("lock file of {other}");
+        tally.cargo(&root, &name, &["fetch", "--locked", "--quiet"]);
     }
     tally.cargo(
         root,
@@ -66,8 +67,11 @@ pub(crate) fn fix(root: &Path) -> bool {
     );
     tally.cargo(root, "clippy --fix", &clippy);
     tally.cargo(root, "formatting", &["fmt", "--all"]);
-    for (name, manifest) in OTHERS {
-        tally.cargo(root, name, &["fmt", "--manifest-path", manifest]);
+    for other in OTHERS {
+        let (name, root) = (format!("formatting of {other}"), root.join(other));
+        tally.cargo(&root, &name, &["fmt"]);
+        let name = format!("lock file of {other}");
+        tally.cargo(&root, &name, &["fetch", "--quiet"]);
     }
     tally.count("length ratchet", tidy::tighten(root));
     tally.failed == 0

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::block::News;
 use crate::book::{Book, minute_of};
@@ -59,7 +60,7 @@ impl Known {
 /// The turn to write the journal, with a book that has all of it.
 pub(crate) struct Turn<'a> {
     pub(crate) known: Arc<Known>,
-    _alone: tokio::sync::MutexGuard<'a, ()>,
+    _alone: SemaphorePermit<'a>,
 }
 
 pub(crate) struct Home {
@@ -67,7 +68,8 @@ pub(crate) struct Home {
     pub(crate) logs: Logs,
     pub(crate) directories: Directories,
     pub(crate) waiting: Waiting,
-    turn: tokio::sync::Mutex<()>,
+    /// One permit: entries of the journal name their position, so they are written one after the other.
+    turn: Semaphore,
     known: Mutex<Option<Arc<Known>>>,
 }
 
@@ -85,7 +87,7 @@ impl Home {
             },
             directories: Directories::default(),
             waiting: Waiting::default(),
-            turn: tokio::sync::Mutex::default(),
+            turn: Semaphore::new(1),
             known: Mutex::default(),
         }
     }
@@ -101,10 +103,10 @@ impl Home {
 
     /// Waits for the turn. The book is read from the cluster if there is none, or if another home has written meanwhile.
     pub(crate) async fn turn(&self) -> Result<Turn<'_>, RouteError> {
-        let alone = self.turn.lock().await;
+        let alone = self.turn.acquire().await;
+        let alone = alone.map_err(|_closed| RouteError::Unavailable)?;
         let end = self.logs.journal.end(&self.broker).await?;
-        let in_memory = self.in_memory().clone();
-        let known = match in_memory.filter(|known| known.book().journal_end >= end) {
+        let known = match self.known_through(end) {
             Some(known) => known,
             None => {
                 self.forget();
@@ -116,6 +118,20 @@ impl Home {
             known,
             _alone: alone,
         })
+    }
+
+    /// A book with all that was answered for so far. Readers wait neither for each other nor for a write, unless it must be read anew.
+    async fn current(&self) -> Result<Arc<Known>, RouteError> {
+        let end = self.logs.journal.end(&self.broker).await?;
+        match self.known_through(end) {
+            Some(known) => Ok(known),
+            None => Ok(self.turn().await?.known),
+        }
+    }
+
+    fn known_through(&self, journal_end: u64) -> Option<Arc<Known>> {
+        let in_memory = self.in_memory().clone();
+        in_memory.filter(|known| known.book().journal_end >= journal_end)
     }
 
     async fn load(&self) -> Result<Arc<Known>, RouteError> {
@@ -162,7 +178,7 @@ impl Home {
     }
 
     async fn list(&self, account: &str, region: &str) -> Result<Reply, RouteError> {
-        let known = self.turn().await?.known;
+        let known = self.current().await?;
         let found = known.book().names.list(account, region, now_ms() / DAY_MS);
         let mut all: BTreeSet<Series> = found.into_iter().collect();
         all.extend(own::all(&self.broker, account, region));
@@ -173,7 +189,7 @@ impl Home {
     }
 
     async fn read(&self, queries: Vec<Query>) -> Result<Reply, RouteError> {
-        let known = self.turn().await?.known;
+        let known = self.current().await?;
         let mut chunks = BTreeMap::new();
         let mut found = Vec::with_capacity(queries.len());
         for query in queries {

@@ -20,6 +20,8 @@ pub(crate) const POINTS_AT_ONCE: usize = 10_000;
 pub(crate) const PUT_BYTES: usize = 4 << 20;
 /// Metrics whose points stand together on the disk: who asks for one reads them all.
 pub(crate) const CHUNK: u32 = 16;
+/// Runs of one hour. Points that come late make another one; beyond this they are merged.
+pub(crate) const HOUR_RUNS_MAX: usize = 3;
 /// Descriptions of runs that stay in memory.
 pub(crate) const DIRECTORIES_MAX: usize = 512;
 /// What nobody has reported for so long is not listed any more.

@@ -10,7 +10,8 @@ use crate::block::{self, At, Chunk, Directory};
 use crate::book::{Index, Leaving, Level, Run, minute_of};
 use crate::home::{Home, INDEX, Known, Periods, READER};
 use crate::limits::{
-    CHUNK, DAY, DIRECTORIES_MAX, FIVES_DAYS, HOUR, HOURS_DAYS, MINUTES_DAYS, PUT_BYTES,
+    CHUNK, DAY, DIRECTORIES_MAX, FIVES_DAYS, HOUR, HOUR_RUNS_MAX, HOURS_DAYS, MINUTES_DAYS,
+    PUT_BYTES,
 };
 use crate::line::Line;
 use crate::logs::Log;
@@ -210,6 +211,7 @@ impl Home {
         self.logs.names.put(&self.broker, names).await?;
         for hour in hours {
             index.runs.push(self.put_hour(&hour).await?);
+            self.merge_hour(&mut index.runs, hour.begin).await?;
         }
         self.keep(&known, index.clone()).await?;
         for day in unsummed(&index.runs, open_from / DAY * DAY) {
@@ -242,35 +244,46 @@ impl Home {
         writer.end(hour.begin, vec![hour.covered]).await
     }
 
-    /// Makes runs of a whole day out of those of its hours, some metrics at a time: a day of all of them has no room in memory.
-    async fn sum_up(&self, known: &Known, runs: &[Run], day: u64) -> Result<[Run; 2], RouteError> {
-        let mut hours = Vec::new();
-        let mut covered = vec![0; 24];
-        let mut numbers = BTreeSet::new();
-        for run in runs {
-            if run.level == Level::Minutes && run.begin / DAY * DAY == day {
-                let directory = self.directory(*run).await?;
-                let hour = usize::try_from((run.begin - day) / HOUR).unwrap_or(0);
-                covered[hour] |= directory.covered.first().copied().unwrap_or(0);
-                numbers.extend(directory.numbers());
-                hours.push((*run, directory));
-            }
+    /// Replaces the runs of an hour by one, if there are too many.
+    async fn merge_hour(&self, runs: &mut Vec<Run>, begin: u64) -> Result<(), RouteError> {
+        let is_of_hour = |run: &Run| run.level == Level::Minutes && run.begin == begin;
+        let parts: Vec<Run> = runs.iter().copied().filter(is_of_hour).collect();
+        if parts.len() <= HOUR_RUNS_MAX {
+            return Ok(());
         }
+        let reader = Reader::open(self, parts).await?;
+        let mut writer = Writer::new(self, Level::Minutes);
+        for number in reader.numbers() {
+            let mut lines: BTreeMap<u32, Line> = BTreeMap::new();
+            let add = |id, minute, point: &Point| {
+                lines.entry(id).or_default().add(minute, point);
+            };
+            reader.read(number, add).await?;
+            let chunk = chunk_of(lines.iter().map(|(id, line)| (*id, line)));
+            writer.put(number, chunk).await?;
+        }
+        let merged = writer.end(begin, vec![reader.covered(begin)]).await?;
+        runs.retain(|run| !is_of_hour(run));
+        runs.push(merged);
+        Ok(())
+    }
+
+    /// Makes runs of a whole day out of those of its hours.
+    async fn sum_up(&self, known: &Known, runs: &[Run], day: u64) -> Result<[Run; 2], RouteError> {
+        let is_of_day = |run: &Run| run.level == Level::Minutes && run.begin / DAY * DAY == day;
+        let reader = Reader::open(self, runs.iter().copied().filter(is_of_day).collect()).await?;
+        let hours = 0..DAY / HOUR;
+        let covered: Vec<u64> = hours
+            .map(|hour| reader.covered(day + hour * HOUR))
+            .collect();
         let levels = [Level::Fives, Level::Hours];
         let mut writers = levels.map(|level| Writer::new(self, level));
-        for number in numbers {
+        for number in reader.numbers() {
             let mut days: BTreeMap<u32, Day> = BTreeMap::new();
-            for (run, directory) in &hours {
-                let once = &mut Chunks::new();
-                let chunk = self.chunk(*run, directory, number * CHUNK, once).await?;
-                for at in chunk.points.iter().filter(|at| at.id / CHUNK == number) {
-                    if let Some(point) = &at.point {
-                        days.entry(at.id).or_default().add(day, at.minute, point);
-                    }
-                }
-                // Each takes the processor for a part of a millisecond, and a day has thousands.
-                tokio::task::yield_now().await;
-            }
+            let add = |id, minute, point: &Point| {
+                days.entry(id).or_default().add(day, minute, point);
+            };
+            reader.read(number, add).await?;
             {
                 let book = known.book();
                 for (_, line) in days.iter_mut().filter(|(id, _)| book.names.is_own(**id)) {
@@ -331,6 +344,58 @@ fn unsummed(runs: &[Run], today: u64) -> Vec<u64> {
         }
     };
     unsummed.into_iter().filter(is_due).collect()
+}
+
+/// Reads runs of hours side by side, some metrics at a time: a day of all of them has no room in memory.
+struct Reader<'a> {
+    home: &'a Home,
+    runs: Vec<(Run, Arc<Directory>)>,
+}
+
+impl<'a> Reader<'a> {
+    async fn open(home: &'a Home, wanted: Vec<Run>) -> Result<Self, RouteError> {
+        let mut runs = Vec::with_capacity(wanted.len());
+        for run in wanted {
+            runs.push((run, home.directory(run).await?));
+        }
+        Ok(Self { home, runs })
+    }
+
+    /// The chunks that any of the runs has.
+    fn numbers(&self) -> BTreeSet<u32> {
+        let directories = self.runs.iter().map(|(_, directory)| directory);
+        directories.flat_map(|of| of.numbers()).collect()
+    }
+
+    /// A bit for each minute of an hour in which the cluster's own figures were taken.
+    fn covered(&self, hour: u64) -> u64 {
+        let of_hour = self.runs.iter().filter(|(run, _)| run.begin == hour);
+        let bits = of_hour.filter_map(|(_, directory)| directory.covered.first());
+        bits.fold(0, |all, bits| all | bits)
+    }
+
+    /// Gives `take` each point of a chunk, with its metric and its minute.
+    async fn read(
+        &self,
+        number: u32,
+        mut take: impl FnMut(u32, u64, &Point),
+    ) -> Result<(), RouteError> {
+        for (run, directory) in &self.runs {
+            let once = &mut Chunks::new();
+            let chunk = self
+                .home
+                .chunk(*run, directory, number * CHUNK, once)
+                .await?;
+            for at in chunk.points.iter().filter(|at| at.id / CHUNK == number) {
+                if let Some(point) = &at.point {
+                    take(at.id, at.minute, point);
+                }
+            }
+            // Each takes the processor for a part of a millisecond, and a day has thousands.
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
 }
 
 /// Writes a run, some records at a time.

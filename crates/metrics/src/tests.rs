@@ -7,7 +7,7 @@ use futures::future::join_all;
 use levada_node::{Node, NodeOptions};
 
 use crate::home::Home;
-use crate::limits::{DAY, HOUR, MINUTE_MS};
+use crate::limits::{DAY, HOUR, HOUR_RUNS_MAX, MINUTE_MS};
 use crate::question::{Add, Asked, Named, Query, Read, Request};
 use crate::{Point, Series};
 
@@ -138,6 +138,31 @@ async fn what_comes_while_its_hour_is_put_away_counts_once() {
             assert_eq!(sum(home, "a").await, f64::from(hour * 20));
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_hour_that_is_filled_in_again_and_again_has_few_runs() {
+    let rig = Rig::start().await;
+    let home = rig.home();
+    for round in 1..=10_u32 {
+        assert!(put(&home, "a", 7, 1.0).await && put(&home, &round.to_string(), 8, 2.0).await);
+        tidy(&home, u64::from(round) * HOUR + 5).await;
+        let next = rig.home();
+        assert_eq!(sum(&next, "a").await, f64::from(round));
+        assert_eq!(sum(&next, "1").await, 2.0);
+        let known = next.turn().await.unwrap().known;
+        assert!(known.book().index.runs.len() <= HOUR_RUNS_MAX);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_do_not_wait_for_a_writer() {
+    let rig = Rig::start().await;
+    let home = rig.home();
+    assert!(put(&home, "a", 0, 1.0).await);
+    let _writing = home.turn().await.unwrap();
+    let read = tokio::time::timeout(crate::limits::ASK_MAX, sum(&home, "a"));
+    assert_eq!(read.await, Ok(1.0));
 }
 
 #[tokio::test(flavor = "multi_thread")]

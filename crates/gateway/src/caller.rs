@@ -254,6 +254,7 @@ pub(crate) mod tests {
             audit_file: None,
             audit_stream: None,
             kinesis_limits: false,
+            has_master_key: false,
             start_wait_max: std::time::Duration::ZERO,
             topics: crate::options::TopicOptions::default(),
         }

@@ -26,6 +26,7 @@ mod connection;
 mod console;
 mod dispatch;
 mod dynamodb;
+mod encryption;
 mod explain;
 mod failure;
 mod front;

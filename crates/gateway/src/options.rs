@@ -40,6 +40,8 @@ pub struct GatewayOptions {
     pub audit_stream: Option<String>,
     /// Whether shards of new streams take no more in a second than AWS's do.
     pub kinesis_limits: bool,
+    /// Whether what this node stores is encrypted.
+    pub has_master_key: bool,
     /// How long a call waits for a node that is starting. Then it is answered 503.
     pub start_wait_max: Duration,
     /// What topics do and do not.

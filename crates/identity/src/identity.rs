@@ -252,6 +252,17 @@ impl Identity {
         }
     }
 
+    /// Reads what is kept of an account's identities in this node's copy, which has every change that was answered.
+    pub fn read_here<T>(
+        &self,
+        account: AccountId,
+        now_ms: u64,
+        read: impl FnOnce(&Transaction<'_>) -> T,
+    ) -> T {
+        let values = CatalogValues(&self.broker);
+        read(&Transaction::new(&values, account, now_ms))
+    }
+
     /// Reads what is kept of an account's identities, as current as the catalog's leader has it.
     ///
     /// # Errors

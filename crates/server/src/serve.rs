@@ -445,6 +445,7 @@ fn gateway_options(config: &Config) -> GatewayOptions {
         audit_file: config.audit_file.clone(),
         audit_stream: config.audit_stream.clone(),
         kinesis_limits: config.kinesis_limits,
+        has_master_key: config.encryption.is_some(),
         start_wait_max: START_WAIT_MAX,
         topics: topic_options(&config.delivery),
     }

@@ -53,6 +53,9 @@ impl End<'_> {
                     | "AccessDeniedException"
                     | "AuthorizationError"
                     | "AuthorizationErrorException"
+                    | "KMSAccessDenied"
+                    | "KMSAccessDeniedException"
+                    | "KmsAccessDenied"
             )
         };
         self.error.is_some_and(is_denial) || (self.caller.is_none() && self.error.is_some())

@@ -47,6 +47,7 @@ pub(super) async fn call(
     match cx.broker.create_table(row).await? {
         Ok(table) => Ok(TableDescriptionResponse {
             table_description: describe(
+                cx,
                 &table,
                 TableStatus::Creating,
                 TableSizeReply::default(),
@@ -108,7 +109,7 @@ fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, Dy
         id: random::uuid().text().to_string(),
         ..TableRow::default()
     };
-    encryption::set(&mut row, request.encryption.as_ref());
+    encryption::set(cx, &mut row, request.encryption.as_ref())?;
     Ok(row)
 }
 

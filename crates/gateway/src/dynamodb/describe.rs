@@ -9,7 +9,7 @@ use levada_wire::dynamodb::{
     ThroughputDescription, WarmThroughput,
 };
 
-use super::context::arn_of;
+use super::context::{Context, arn_of};
 use super::{encryption, keys};
 
 /// What a table that is paid for by its use takes at once, by AWS's documentation.
@@ -19,6 +19,7 @@ const WARM_WRITES: u64 = 4_000;
 /// The description of a table. A status other than `ACTIVE` is only in the response to a change, which is complete by
 /// then.
 pub(super) fn describe(
+    cx: &Context<'_>,
     table: &Table,
     status: TableStatus,
     size: TableSizeReply,
@@ -72,7 +73,7 @@ pub(super) fn describe(
         }),
         warm_throughput: warm(table, row.throughput.as_ref(), status),
         deletion_protection_enabled: row.protected,
-        encryption: encryption::describe(table),
+        encryption: encryption::describe(cx, table),
     }
 }
 

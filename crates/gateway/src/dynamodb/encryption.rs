@@ -1,23 +1,34 @@
-//! The encryption key of a table: it is stored and returned, but nothing is encrypted.
+//! The encryption key of a table: it is stored and returned, and KMS is not asked for it.
 
 use levada_broker::Table;
 use levada_engine::proto::TableRow;
-use levada_wire::dynamodb::{EncryptionDescription, EncryptionInput};
+use levada_wire::dynamodb::{DynamoDbError, EncryptionDescription, EncryptionInput};
 
+use super::context::Context;
 use super::reserved::KEY;
+use crate::encryption::NO_MASTER_KEY;
 
 /// Applies the encryption settings of a request. Without any the key stays as it is.
-pub(super) fn set(row: &mut TableRow, wanted: Option<&EncryptionInput>) {
+pub(super) fn set(
+    cx: &Context<'_>,
+    row: &mut TableRow,
+    wanted: Option<&EncryptionInput>,
+) -> Result<(), DynamoDbError> {
     match wanted.map(EncryptionInput::wanted) {
+        Some(Some(_)) if !cx.gateway.encryption().may_be_claimed() => {
+            return Err(DynamoDbError::validation(NO_MASTER_KEY));
+        }
         Some(Some(key)) => row.tags.insert(KEY.to_owned(), key.to_owned()),
         Some(None) => row.tags.remove(KEY),
         None => None,
     };
+    Ok(())
 }
 
 /// The description of the encryption, if a key was set.
-pub(super) fn describe(table: &Table) -> Option<EncryptionDescription> {
-    let key = table.row.tags.get(KEY)?;
+pub(super) fn describe(cx: &Context<'_>, table: &Table) -> Option<EncryptionDescription> {
+    let key = table.row.tags.get(KEY);
+    let key = key.filter(|_| cx.gateway.encryption().may_be_claimed())?;
     let (region, account) = (&table.region, table.account);
     let keys = format!("arn:{}:kms:{region}:{account}", region.partition());
     let key_arn = if key.starts_with("arn:") {

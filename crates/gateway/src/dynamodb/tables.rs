@@ -21,7 +21,9 @@ pub(super) async fn describe_table(
     // The size is only informative: if the table's partition has no leader now, the rest is still returned.
     let size = cx.broker.table_size(&table).await.unwrap_or_default();
     Ok(DescribeTableResponse {
-        table: describe(&table, TableStatus::Active, size, |_| TableStatus::Active),
+        table: describe(cx, &table, TableStatus::Active, size, |_| {
+            TableStatus::Active
+        }),
     })
 }
 
@@ -42,7 +44,7 @@ pub(super) async fn delete(
                 let status = TableStatus::Deleting;
                 let size = TableSizeReply::default();
                 return Ok(TableDescriptionResponse {
-                    table_description: describe(&table, status, size, |_| status),
+                    table_description: describe(cx, &table, status, size, |_| status),
                 });
             }
             Err(CatalogRefusal::Changed) => {}

@@ -19,7 +19,7 @@ pub(super) async fn call(
     cx: &Context<'_>,
     request: UpdateTableRequest,
 ) -> Result<TableDescriptionResponse, Failure> {
-    let edit = |table: &Table| edited(table, &request);
+    let edit = |table: &Table| edited(cx, table, &request);
     let (before, after) = cx.change(request.table_name.as_deref(), edit).await?;
     let had = |name: &str| {
         before
@@ -29,6 +29,7 @@ pub(super) async fn call(
             .any(|index| name_of(index) == name)
     };
     let description = describe(
+        cx,
         &after,
         TableStatus::Updating,
         TableSizeReply::default(),
@@ -45,7 +46,11 @@ pub(super) async fn call(
     })
 }
 
-fn edited(table: &Table, request: &UpdateTableRequest) -> Result<TableRow, DynamoDbError> {
+fn edited(
+    cx: &Context<'_>,
+    table: &Table,
+    request: &UpdateTableRequest,
+) -> Result<TableRow, DynamoDbError> {
     let mut row = table.row.clone();
     match request.billing_mode.as_deref() {
         Some("PAY_PER_REQUEST") => {
@@ -69,7 +74,7 @@ fn edited(table: &Table, request: &UpdateTableRequest) -> Result<TableRow, Dynam
     if let Some(class) = &request.table_class {
         row.table_class.clone_from(class);
     }
-    encryption::set(&mut row, request.encryption.as_ref());
+    encryption::set(cx, &mut row, request.encryption.as_ref())?;
     let updates = request
         .global_secondary_index_updates
         .as_deref()

@@ -38,8 +38,8 @@ pub(super) async fn stream(
         retention_period_hours: row.retention_hours,
         stream_creation_timestamp: stream.created_at().into(),
         enhanced_monitoring: vec![metrics_of(row)],
-        encryption_type: Some(encryption_of(row)),
-        key_id: key_of(row),
+        encryption_type: Some(encryption_of(cx, row)),
+        key_id: key_of(cx, row),
     };
     Ok(DescribeStreamResponse {
         stream_description: description,
@@ -54,12 +54,12 @@ pub(super) async fn summary(
     Ok(DescribeStreamSummaryResponse {
         stream_description_summary: StreamDescriptionSummary {
             channel_count: channels::count_on(cx, &stream),
-            ..summarize(&stream)
+            ..summarize(cx, &stream)
         },
     })
 }
 
-fn summarize(stream: &Stream) -> StreamDescriptionSummary {
+fn summarize(cx: &Context<'_>, stream: &Stream) -> StreamDescriptionSummary {
     let row = &stream.row;
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     StreamDescriptionSummary {
@@ -70,8 +70,8 @@ fn summarize(stream: &Stream) -> StreamDescriptionSummary {
         retention_period_hours: row.retention_hours,
         stream_creation_timestamp: stream.created_at().into(),
         enhanced_monitoring: vec![metrics_of(row)],
-        encryption_type: Some(encryption_of(row)),
-        key_id: key_of(row),
+        encryption_type: Some(encryption_of(cx, row)),
+        key_id: key_of(cx, row),
         open_shard_count: count(stream.open_shards().len()),
         consumer_count: Some(count(row.consumers.len())),
         // AWS returns it only for on-demand streams, which can request one.
@@ -138,14 +138,15 @@ pub(super) fn metrics_of(row: &StreamRow) -> EnhancedMetrics {
     }
 }
 
-fn encryption_of(row: &StreamRow) -> EncryptionType {
-    if row.encryption_key.is_empty() {
+fn encryption_of(cx: &Context<'_>, row: &StreamRow) -> EncryptionType {
+    if key_of(cx, row).is_none() {
         EncryptionType::None
     } else {
         EncryptionType::Kms
     }
 }
 
-fn key_of(row: &StreamRow) -> Option<String> {
-    (!row.encryption_key.is_empty()).then(|| row.encryption_key.clone())
+fn key_of(cx: &Context<'_>, row: &StreamRow) -> Option<String> {
+    (!row.encryption_key.is_empty() && cx.gateway.encryption().may_be_claimed())
+        .then(|| row.encryption_key.clone())
 }

@@ -1,14 +1,24 @@
-//! `StartStreamEncryption` and `StopStreamEncryption`. The key's name is stored and returned, but nothing is encrypted.
+//! `StartStreamEncryption` and `StopStreamEncryption`. What a stream's key of KMS means for who puts and reads.
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
 use levada_wire::kinesis::{
-    Empty, EncryptionType, KinesisError, StartStreamEncryptionRequest, StopStreamEncryptionRequest,
-    StreamReference, Values as _,
+    Empty, EncryptionType, KinesisError, KinesisErrorKind as Kind, StartStreamEncryptionRequest,
+    StopStreamEncryptionRequest, StreamReference, Values as _,
 };
+use levada_wire::kms::Action;
 
-use super::context::{Context, Edit, must_be_active, reference_of};
+use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
+use crate::caller::Caller;
+use crate::encryption::NO_MASTER_KEY;
 use crate::failure::Failure;
+use crate::front::Gateway;
+use crate::services::{KeyProblem, KeyRefusal, KeyUse};
+
+/// What a producer needs of the key. Source: the developer guide, "Permissions to use user-generated KMS keys".
+pub(super) const TO_PUT: &[Action] = &[Action::GenerateDataKey];
+/// What a reader needs.
+pub(crate) const TO_READ: &[Action] = &[Action::Decrypt];
 
 pub(super) async fn start(
     cx: &Context<'_>,
@@ -52,6 +62,12 @@ async fn set(
                 "Stream {name} under account {account} is not encrypted."
             )));
         }
+        if !key.is_empty() {
+            if !cx.gateway.encryption().may_be_claimed() {
+                return Err(KinesisError::invalid_argument(NO_MASTER_KEY));
+            }
+            check_named(cx.gateway, cx.caller, (stream, &key), &[])?;
+        }
         Ok(Edit::from(StreamRow {
             encryption_key: key.clone(),
             ..stream.row.clone()
@@ -59,4 +75,43 @@ async fn set(
     };
     cx.change(reference, &edit).await?;
     Ok(Empty {})
+}
+
+/// Refuses a caller for whom the stream's key does not do these, if the stream names one.
+pub(crate) fn check_key(
+    gateway: &Gateway,
+    caller: &Caller,
+    stream: &Stream,
+    operations: &[Action],
+) -> Result<(), KinesisError> {
+    match stream.row.encryption_key.as_str() {
+        "" => Ok(()),
+        key => check_named(gateway, caller, (stream, key), operations),
+    }
+}
+
+fn check_named(
+    gateway: &Gateway,
+    caller: &Caller,
+    (stream, key): (&Stream, &str),
+    operations: &[Action],
+) -> Result<(), KinesisError> {
+    let used = KeyUse {
+        key,
+        service: "kinesis",
+        place: (stream.account, &stream.region),
+        context: ("aws:kinesis:arn", &arn_of(stream).to_string()),
+        operations,
+    };
+    used.check(gateway, caller).map_err(refused)
+}
+
+fn refused(refusal: KeyRefusal) -> KinesisError {
+    let kind = match refusal.problem {
+        KeyProblem::NotFound => Kind::KmsNotFound,
+        KeyProblem::AccessDenied => Kind::KmsAccessDenied,
+        KeyProblem::Disabled => Kind::KmsDisabled,
+        KeyProblem::InvalidState | KeyProblem::InvalidUsage => Kind::KmsInvalidState,
+    };
+    KinesisError::new(kind, refusal.message)
 }

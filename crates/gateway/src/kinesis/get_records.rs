@@ -6,7 +6,7 @@ use levada_wire::kinesis::{GetRecordsRequest, GetRecordsResponse, KinesisError, 
 
 use super::context::{Context, end_dry_run, reference_to};
 use super::opaque_tokens::ShardIterator;
-use super::{refusal, shards};
+use super::{encryption, refusal, shards};
 use crate::clock;
 use crate::failure::Failure;
 
@@ -32,6 +32,7 @@ pub(super) async fn call(
     }
     let shard = stream.shard(iterator.shard);
     let shard = shard.ok_or_else(|| refusal::no_such_shard(id.0, &stream))?;
+    encryption::check_key(cx.gateway, cx.caller, &stream, encryption::TO_READ)?;
     end_dry_run(cx, request.dry_run)?;
     let records_max = request.limit.and_then(|limit| usize::try_from(limit).ok());
     let records_max = records_max.unwrap_or(GET_RECORDS_MAX as usize);
@@ -67,6 +68,7 @@ pub(super) async fn call(
         };
         next.seal(&seal)
     };
+    let meaning = cx.gateway.encryption();
     Ok(GetRecordsResponse {
         next_shard_iterator: child_shards.is_none().then(next),
         millis_behind_latest: Some(read.behind_ms),
@@ -74,7 +76,7 @@ pub(super) async fn call(
         records: read
             .records
             .into_iter()
-            .map(|stored| shards::record(&stream, shard, stored))
+            .map(|stored| shards::record(&stream, shard, stored, meaning))
             .collect(),
     })
 }

@@ -6,7 +6,7 @@ use levada_wire::kinesis::{KinesisError, PutRecordRequest, PutRecordResponse, Se
 
 use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
-use super::{refusal, shards};
+use super::{encryption, refusal, shards};
 use crate::failure::Failure;
 
 pub(super) async fn call(
@@ -14,6 +14,7 @@ pub(super) async fn call(
     mut request: PutRecordRequest,
 ) -> Result<PutRecordResponse, Failure> {
     let stream = cx.stream(&request).await?;
+    encryption::check_key(cx.gateway, cx.caller, &stream, encryption::TO_PUT)?;
     if let Some(after) = request.sequence_number_for_ordering.as_deref()
         && after.parse::<SequenceNumber>().is_err()
     {
@@ -40,7 +41,7 @@ pub(super) async fn call(
         }) => Ok(PutRecordResponse {
             shard_id: shards::id_of(*shard),
             sequence_number: shards::number_of(*shard, *opened_at, *position),
-            encryption_type: shards::encryption_of(&stream),
+            encryption_type: shards::encryption_of(&stream, cx.gateway.encryption()),
         }),
         Some(Put::Throttled) => {
             cx.broker

@@ -8,7 +8,7 @@ use levada_wire::kinesis::{
 use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
 use super::put_record::throttled;
-use super::{refusal, shards};
+use super::{encryption, refusal, shards};
 use crate::failure::Failure;
 
 pub(super) async fn call(
@@ -16,6 +16,7 @@ pub(super) async fn call(
     mut request: PutRecordsRequest,
 ) -> Result<PutRecordsResponse, Failure> {
     let stream = cx.stream(&request).await?;
+    encryption::check_key(cx.gateway, cx.caller, &stream, encryption::TO_PUT)?;
     let mut placing = Placing::on(&stream);
     request.check_for(record_bytes_max(&stream), placing.needs_key())?;
     let entries = request.records.take().unwrap_or_default();
@@ -54,6 +55,6 @@ pub(super) async fn call(
     Ok(PutRecordsResponse {
         failed_record_count: u32::try_from(failed.count()).unwrap_or(u32::MAX),
         records,
-        encryption_type: shards::encryption_of(&stream),
+        encryption_type: shards::encryption_of(&stream, cx.gateway.encryption()),
     })
 }

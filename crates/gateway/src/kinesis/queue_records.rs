@@ -20,6 +20,7 @@ use levada_wire::kinesis::{
 use levada_wire::protocol::member::Blob;
 
 use super::context::Context;
+use super::encryption;
 use super::opaque_tokens::{Fields, Kind, Seal};
 use super::{queues, shards};
 use crate::failure::Failure;
@@ -57,6 +58,7 @@ async fn receive_from(
     times: (Option<i64>, Option<i64>),
 ) -> Receiving {
     let queue = queues::usable(cx, arn).await?;
+    encryption::check_key(cx.gateway, cx.caller, &queue.stream, encryption::TO_READ)?;
     let limit = limit.and_then(|n| u32::try_from(n).ok());
     let ms = |secs: i64| u64::try_from(secs).unwrap_or(0) * 1_000;
     let options = ReceiveOptions {

@@ -13,6 +13,7 @@ use levada_wire::protocol::member::Blob;
 
 use super::context::Context;
 use super::refusal;
+use crate::encryption::Encryption;
 use crate::failure::Failure;
 
 /// The sequence number of a position.
@@ -112,18 +113,24 @@ pub(super) fn find<'a>(stream: &'a Stream, text: &str) -> Result<&'a ShardRow, K
 }
 
 /// A record as it is read.
-pub(super) fn record(stream: &Stream, shard: &ShardRow, stored: Stored) -> Record {
+pub(super) fn record(
+    stream: &Stream,
+    shard: &ShardRow,
+    stored: Stored,
+    encryption: Encryption,
+) -> Record {
     Record {
         sequence_number: number_of(shard.number, shard.opened_at, stored.position),
         approximate_arrival_timestamp: Some(Timestamp::from_millis(stored.sent_at).into()),
         data: Blob(stored.payload),
         // A stream with the distribution strategy `AUTO` needs no partition keys.
         partition_key: Some(stored.group).filter(|key| !key.is_empty()),
-        encryption_type: encryption_of(stream),
+        encryption_type: encryption_of(stream, encryption),
     }
 }
 
 /// The encryption type of records. Responses have it only if the stream is encrypted.
-pub(super) fn encryption_of(stream: &Stream) -> Option<EncryptionType> {
-    (!stream.row.encryption_key.is_empty()).then_some(EncryptionType::Kms)
+pub(super) fn encryption_of(stream: &Stream, encryption: Encryption) -> Option<EncryptionType> {
+    (!stream.row.encryption_key.is_empty() && encryption.may_be_claimed())
+        .then_some(EncryptionType::Kms)
 }

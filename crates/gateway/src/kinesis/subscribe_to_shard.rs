@@ -15,8 +15,9 @@ use tokio::time::{Duration, Instant};
 use tracing::debug;
 
 use super::context::{Context, end_dry_run, is_usable};
-use super::{consumers, refusal, shards, start};
+use super::{consumers, encryption, refusal, shards, start};
 use crate::answer::{self, FrameSender, Frames};
+use crate::encryption::Encryption;
 use crate::failure::Failure;
 
 /// For how long a subscription lasts.
@@ -54,6 +55,7 @@ pub(super) async fn call(
     }
     let shard = shards::find(&stream, request.shard_id.as_deref().unwrap_or_default())?.clone();
     let next = start::position_of(cx, &stream, &shard, request.position()?).await?;
+    encryption::check_key(cx.gateway, cx.caller, &stream, encryption::TO_READ)?;
     end_dry_run(cx, request.dry_run)?;
     let key = SubscriptionKey {
         stream: stream.row.stream,
@@ -90,6 +92,7 @@ pub(super) async fn call(
         arn,
         next,
         protocol,
+        encryption: cx.gateway.encryption(),
     };
     tokio::spawn(subscription.run(sender));
     Ok(frames)
@@ -107,6 +110,7 @@ struct Subscription {
     /// The next position to read.
     next: u64,
     protocol: Protocol,
+    encryption: Encryption,
 }
 
 /// Why no more frames are sent.
@@ -228,7 +232,7 @@ impl Subscription {
         let records = read.records.into_iter();
         SubscribeToShardEvent {
             records: records
-                .map(|stored| shards::record(&self.stream, &self.shard, stored))
+                .map(|stored| shards::record(&self.stream, &self.shard, stored, self.encryption))
                 .collect(),
             continuation_sequence_number: (!is_last).then_some(number),
             millis_behind_latest: read.behind_ms,

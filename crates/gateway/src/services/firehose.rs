@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use crate::access::{self, Asked};
 use crate::caller::Caller;
 use crate::clock;
+use crate::encryption::NO_MASTER_KEY;
 use crate::failure::Failure;
 use crate::front::Gateway;
 use crate::random;
@@ -110,7 +111,7 @@ impl Call<'_> {
             Err(PutError::Route(RouteError::Overloaded)) => return Err(slow_down().into()),
             Err(PutError::Route(error)) => return Err(error.into()),
         };
-        let is_encrypted = found.encryption.is_some();
+        let is_encrypted = found.encryption.is_some() && self.gateway.encryption().may_be_claimed();
         if !put.is_batch {
             let id = ids.into_iter().next().flatten().ok_or_else(slow_down)?;
             return Ok(json!({ "RecordId": id, "Encrypted": is_encrypted }));
@@ -156,7 +157,8 @@ impl Call<'_> {
             }
             Action::UpdateDestination => self.update(members, document).await,
             Action::StartDeliveryStreamEncryption => {
-                let wanted = encryption(&document["DeliveryStreamEncryptionConfigurationInput"]);
+                let wanted = &document["DeliveryStreamEncryptionConfigurationInput"];
+                let wanted = self.encryption(wanted)?;
                 self.change(|row| {
                     Ok(DeliveryStream {
                         encryption: Some(wanted.clone()),
@@ -175,6 +177,19 @@ impl Call<'_> {
                 .await
             }
         }
+    }
+
+    /// What is said of encryption. KMS is not asked for the key.
+    fn encryption(&self, wanted: &Value) -> Result<Value, AwsError> {
+        if !self.gateway.encryption().may_be_claimed() {
+            return Err(Kind::InvalidArgument.error(NO_MASTER_KEY));
+        }
+        let kind = wanted["KeyType"].as_str().unwrap_or("AWS_OWNED_CMK");
+        let mut described = json!({ "KeyType": kind, "Status": "ENABLED" });
+        if let Some(key) = wanted["KeyARN"].as_str() {
+            described["KeyARN"] = key.into();
+        }
+        Ok(described)
     }
 
     /// Changes what is there.
@@ -214,6 +229,7 @@ impl Call<'_> {
         let tags = members.tags("Tags");
         check_tags(tags.len())?;
         let wanted = &document["DeliveryStreamEncryptionConfigurationInput"];
+        let encryption = wanted.is_object().then(|| self.encryption(wanted));
         let row = DeliveryStream {
             name: self.place.name.clone(),
             created_ms: clock::now_ms(),
@@ -222,7 +238,7 @@ impl Call<'_> {
             kind,
             destination,
             source,
-            encryption: wanted.is_object().then(|| encryption(wanted)),
+            encryption: encryption.transpose()?,
             buffer: format!("{}-{}", self.place.name, random::uuid().text().as_str()),
             ..DeliveryStream::default()
         };
@@ -297,7 +313,8 @@ impl Call<'_> {
         let mut destination = Destination::shown(row.kind, &row.destination);
         destination["DestinationId"] = DESTINATION_ID.into();
         let is_ready = row.source.is_some() || row.buffer(broker, &self.place).await?.is_some();
-        let encryption = row.encryption;
+        let may_be_claimed = self.gateway.encryption().may_be_claimed();
+        let encryption = row.encryption.filter(|_| may_be_claimed);
         let mut description = json!({
             "DeliveryStreamName": row.name,
             "DeliveryStreamARN": self.place.arn(),
@@ -418,16 +435,6 @@ fn refused(error: ChangeError<AwsError>) -> Failure {
             .error("There is no more room in the catalog.")
             .into(),
     }
-}
-
-/// What is said of encryption: the disk's own is the operator's.
-fn encryption(wanted: &Value) -> Value {
-    let kind = wanted["KeyType"].as_str().unwrap_or("AWS_OWNED_CMK");
-    let mut described = json!({ "KeyType": kind, "Status": "ENABLED" });
-    if let Some(key) = wanted["KeyARN"].as_str() {
-        described["KeyARN"] = key.into();
-    }
-    described
 }
 
 /// How records come into a delivery stream.

@@ -16,6 +16,7 @@ pub(crate) use cloudwatch::ReportedMetrics;
 pub use cloudwatch::{METRICS_MAX, MetricFigures, MetricId};
 use futures::future::BoxFuture;
 use http::request::Parts;
+pub(crate) use kms::{KeyProblem, KeyRefusal, KeyUse};
 pub(crate) use lambda::exchange;
 use levada_wire::protocol::encode_document;
 use levada_wire::{AwsError, Call, Encoded, Incoming, Protocol, Service};

@@ -9,7 +9,7 @@ use levada_engine::proto::{CatalogRefusal, TopicRow};
 use levada_wire::sns::{CreateTopicRequest, CreateTopicResponse, SnsError, TopicArn};
 
 use super::context::Context;
-use super::{policy, refusal};
+use super::{encryption, policy, refusal};
 use crate::failure::Failure;
 use crate::limits::CHANGE_ATTEMPTS_MAX;
 
@@ -30,6 +30,7 @@ async fn create(cx: &Context<'_>, request: &CreateTopicRequest) -> Result<Arc<To
         account: cx.caller.account,
         name: request.topic_name()?,
     };
+    encryption::check_wanted(cx, &request.attributes)?;
     for _ in 0..CHANGE_ATTEMPTS_MAX {
         cx.broker.catch_up_catalog().await?;
         let found = cx

@@ -9,6 +9,7 @@ use levada_wire::sns::{
 };
 
 use super::context::Context;
+use super::encryption;
 use crate::clock;
 use crate::failure::Failure;
 
@@ -18,7 +19,10 @@ pub(super) async fn call(
 ) -> Result<GetTopicAttributesResponse, Failure> {
     let arn = request.topic()?;
     let topic = cx.current_topic(&arn, "GetTopicAttributes").await?;
-    let attributes = attributes_of(&topic.row);
+    let mut attributes = attributes_of(&topic.row);
+    if !cx.gateway.encryption().may_be_claimed() {
+        attributes.verbatim.remove(encryption::ATTRIBUTE);
+    }
     let counts = cx.broker.subscription_counts(topic.row.topic);
     let counted = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
     let counts = SubscriptionCounts {

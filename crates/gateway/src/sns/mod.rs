@@ -9,6 +9,7 @@ mod create_topic;
 mod data_protection;
 mod delete_topic;
 mod direct;
+mod encryption;
 mod get_topic_attributes;
 mod large_messages;
 mod list_subscriptions;

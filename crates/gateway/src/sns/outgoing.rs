@@ -10,7 +10,7 @@ use levada_wire::sns::{SnsError, TopicArn};
 use levada_wire::sqs::paging::sequence_number;
 
 use super::context::Context;
-use super::refusal;
+use super::{encryption, refusal};
 use crate::failure::Failure;
 use crate::limits::PUBLISH_ATTEMPTS_MAX;
 
@@ -36,6 +36,7 @@ pub(super) async fn publish(
         refused: cx.gateway.metrics().refused_by_queues_counter(),
     };
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
+        encryption::check_key(cx, &topic)?;
         match publisher.publish(topic.row.topic, messages).await {
             Ok(published) => {
                 let number = topic.row.topic;

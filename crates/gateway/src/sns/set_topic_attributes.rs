@@ -4,7 +4,7 @@ use levada_notifications::topic::{DATA_PROTECTION, attributes_of};
 use levada_wire::sns::{NoResult, SetTopicAttributesRequest, SnsError};
 
 use super::context::Context;
-use super::{large_messages, policy};
+use super::{encryption, large_messages, policy};
 use crate::failure::Failure;
 
 pub(super) async fn call(
@@ -14,6 +14,7 @@ pub(super) async fn call(
     let changes = request.changes()?;
     policy::check(changes.policy()).map_err(SnsError::invalid_parameter)?;
     cx.change_topic(&request.topic()?, "SetTopicAttributes", |topic, row| {
+        encryption::check_wanted(cx, &changes.verbatim)?;
         large_messages::check_change(cx.broker, topic, &changes)?;
         let mut attributes = attributes_of(&topic.row).with(&changes).verbatim;
         attributes.extend(row.attributes.remove_entry(DATA_PROTECTION));

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use levada_broker::Queue;
 use levada_engine::proto::{CatalogRefusal, CreateQueue};
 use levada_types::QueueName;
-use levada_wire::sqs::{CreateQueueRequest, CreateQueueResponse, QueueAttributes, SqsError};
+use levada_wire::sqs::{
+    CreateQueueRequest, CreateQueueResponse, QueueAttributeName, QueueAttributes, SqsError,
+};
 
 use super::context::{Context, attributes_of};
-use super::{policy, redrive, refusal};
+use super::{encryption, policy, redrive, refusal};
 use crate::failure::Failure;
 
 pub(super) async fn call(
@@ -30,10 +32,11 @@ pub(super) async fn create(
         .queue_name
         .parse()
         .map_err(|_| SqsError::queue_does_not_exist())?;
-    let attributes = request.queue_attributes()?;
+    let mut attributes = request.queue_attributes()?;
+    encryption::check_wanted(cx.gateway, &attributes)?;
     policy::check(attributes.policy.as_deref())?;
     redrive::check(cx, &cx.caller.queue_arn(name.clone()), &attributes).await?;
-    let command = CreateQueue {
+    let mut command = CreateQueue {
         account: cx.caller.account.to_string(),
         region: cx.caller.region.to_string(),
         name: name.to_string(),
@@ -42,7 +45,17 @@ pub(super) async fn create(
         partitions: Vec::new(),
         reuse_after_ms: Some(cx.gateway.options.deleted_name_wait_ms),
     };
-    match cx.broker.create_queue(command).await? {
+    let mut created = cx.broker.create_queue(command.clone()).await?;
+    let own_encryption = QueueAttributeName::SqsManagedSseEnabled.as_str();
+    if matches!(created, Err(CatalogRefusal::ExistsWithOtherAttributes))
+        && !cx.gateway.encryption().may_be_claimed()
+        && attributes.verbatim.remove(own_encryption).is_some()
+    {
+        // Every queue answers `false` then, whatever its row has.
+        command.attributes.remove(own_encryption);
+        created = cx.broker.create_queue(command).await?;
+    }
+    match created {
         Ok(queue) => Ok(queue),
         Err(CatalogRefusal::ExistsWithOtherAttributes) => {
             Err(exists(cx, &name, &attributes).await?)

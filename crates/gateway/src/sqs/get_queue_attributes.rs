@@ -5,6 +5,7 @@ use levada_wire::sqs::{
 };
 
 use super::context::{Context, arn_of, attributes_of};
+use super::encryption;
 use crate::failure::Failure;
 
 /// Attributes that the queue's partitions are asked for; the catalog has the others.
@@ -29,12 +30,13 @@ pub(super) async fn call(
             delayed: of_parts.delayed,
         };
     }
-    let attributes = attributes_of(&queue).describe(
+    let mut attributes = attributes_of(&queue).describe(
         &names,
         &arn_of(&queue),
         &counts,
         queue.created_at,
         queue.modified_at,
     );
+    encryption::correct(cx.gateway, &mut attributes);
     Ok(GetQueueAttributesResponse { attributes })
 }

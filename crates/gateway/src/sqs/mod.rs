@@ -11,6 +11,7 @@ mod declared;
 mod delete_message;
 mod delete_message_batch;
 mod delete_queue;
+mod encryption;
 mod get_queue_attributes;
 mod get_queue_url;
 mod list_dead_letter_source_queues;

@@ -13,6 +13,7 @@ use levada_wire::sqs::{
 };
 
 use super::context::{Context, arn_of};
+use super::encryption;
 use super::receipts::Handles;
 use crate::caller::Caller;
 use crate::failure::Failure;
@@ -25,6 +26,7 @@ pub(super) async fn call(
     request: ReceiveMessageRequest,
 ) -> Result<ReceiveMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
+    encryption::check_key(cx.gateway, cx.caller, &queue, encryption::TO_RECEIVE)?;
     request.check_against(queue.settings.fifo)?;
     let wait_secs = request
         .wait_time_secs()

@@ -5,7 +5,7 @@ use levada_wire::AwsError;
 use levada_wire::sqs::{SendMessageRequest, SendMessageResponse};
 
 use super::context::{Context, facts_of};
-use super::outgoing;
+use super::{encryption, outgoing};
 use crate::failure::Failure;
 
 pub(super) async fn call(
@@ -13,6 +13,7 @@ pub(super) async fn call(
     request: SendMessageRequest,
 ) -> Result<SendMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
+    encryption::check_key(cx.gateway, cx.caller, &queue, encryption::TO_SEND)?;
     request.check_against(&facts_of(&queue))?;
     let (delay_seconds, bytes) = (request.delay_seconds, request.message_body.len());
     let system_attributes = request.outgoing().system_attributes_md5();

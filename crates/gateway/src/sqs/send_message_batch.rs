@@ -7,7 +7,7 @@ use levada_wire::sqs::{
 };
 
 use super::context::{Context, facts_of};
-use super::outgoing;
+use super::{encryption, outgoing};
 use crate::failure::Failure;
 
 pub(super) async fn call(
@@ -15,6 +15,7 @@ pub(super) async fn call(
     request: SendMessageBatchRequest,
 ) -> Result<SendMessageBatchResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
+    encryption::check_key(cx.gateway, cx.caller, &queue, encryption::TO_SEND)?;
     let sender_id = cx.caller.user_id();
     let (entries, failed) = request.triage(&facts_of(&queue))?;
     let mut answer = SendMessageBatchResponse {

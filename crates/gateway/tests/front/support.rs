@@ -117,6 +117,7 @@ async fn open() -> (Listening, Arc<RequestMetrics>, Arc<Gateway>) {
         audit_file: None,
         audit_stream: None,
         kinesis_limits: false,
+        has_master_key: false,
         start_wait_max: Duration::ZERO,
         topics: levada_gateway::TopicOptions::default(),
     };

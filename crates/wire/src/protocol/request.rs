@@ -113,6 +113,14 @@ impl<A: Copy> NamedRequest<A> {
         }
     }
 
+    /// One without members, as a service asks of another.
+    pub fn bare(action: A) -> Self {
+        Self {
+            action,
+            form: Form::default(),
+        }
+    }
+
     /// A member; empty if it is not there.
     pub fn text(&self, name: &str) -> &str {
         self.form.get(name).unwrap_or("")

@@ -2,6 +2,7 @@
 
 use levada_identity::Transaction;
 use levada_policy::iam::{Outcome, Refusal};
+use levada_wire::AwsError;
 
 use super::Call;
 use super::grants::{CONTEXT, CONTEXT_KEYS};
@@ -36,6 +37,16 @@ impl Call<'_> {
         key: &Key,
         operation: &str,
     ) -> Result<(), Failure> {
+        Ok(self.permitted(of, key, operation)?)
+    }
+
+    /// The same, for who puts the refusal into other words.
+    pub(super) fn permitted(
+        &self,
+        of: &Transaction<'_>,
+        key: &Key,
+        operation: &str,
+    ) -> Result<(), AwsError> {
         let access = &self.gateway.access;
         if access.is_free(self.caller, self.owner, Some(&key.policy)) {
             return Ok(());
@@ -46,7 +57,7 @@ impl Call<'_> {
             let policy = self.policy_with_grants(of, key, operation);
             self.judge(key, &policy, operation)
         };
-        judged.map_err(|refusal| self.denied(key, operation, refusal).into())
+        judged.map_err(|refusal| self.denied(key, operation, refusal))
     }
 
     /// What `policy` and the caller's own say, if it is the key's.
@@ -86,6 +97,9 @@ impl Call<'_> {
         let mut facts = Vec::new();
         let mut add = |name: &str, value: &str| facts.push((name.to_owned(), value.to_owned()));
         add("kms:CallerAccount", &self.caller.account.to_string());
+        for (name, value) in self.via {
+            add(name, value);
+        }
         let is_external = key.seals_tokens.is_some();
         add(
             "kms:KeyOrigin",

@@ -5,6 +5,7 @@ mod aliases;
 mod aside;
 mod ciphertext;
 mod conditions;
+mod for_services;
 mod grants;
 mod import;
 mod keys;
@@ -26,6 +27,7 @@ use crate::caller::Caller;
 use crate::clock;
 use crate::failure::Failure;
 use crate::front::Gateway;
+pub(crate) use for_services::{KeyProblem, KeyRefusal, KeyUse};
 pub(super) use keys::tagged_keys;
 use rows::{Alias, Key};
 
@@ -40,6 +42,8 @@ struct Call<'a> {
     /// Whose keys it is about: the caller's account, or the one that the key's ARN names.
     owner: AccountId,
     region: String,
+    /// What conditions can look at of a service that asks for the caller.
+    via: &'a [(&'a str, &'a str)],
 }
 
 type Answer = Result<Value, Failure>;
@@ -61,6 +65,7 @@ pub(crate) async fn call(gateway: &Gateway, caller: &Caller, request: &Request) 
         request,
         owner,
         region,
+        via: &[],
     };
     let (identity, now_ms) = (gateway.identity()?, clock::now_ms());
     match request.action {

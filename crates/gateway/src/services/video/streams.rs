@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{Answer, Call, failed, tags};
 use crate::clock;
+use crate::encryption::NO_MASTER_KEY;
 use crate::failure::Failure;
 use crate::random;
 
@@ -31,6 +32,9 @@ impl Call<'_> {
         let (place, created_ms) = (self.named(name), clock::now_ms());
         let arn = place.arn(created_ms);
         self.permit(&arn)?;
+        if self.own("KmsKeyId").is_some() && !self.gateway.encryption().may_be_claimed() {
+            return Err(Kind::InvalidArgument.error(NO_MASTER_KEY).into());
+        }
         let storage = &self.request.document["StreamStorageConfiguration"];
         let tier = storage["DefaultStorageTier"].as_str();
         let row = VideoStream {
@@ -81,12 +85,14 @@ impl Call<'_> {
         let mut info = json!({
             "StreamName": row.name,
             "StreamARN": place.arn(row.created_ms),
-            "KmsKeyId": row.key.as_deref().unwrap_or(KEY_DEFAULT),
             "Version": row.version.to_string(),
             "Status": if is_ready { "ACTIVE" } else { "CREATING" },
             "CreationTime": clock::seconds(row.created_ms),
             "DataRetentionInHours": row.retention_hours,
         });
+        if self.gateway.encryption().may_be_claimed() {
+            info["KmsKeyId"] = row.key.as_deref().unwrap_or(KEY_DEFAULT).into();
+        }
         for (name, value) in [("DeviceName", &row.device), ("MediaType", &row.media_type)] {
             if let Some(value) = value {
                 info[name] = value.as_str().into();

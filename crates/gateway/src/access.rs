@@ -5,6 +5,7 @@
 //!
 //! Each service asks where it has found what a request is about. `account_actions.rs` asks for requests that are about nothing yet.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_identity::{Actor, Principal};
@@ -36,6 +37,8 @@ pub(crate) struct Asked<'a> {
     pub(crate) owner: AccountId,
     /// What conditions can look at that only this action has.
     pub(crate) keys: &'a [(&'a str, &'a str)],
+    /// The tags of what it is asked of, if that is there.
+    pub(crate) tags: Option<&'a BTreeMap<String, String>>,
 }
 
 impl Access {
@@ -139,6 +142,9 @@ pub(crate) fn with_request<T>(
     for (key, value) in asked.keys {
         context.insert(key, *value);
     }
+    for (key, value) in asked.tags.into_iter().flatten() {
+        context.insert(&format!("aws:ResourceTag/{key}"), value.as_str());
+    }
     judge(&iam::Request {
         caller: iam::Caller::Aws {
             account: &account,
@@ -161,6 +167,7 @@ impl Access {
             resource: "*",
             owner: caller.account,
             keys: &[],
+            tags: None,
         };
         self.permit(caller, asked)
     }
@@ -170,10 +177,68 @@ impl Access {
     /// # Errors
     /// AWS's words for it.
     pub(crate) fn permit(&self, caller: &Caller, asked: Asked<'_>) -> Result<(), AwsError> {
-        self.check(caller, None, asked).map_err(|refusal| {
+        self.permit_by(caller, None, asked)
+    }
+
+    /// The same of what has a policy of its own.
+    ///
+    /// # Errors
+    /// AWS's words for it.
+    pub(crate) fn permit_by(
+        &self,
+        caller: &Caller,
+        policy: Option<&str>,
+        asked: Asked<'_>,
+    ) -> Result<(), AwsError> {
+        self.check(caller, policy, asked).map_err(|refusal| {
             let message = denial(caller, asked.action, asked.resource, refusal);
             AwsError::access_denied(message)
         })
+    }
+
+    /// Whether the caller may do what its request takes beside its own action. That is refused only where callers must prove who
+    /// they are.
+    ///
+    /// # Errors
+    /// AWS's words for it.
+    pub(crate) fn permit_too(
+        &self,
+        caller: &Caller,
+        policy: Option<&str>,
+        asked: Asked<'_>,
+    ) -> Result<(), AwsError> {
+        if caller.principal().is_none() {
+            return Ok(());
+        }
+        let permitted = self.permit_by(caller, policy, asked);
+        if caller.is_reported() {
+            Ok(())
+        } else {
+            permitted
+        }
+    }
+
+    /// Whether the caller may give tags to what it makes, if it gives any: that takes the permission to `tag` it.
+    ///
+    /// # Errors
+    /// AWS's words for it.
+    pub(crate) fn permit_first_tags(
+        &self,
+        caller: &Caller,
+        tag: &str,
+        resource: &str,
+    ) -> Result<(), AwsError> {
+        if caller.named_tags().is_empty() {
+            return Ok(());
+        }
+        let asked = Asked {
+            action: tag,
+            resource,
+            owner: caller.account,
+            keys: &[],
+            tags: None,
+        };
+        self.permit_too(caller, None, asked)
     }
 }
 
@@ -206,6 +271,12 @@ pub(crate) fn context_of(caller: &Caller, owner: AccountId) -> iam::Context {
     context.insert("aws:ViaAWSService", "false");
     if let Some(address) = caller.address() {
         context.insert("aws:SourceIp", address.to_string());
+    }
+    for (key, value) in caller.named_tags() {
+        context.insert("aws:TagKeys", key.as_str());
+        if let Some(value) = value {
+            context.insert(&format!("aws:RequestTag/{key}"), value.as_str());
+        }
     }
     context.insert_now(clock::now_ms());
     context
@@ -246,6 +317,7 @@ mod tests {
             resource: QUEUE,
             owner,
             keys: &[("sns:Protocol", "sqs")],
+            tags: None,
         };
         Access::default().check(&caller, policy, asked)
     }

@@ -7,12 +7,14 @@ use levada_wire::{AwsError, Call, dynamodb, kinesis, sns, sqs, sts};
 use crate::access::Asked;
 use crate::caller::Caller;
 use crate::front::Gateway;
+use crate::named_tags;
 
-/// Refuses a caller whom its own policies keep from such an action.
+/// Refuses a caller whom its own policies keep from such an action. Of every call it notes the tags that are named.
 pub(crate) fn check(gateway: &Gateway, caller: &Caller, call: &Call) -> Result<(), AwsError> {
     if caller.principal().is_none() {
         return Ok(());
     }
+    caller.note_tags(named_tags::of(call));
     let (partition, region, account) = (caller.region.partition(), &caller.region, caller.account);
     let in_region =
         |service: &str, name: &str| format!("arn:{partition}:{service}:{region}:{account}:{name}");
@@ -84,8 +86,19 @@ pub(crate) fn check(gateway: &Gateway, caller: &Caller, call: &Call) -> Result<(
         resource: &resource,
         owner: account,
         keys: &[],
+        tags: None,
     };
-    gateway.access.permit(caller, asked)
+    gateway.access.permit(caller, asked)?;
+    let tag = match call {
+        Call::Sqs(_) => "sqs:tagqueue",
+        Call::Sns(_) => "SNS:TagResource",
+        Call::Kinesis(kinesis::Request::CreateStream(_)) => "kinesis:AddTagsToStream",
+        Call::Kinesis(_) => "kinesis:TagResource",
+        Call::DynamoDb(_) => "dynamodb:TagResource",
+        Call::Sts(_) => "sts:TagSession",
+        _ => return Ok(()),
+    };
+    gateway.access.permit_first_tags(caller, tag, &resource)
 }
 
 /// Actions on topics and subscriptions, which SNS's own files ask for.

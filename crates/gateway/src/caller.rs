@@ -1,8 +1,8 @@
 //! Who calls, for which region, and by which host. Whether it is true is for `authentication.rs` to say.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
@@ -42,6 +42,9 @@ pub(crate) struct Caller {
     trace: Option<HeaderValue>,
 }
 
+/// A tag that a request gives, or without a value one that it takes away.
+pub(crate) type NamedTag = (String, Option<String>);
+
 /// A caller who has proved who it is.
 #[derive(Debug)]
 pub(crate) struct Proved {
@@ -50,6 +53,8 @@ pub(crate) struct Proved {
     is_reported: bool,
     /// Some policy was asked.
     is_judged: AtomicBool,
+    /// The tags that its request names.
+    tags: OnceLock<Vec<NamedTag>>,
 }
 
 impl Proved {
@@ -130,6 +135,7 @@ impl Caller {
                 is_judged: AtomicBool::new(principal.is_root()),
                 principal,
                 is_reported,
+                tags: OnceLock::new(),
             })),
             ..self
         }
@@ -152,6 +158,26 @@ impl Caller {
         if let Some(proved) = &self.proved {
             proved.is_judged.store(true, Ordering::Relaxed);
         }
+    }
+
+    /// Notes the tags that its request names, for every policy that is asked about the request.
+    pub(crate) fn note_tags(&self, tags: Vec<NamedTag>) {
+        if let Some(proved) = self.proved.as_ref().filter(|_| !tags.is_empty()) {
+            // What the tagging API passes on to other services names the same.
+            let _ = proved.tags.set(tags);
+        }
+    }
+
+    /// Those tags.
+    pub(crate) fn named_tags(&self) -> &[NamedTag] {
+        let tags = self.proved.as_ref().and_then(|proved| proved.tags.get());
+        tags.map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether its own policies can depend on the tags of what it asks for. Else they need not be looked up.
+    pub(crate) fn depends_on_tags(&self) -> bool {
+        self.principal()
+            .is_some_and(|principal| !principal.is_unconditional())
     }
 
     /// What it has proved, for who outlives it. None where nobody has to.

@@ -1,5 +1,6 @@
 //! `iam/explain`: whether somebody may do something, and what each policy says to it. Nothing is done.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_policy::iam::Policy;
@@ -21,7 +22,10 @@ struct Resource {
     region: Region,
     /// Its policy, if it has one.
     policy: Option<String>,
+    tags: Tags,
 }
+
+type Tags = BTreeMap<String, String>;
 
 pub(crate) async fn answer(gateway: &Gateway, body: &[u8]) -> AdminAnswer {
     match explain(gateway, body).await {
@@ -56,6 +60,7 @@ async fn explain(gateway: &Gateway, body: &[u8]) -> Result<Value, String> {
         resource: arn,
         owner: resource.owner,
         keys: &[("aws:SourceOwner", &source)],
+        tags: Some(&resource.tags),
     };
     let decided = gateway
         .access
@@ -99,6 +104,7 @@ async fn find(gateway: &Gateway, arn: &str, account: AccountId) -> Result<Resour
         owner: account,
         region: gateway.options.default_region.clone(),
         policy: None,
+        tags: Tags::new(),
     };
     if arn == "*" {
         return Ok(resource);
@@ -108,20 +114,20 @@ async fn find(gateway: &Gateway, arn: &str, account: AccountId) -> Result<Resour
         return Err(format!("{arn} is no ARN: one, or *, is expected"));
     };
     if let (Ok(owner), Ok(region)) = (owner.parse(), region.parse()) {
-        resource.policy = policy_of(gateway, service, owner, &region, name).await?;
+        (resource.policy, resource.tags) = kept_of(gateway, service, owner, &region, name).await?;
         (resource.owner, resource.region) = (owner, region);
     }
     Ok(resource)
 }
 
-/// The policy of a queue, a topic or a stream, if it has one.
-async fn policy_of(
+/// The policy of a queue, a topic, a table or a stream, if it has one, and its tags.
+async fn kept_of(
     gateway: &Gateway,
     service: &str,
     owner: AccountId,
     region: &Region,
     name: &str,
-) -> Result<Option<String>, String> {
+) -> Result<(Option<String>, Tags), String> {
     const ATTRIBUTE: &str = "Policy";
     let found = async {
         let broker = gateway.broker()?;
@@ -129,28 +135,40 @@ async fn policy_of(
         Ok(match (service, name.parse::<QueueName>()) {
             ("sqs", Ok(name)) => {
                 let queue = broker.find_queue(owner, region, &name).await?;
-                queue.and_then(|queue| queue.attributes.get(ATTRIBUTE).cloned())
+                queue.map(|queue| (queue.attributes.get(ATTRIBUTE).cloned(), queue.tags.clone()))
             }
             ("sns", _) => {
                 let topic = broker.find_topic(owner, region, name).await?;
-                topic.and_then(|topic| topic.row.attributes.get(ATTRIBUTE).cloned())
+                topic.map(|topic| {
+                    (
+                        topic.row.attributes.get(ATTRIBUTE).cloned(),
+                        topic.row.tags.clone(),
+                    )
+                })
             }
             ("dynamodb", _) => {
                 let name = name.strip_prefix("table/").unwrap_or_default();
                 let table = broker.find_table(owner, region, name).await?;
-                table.and_then(|table| crate::dynamodb::policy_of_table(&table).map(str::to_owned))
+                table.map(|table| {
+                    (
+                        crate::dynamodb::policy_of_table(&table).map(str::to_owned),
+                        table.row.tags.clone(),
+                    )
+                })
             }
             ("kinesis", _) => {
                 let name = name.strip_prefix("stream/").unwrap_or_default();
                 let stream = broker.find_stream(owner, region, name).await?;
-                stream.map(|stream| stream.row.policy.clone())
+                stream.map(|stream| (Some(stream.row.policy.clone()), stream.row.tags.clone()))
             }
             _ => None,
         })
     };
-    let found: Result<Option<String>, levada_broker::RouteError> = found.await;
-    let found = found.map_err(|error| error.to_string())?;
-    Ok(found.filter(|policy| !policy.is_empty()))
+    let found: Result<_, levada_broker::RouteError> = found.await;
+    let (policy, tags) = found
+        .map_err(|error| error.to_string())?
+        .unwrap_or_default();
+    Ok((policy.filter(|policy| !policy.is_empty()), tags))
 }
 
 #[cfg(test)]

@@ -216,6 +216,7 @@ fn may_ask(gateway: &Gateway, caller: &Caller, asked: &Asked, function: &mut Fun
         resource: &resource,
         owner: asked.place.account,
         keys: &[("lambda:FunctionUrlAuthType", "AWS_IAM")],
+        tags: Some(&function.tags),
     };
     gateway
         .access

@@ -37,6 +37,7 @@ pub mod limits;
 mod listener;
 mod memory;
 mod metrics;
+mod named_tags;
 mod options;
 mod pages;
 mod places;

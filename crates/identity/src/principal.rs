@@ -222,11 +222,16 @@ impl Principal {
             .is_some_and(|resources| resources.contains(resource))
     }
 
-    /// Notes that they do, if they look at nothing that can change.
-    fn note_allowed(&self, action: &str, resource: &str) {
+    /// Whether its own policies look at nothing but the action and the resource.
+    pub fn is_unconditional(&self) -> bool {
         let session = self.session.iter().flatten();
         let mut own = self.identity.iter().chain(session).chain(&self.boundary);
-        if !own.all(|policy| policy.is_unconditional()) {
+        own.all(|policy| policy.is_unconditional())
+    }
+
+    /// Notes that they allow this, if they look at nothing that can change.
+    fn note_allowed(&self, action: &str, resource: &str) {
+        if !self.is_unconditional() {
             return;
         }
         let mut allowed = self.allowed.write().unwrap_or_else(PoisonError::into_inner);

@@ -1,5 +1,6 @@
 //! What every action has at hand: the caller, the broker, how to find a table and how to change it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::{Broker, Table};
@@ -10,7 +11,7 @@ use levada_wire::dynamodb::{DynamoDbError, DynamoDbErrorKind, table_name};
 
 use super::refusal;
 use super::reserved::policy_of_table;
-use crate::access::{Asked, denial};
+use crate::access::Asked;
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::front::Gateway;
@@ -94,7 +95,8 @@ impl Context<'_> {
         // No policy locks its owner out for good.
         let is_root = self.caller.principal().is_some_and(|who| who.is_root());
         let is_way_out = is_root && self.action == "DeleteResourcePolicy";
-        self.check(owner, name, policy.filter(|_| !is_way_out))?;
+        let tags = table.as_deref().map(|table| &table.row.tags);
+        self.check(owner, name, policy.filter(|_| !is_way_out), tags)?;
         Ok(table)
     }
 
@@ -104,6 +106,7 @@ impl Context<'_> {
         owner: AccountId,
         table: &str,
         policy: Option<&str>,
+        tags: Option<&BTreeMap<String, String>>,
     ) -> Result<(), AwsError> {
         let (access, region) = (&self.gateway.access, &self.caller.region);
         if access.is_free(self.caller, owner, policy) {
@@ -115,10 +118,9 @@ impl Context<'_> {
             resource: &format!("arn:{partition}:dynamodb:{region}:{owner}:table/{table}"),
             owner,
             keys: &[],
+            tags,
         };
-        let words = |refusal| denial(self.caller, asked.action, asked.resource, refusal);
-        let checked = access.check(self.caller, policy, asked);
-        checked.map_err(|refusal| AwsError::access_denied(words(refusal)))
+        access.permit_by(self.caller, policy, asked)
     }
 
     /// Changes a table, and returns it as it was before and after. If another request changed it meanwhile, `edit` is

@@ -30,7 +30,7 @@ pub(super) async fn call(
     let mut row = row_of(cx, &request)?;
     if let Some(text) = &request.resource_policy {
         cx.doing("PutResourcePolicy")
-            .check(cx.caller.account, &name, None)?;
+            .check(cx.caller.account, &name, None, None)?;
         policy::attach(&mut row, text)?;
     }
     let (account, region) = (cx.caller.account, &cx.caller.region);

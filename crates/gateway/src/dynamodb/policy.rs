@@ -27,7 +27,12 @@ pub(super) async fn put(cx: &Context<'_>, request: ResourcePolicyRequest) -> Ans
         attach(&mut row, text)?;
         if !is_confirmed
             && cx
-                .check(table.account, &table.row.name, Some(text))
+                .check(
+                    table.account,
+                    &table.row.name,
+                    Some(text),
+                    Some(&table.row.tags),
+                )
                 .is_err()
         {
             return Err(DynamoDbError::invalid(

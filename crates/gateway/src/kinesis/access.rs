@@ -4,6 +4,7 @@
 //! Sources: the developer guide of Kinesis Data Streams, "Share your data stream with another account", and what
 //! `PutResourcePolicy` accepts. AWS has published no list for queues; here it is the actions that read a queue.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use levada_types::AccountId;
@@ -48,15 +49,16 @@ impl Attached {
     }
 }
 
-/// Refuses a caller whom its own policies or this one keep from the action. For what does not exist, pass no policy:
-/// then the caller can't learn from the answer whether it exists.
+/// Refuses a caller whom its own policies or the attached one keep from the action. `found` is the policy and the
+/// tags of what exists; without them the caller can't learn from the answer whether it does.
 pub(super) fn check_access(
     cx: &Context<'_>,
     attached: Attached,
     arn: &impl Display,
     owner: AccountId,
-    policy: Option<&str>,
+    found: Option<(&str, &BTreeMap<String, String>)>,
 ) -> Result<(), KinesisError> {
+    let (policy, tags) = found.unzip();
     let access = &cx.gateway.access;
     if access.is_free(cx.caller, owner, policy) {
         return Ok(());
@@ -69,6 +71,7 @@ pub(super) fn check_access(
         resource: &resource,
         owner,
         keys: &[],
+        tags,
     };
     access.check(cx.caller, policy, asked).map_err(|refusal| {
         let why = |action: &str| refusal.words(action);

@@ -304,10 +304,11 @@ fn complete(bucket: ChannelBucket) -> Result<ChannelBucket, KinesisError> {
 
 /// A channel, after catching up with the catalog's leader, if the caller may do this to it.
 async fn current(cx: &Context<'_>, arn: &ChannelArn) -> Result<DeliveryStream, Failure> {
-    access::check_access(cx, Attached::Stream, arn, arn.account, None)?;
     cx.broker.catch_up_catalog().await?;
     let place = Place::of_channel(arn.account, &arn.region, &arn.name);
     let found = DeliveryStream::find(cx.broker, &place);
+    let kept = found.as_ref().map(|row| ("", &row.tags));
+    access::check_access(cx, Attached::Stream, arn, arn.account, kept)?;
     Ok(found.ok_or_else(|| not_found(arn))?)
 }
 

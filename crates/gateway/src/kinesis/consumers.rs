@@ -75,6 +75,13 @@ pub(super) async fn register(
             ));
         };
         must_have_room_for_reader(stream)?;
+        let consumer = format!("{}/consumer/{name}:*", arn_of(stream));
+        let permitted =
+            cx.gateway
+                .access
+                .permit_first_tags(cx.caller, "kinesis:TagResource", &consumer);
+        permitted
+            .map_err(|error| KinesisError::new(KinesisErrorKind::AccessDenied, error.message))?;
         let consumer = ConsumerRow {
             name: name.clone(),
             tags: tags.clone(),
@@ -167,8 +174,8 @@ pub(super) async fn stream_read_by(
     let consumer = stream
         .as_deref()
         .and_then(|stream| by_arn(stream, arn).ok());
-    let policy = consumer.map(|consumer| consumer.policy.as_str());
-    access::check_access(cx, Attached::Consumer, arn, arn.stream.account, policy)?;
+    let found = consumer.map(|consumer| (consumer.policy.as_str(), &consumer.tags));
+    access::check_access(cx, Attached::Consumer, arn, arn.stream.account, found)?;
     Ok(stream
         .ok_or_else(|| KinesisError::stream_not_found(&arn.stream.name, arn.stream.account))?)
 }

@@ -154,8 +154,8 @@ impl Context<'_> {
     }
 
     fn check_access(&self, arn: &StreamArn, stream: Option<&Stream>) -> Result<(), KinesisError> {
-        let policy = stream.map(|stream| stream.row.policy.as_str());
-        access::check_access(self, Attached::Stream, arn, arn.account, policy)
+        let found = stream.map(|stream| (stream.row.policy.as_str(), &stream.row.tags));
+        access::check_access(self, Attached::Stream, arn, arn.account, found)
     }
 
     fn not_found(&self, reference: &StreamReference<'_>) -> KinesisError {

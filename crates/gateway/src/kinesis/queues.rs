@@ -195,8 +195,9 @@ fn authorized(
     found: Option<StreamQueue>,
 ) -> Result<StreamQueue, KinesisError> {
     let found = found.filter(|queue| queue_arn(queue) == *arn);
-    let policy = found.as_ref().map(|queue| queue.row().policy.as_str());
-    access::check_access(cx, Attached::Queue, arn, arn.account, policy)?;
+    let row = found.as_ref().map(StreamQueue::row);
+    let kept = row.map(|row| (row.policy.as_str(), &row.tags));
+    access::check_access(cx, Attached::Queue, arn, arn.account, kept)?;
     found.ok_or_else(|| not_found(arn))
 }
 

@@ -9,7 +9,7 @@ use levada_wire::firehose::{Action, FirehoseErrorKind as Kind, Put, Request};
 use levada_wire::protocol::NamedRequest;
 use serde_json::{Value, json};
 
-use crate::access::{self, Asked};
+use crate::access::Asked;
 use crate::caller::Caller;
 use crate::clock;
 use crate::encryption::NO_MASTER_KEY;
@@ -52,7 +52,7 @@ pub(crate) async fn call(gateway: &Gateway, caller: &Caller, request: Request) -
             name: name.to_owned(),
         },
     };
-    call.permit(action)?;
+    call.permit(action).await?;
     match request {
         Request::Put(put) => call.put(put).await,
         Request::Manage(members, document) => call.manage(&members, &document).await,
@@ -60,7 +60,11 @@ pub(crate) async fn call(gateway: &Gateway, caller: &Caller, request: Request) -
 }
 
 impl Call<'_> {
-    fn permit(&self, action: Action) -> Result<(), AwsError> {
+    async fn permit(&self, action: Action) -> Result<(), Failure> {
+        let mut found = None;
+        if self.caller.depends_on_tags() {
+            found = DeliveryStream::look_up(self.gateway.broker()?, &self.place).await?;
+        }
         let resource = if action == Action::ListDeliveryStreams {
             "*".to_owned()
         } else {
@@ -72,12 +76,13 @@ impl Call<'_> {
             resource: &resource,
             owner: self.place.account,
             keys: &[],
+            tags: found.as_ref().map(|row| &row.tags),
         };
-        let refused = |refusal| {
-            Kind::AccessDenied.error(access::denial(self.caller, &action, &resource, refusal))
-        };
-        let access = &self.gateway.access;
-        access.check(self.caller, None, asked).map_err(refused)
+        Ok(self
+            .gateway
+            .access
+            .permit(self.caller, asked)
+            .map_err(denied)?)
     }
 
     fn not_found(&self) -> AwsError {
@@ -228,6 +233,10 @@ impl Call<'_> {
         };
         let tags = members.tags("Tags");
         check_tags(tags.len())?;
+        let (access, arn) = (&self.gateway.access, self.place.arn());
+        access
+            .permit_first_tags(self.caller, "firehose:TagDeliveryStream", &arn)
+            .map_err(denied)?;
         let wanted = &document["DeliveryStreamEncryptionConfigurationInput"];
         let encryption = wanted.is_object().then(|| self.encryption(wanted));
         let row = DeliveryStream {
@@ -275,6 +284,7 @@ impl Call<'_> {
             resource: arn,
             owner: self.place.account,
             keys: &[],
+            tags: None,
         };
         let permitted = self.gateway.access.permit(self.caller, asked);
         permitted.map_err(|error| Kind::AccessDenied.error(error.message))?;
@@ -416,6 +426,11 @@ impl Call<'_> {
         })
         .await
     }
+}
+
+/// A refusal with this service's code and status.
+fn denied(error: AwsError) -> AwsError {
+    Kind::AccessDenied.error(error.message)
 }
 
 fn check_tags(count: usize) -> Result<(), AwsError> {

@@ -140,6 +140,7 @@ impl Call<'_> {
             resource: &resource,
             owner: account,
             keys: &[],
+            tags: None,
         };
         let refused = |refusal| {
             Kind::AccessDenied.error(access::denial(self.caller, &action, &resource, refusal))

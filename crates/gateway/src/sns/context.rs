@@ -102,6 +102,7 @@ impl Context<'_> {
             resource: &arn_of(topic),
             owner: topic.account,
             keys: &all,
+            tags: Some(&topic.row.tags),
         };
         let access = &self.gateway.access;
         access.check(self.caller, policy_of(topic), asked)
@@ -119,6 +120,7 @@ impl Context<'_> {
             resource: &resource,
             owner: self.caller.account,
             keys: &[],
+            tags: None,
         };
         let checked = self.gateway.access.check(self.caller, None, asked);
         checked.map_err(|refusal| self.refused(action, arn, refusal))

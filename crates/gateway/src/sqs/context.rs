@@ -82,6 +82,7 @@ impl Context<'_> {
             resource: &queue.arn,
             owner: queue.account,
             keys: &[],
+            tags: Some(&queue.tags),
         };
         let access = &self.gateway.access;
         access.check(self.caller, policy_of(queue), asked)

@@ -129,6 +129,20 @@ actions_with_members! {
     UpdateUser [UserName],
 }
 
+impl Action {
+    /// The action that tags what this one makes, if that can be made with tags.
+    pub const fn first_tags(self) -> Option<Self> {
+        Some(match self {
+            Self::CreateInstanceProfile => Self::TagInstanceProfile,
+            Self::CreateOpenIDConnectProvider => Self::TagOpenIDConnectProvider,
+            Self::CreatePolicy => Self::TagPolicy,
+            Self::CreateRole => Self::TagRole,
+            Self::CreateUser => Self::TagUser,
+            _ => return None,
+        })
+    }
+}
+
 impl Request {
     /// From a form. What violates the model's own constraints is refused here.
     ///

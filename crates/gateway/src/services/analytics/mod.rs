@@ -12,7 +12,7 @@ use levada_wire::AwsError;
 use levada_wire::kinesisanalytics::{Action, AnalyticsErrorKind as Kind, Request};
 use serde_json::{Value, json};
 
-use crate::access::{self, Asked};
+use crate::access::Asked;
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::front::Gateway;
@@ -111,17 +111,23 @@ impl Call<'_> {
             _ => self.place.arn(),
         };
         let action = format!("kinesisanalytics:{}", self.request.action().name());
+        let found = Application::find(self.broker, &self.place);
         let asked = Asked {
             action: &action,
             resource: &resource,
             owner: self.place.account,
             keys: &[],
-        };
-        let refused = |refusal| {
-            Kind::AccessDenied.error(access::denial(self.caller, &action, &resource, refusal))
+            tags: found.as_ref().map(|row| &row.tags),
         };
         let access = &self.gateway.access;
-        access.check(self.caller, None, asked).map_err(refused)
+        access.permit(self.caller, asked).map_err(denied)?;
+        if self.request.action() == Action::CreateApplication {
+            let tag = "kinesisanalytics:TagResource";
+            access
+                .permit_first_tags(self.caller, tag, &resource)
+                .map_err(denied)?;
+        }
+        Ok(())
     }
 
     /// The application as the catalog's leader knows it: whoever waits for a state asks any node.
@@ -202,6 +208,11 @@ impl Call<'_> {
         let next = next.map_or(Value::Null, |(name, _)| json!(name));
         (rows.into_iter().map(|(_, row)| shown(row)).collect(), next)
     }
+}
+
+/// A refusal with this service's code and status.
+fn denied(error: AwsError) -> AwsError {
+    Kind::AccessDenied.error(error.message)
 }
 
 /// Why a row was not changed, in AWS's words.

@@ -41,8 +41,12 @@ impl Call<'_> {
             .filter_map(Value::as_str)
             .collect();
         self.change(|row| {
-            row.tags.retain(|key, _| !old.contains(&key.as_str()));
-            row.tags.extend(new.iter().cloned());
+            // Each does only what it is permitted as, whatever else its request has.
+            if self.request.action() == Action::UntagResource {
+                row.tags.retain(|key, _| !old.contains(&key.as_str()));
+            } else {
+                row.tags.extend(new.iter().cloned());
+            }
             check(row)
         })
         .await?;

@@ -97,11 +97,18 @@ impl Call<'_> {
         resource: &str,
         keys: &[(&str, &str)],
     ) -> Result<(), Failure> {
+        let (account, region) = (self.caller.account, &self.caller.region);
+        let mut found = None;
+        if self.caller.depends_on_tags() {
+            let name = resource.strip_prefix(&Alarm::arn(account, region, ""));
+            found = name.and_then(|name| Alarm::find(self.broker, account, region, name));
+        }
         let asked = Asked {
             action: &format!("cloudwatch:{action}"),
             resource,
             owner: self.caller.account,
             keys,
+            tags: found.as_ref().map(|alarm| &alarm.tags),
         };
         Ok(self.gateway.access.permit(self.caller, asked)?)
     }

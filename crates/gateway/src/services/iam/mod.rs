@@ -48,6 +48,7 @@ pub(crate) async fn call(
         resource: &resource,
         owner: account,
         keys: &[],
+        tags: None,
     };
     gateway.access.permit(caller, asked)?;
     let answered = if is_reading(request.action.name()) {

@@ -72,6 +72,7 @@ impl Call<'_> {
             resource: &self.key_arn(key),
             owner: self.owner,
             keys: &keys,
+            tags: Some(&key.tags),
         };
         let access = &self.gateway.access;
         access.check(self.caller, Some(policy), asked)?;
@@ -134,9 +135,6 @@ impl Call<'_> {
                 add(&format!("{CONTEXT}{name}"), value);
                 add(CONTEXT_KEYS, name);
             }
-        }
-        for (name, value) in &key.tags {
-            add(&format!("aws:ResourceTag/{name}"), value);
         }
         facts
     }

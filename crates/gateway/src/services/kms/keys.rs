@@ -35,6 +35,7 @@ impl Call<'_> {
     /// What a new key is to be made of, and for. Empty texts are a symmetric key's.
     pub(super) fn new_spec(&self) -> Result<(&'static Spec, String), Failure> {
         self.permit_all()?;
+        self.permit_first_tags()?;
         let request = self.request;
         let named = request
             .opt("KeySpec")

@@ -224,9 +224,19 @@ impl Call<'_> {
             resource: "*",
             owner: self.owner,
             keys: &[],
+            tags: None,
         };
         let permitted = self.gateway.access.permit(self.caller, asked);
         permitted.map_err(|error| Kind::AccessDenied.error(error.message).into())
+    }
+
+    /// Refuses a caller who gives tags to a new key, and may not tag keys.
+    fn permit_first_tags(&self) -> Result<(), AwsError> {
+        let permitted = self
+            .gateway
+            .access
+            .permit_first_tags(self.caller, "kms:TagResource", "*");
+        permitted.map_err(|error| Kind::AccessDenied.error(error.message))
     }
 
     fn paging(&self) -> Paging<'_> {

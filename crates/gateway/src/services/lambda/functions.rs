@@ -28,6 +28,7 @@ impl Call<'_> {
             ..Function::default()
         };
         self.check_new()?;
+        self.permit_first_tags(&place.arn())?;
         let sizes = self.layer_sizes().await?;
         settings::take(&mut made.settings, &self.request.document)?;
         settings::take_sizes(&mut made.settings, &self.request.document, &sizes);

@@ -146,6 +146,7 @@ impl Call<'_> {
             resource: arn,
             owner,
             keys: &[],
+            tags: None,
         };
         let checked = self.gateway.access.check(self.caller, policy, asked);
         checked.map_err(|_| {
@@ -344,6 +345,7 @@ impl Call<'_> {
             tags: super::tags::of(&document["Tags"]),
             ..Mapping::default()
         };
+        self.permit_first_tags(&self.mapping_arn(&mapping.uuid))?;
         self.take(&mut mapping)?;
         mapping.find_starts(self.broker).await?;
         let others = Mapping::of(self.broker, place.account, &place.region);

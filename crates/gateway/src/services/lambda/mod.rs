@@ -18,6 +18,8 @@ mod tags;
 mod urls;
 mod versions;
 
+use std::collections::BTreeMap;
+
 use levada_broker::{Broker, DocumentError};
 use levada_functions::{Function, Place};
 use levada_wire::lambda::{Action, FunctionName, LATEST, LambdaErrorKind as Kind, NameOf, Request};
@@ -26,7 +28,7 @@ use serde_json::Value;
 
 pub(crate) use exchange::exchange;
 
-use crate::access::{self, Asked};
+use crate::access::Asked;
 use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::front::Gateway;
@@ -182,6 +184,15 @@ impl Call<'_> {
 
     /// Whether the caller may do this.
     fn permit(&self, resource: &str) -> Result<(), AwsError> {
+        self.permit_tagged(resource, None)
+    }
+
+    /// The same with what has these tags.
+    fn permit_tagged(
+        &self,
+        resource: &str,
+        tags: Option<&BTreeMap<String, String>>,
+    ) -> Result<(), AwsError> {
         let action = match self.request.action() {
             Action::Invoke => "lambda:InvokeFunction".to_owned(),
             other => format!("lambda:{}", other.name()),
@@ -191,11 +202,15 @@ impl Call<'_> {
             resource,
             owner: self.caller.account,
             keys: &[],
+            tags,
         };
-        let checked = self.gateway.access.check(self.caller, None, asked);
-        checked.map_err(|refusal| {
-            AwsError::access_denied(access::denial(self.caller, &action, resource, refusal))
-        })
+        self.gateway.access.permit(self.caller, asked)
+    }
+
+    /// Whether the caller may give tags to what it makes, if it gives any.
+    fn permit_first_tags(&self, resource: &str) -> Result<(), AwsError> {
+        let access = &self.gateway.access;
+        access.permit_first_tags(self.caller, "lambda:TagResource", resource)
     }
 
     /// The place of a function that somebody called so, if the caller may do this with it.
@@ -221,12 +236,17 @@ impl Call<'_> {
             region: region.clone(),
             name: called.name,
         };
+        let found = self
+            .caller
+            .depends_on_tags()
+            .then(|| Function::find(self.broker, &place));
+        let tags = found.flatten().map(|function| function.tags);
         // Policies say which version or alias somebody may invoke.
         match called.qualifier.as_ref().or(asked.as_ref()) {
             Some(qualifier) if self.request.action() == Action::Invoke => {
-                self.permit(&format!("{}:{qualifier}", place.arn()))?
+                self.permit_tagged(&format!("{}:{qualifier}", place.arn()), tags.as_ref())?
             }
-            _ => self.permit(&place.arn())?,
+            _ => self.permit_tagged(&place.arn(), tags.as_ref())?,
         }
         let qualifier = match (called.qualifier, asked) {
             (Some(named), Some(asked)) if named != asked => {

@@ -73,6 +73,7 @@ impl Call<'_> {
 
     pub(super) async fn create_signing(&self) -> Answer {
         self.permit("*")?;
+        self.permit_first_tags("*")?;
         let publishers = &self.request.document["AllowedPublishers"];
         if publishers.is_null() {
             return Err(violation(publishers, "allowedPublishers", "not be null"));

@@ -19,7 +19,7 @@ use levada_wire::video::{Action, PUT_MEDIA, Request, VideoErrorKind as Kind};
 use levada_wire::{AwsError, Encoded, Protocol, Service};
 use serde_json::{Value, json};
 
-use crate::access::{self, Asked};
+use crate::access::Asked;
 use crate::answer::Frames;
 use crate::caller::Caller;
 use crate::failure::Failure;
@@ -143,17 +143,20 @@ impl<'a> Call<'a> {
 
     /// Whether the caller may do this.
     fn permit(&self, resource: &str) -> Result<(), AwsError> {
+        self.permit_on(resource, None)
+    }
+
+    /// The same with a stream that may be there.
+    fn permit_on(&self, resource: &str, found: Option<&VideoStream>) -> Result<(), AwsError> {
         let action = format!("kinesisvideo:{}", self.request.action().name());
         let asked = Asked {
             action: &action,
             resource,
             owner: self.caller.account,
             keys: &[],
+            tags: found.map(|row| &row.tags),
         };
-        let checked = self.gateway.access.check(self.caller, None, asked);
-        checked.map_err(|refusal| {
-            AwsError::access_denied(access::denial(self.caller, &action, resource, refusal))
-        })
+        self.gateway.access.permit(self.caller, asked)
     }
 
     fn refuse(&self, action: Action) -> Failure {
@@ -214,7 +217,7 @@ impl<'a> Call<'a> {
         let found = VideoStream::look_up(self.broker, &place).await?;
         let found = found.filter(|row| made.is_none_or(|made| made == row.created_ms));
         let created_ms = found.as_ref().map_or(0, |row| row.created_ms);
-        self.permit(&place.arn(created_ms))?;
+        self.permit_on(&place.arn(created_ms), found.as_ref())?;
         let found = found.ok_or_else(not_found)?;
         Ok((place, found))
     }

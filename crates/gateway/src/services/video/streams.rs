@@ -32,6 +32,8 @@ impl Call<'_> {
         let (place, created_ms) = (self.named(name), clock::now_ms());
         let arn = place.arn(created_ms);
         self.permit(&arn)?;
+        let access = &self.gateway.access;
+        access.permit_first_tags(self.caller, "kinesisvideo:TagStream", &arn)?;
         if self.own("KmsKeyId").is_some() && !self.gateway.encryption().may_be_claimed() {
             return Err(Kind::InvalidArgument.error(NO_MASTER_KEY).into());
         }

@@ -48,5 +48,6 @@ pub use rows::{
     PolicyVersion, Provider, Role, Row, User,
 };
 pub use secrets::Marks;
+pub use service_roles::service_role;
 pub use sessions::{Session, SessionRequest, SessionToken, assume_unproved};
 pub use transaction::{Page, Paging, Transaction, Values};

@@ -95,6 +95,13 @@ const WITHOUT_SUFFIX: [&str; 68] = [
     "wafv2.amazonaws.com",
 ];
 
+/// The path and the name of a service's role.
+pub fn service_role(service: &str, suffix: Option<&str>) -> (String, String) {
+    let suffix = suffix.map(|suffix| format!("_{suffix}"));
+    let name = format!("{}{}", name_of(service), suffix.unwrap_or_default());
+    (format!("{SERVICES_PATH}{service}/"), name)
+}
+
 /// `AWSServiceRoleForBatch` of `batch.amazonaws.com`.
 fn name_of(service: &str) -> String {
     let named = NAMES.iter().find(|(of, _)| *of == service);
@@ -128,8 +135,7 @@ impl Transaction<'_> {
         if suffix.is_some() && WITHOUT_SUFFIX.contains(&service) {
             return refused(format!("Custom suffix is not allowed for {service}"));
         }
-        let suffix = suffix.map(|suffix| format!("_{suffix}"));
-        let name = format!("{}{}", name_of(service), suffix.unwrap_or_default());
+        let (path, name) = service_role(service, suffix);
         if self.find::<Role>(&name).is_some() {
             return refused(format!(
                 "Service role name {name} has been taken in this account, please try a different suffix."
@@ -145,7 +151,7 @@ impl Transaction<'_> {
         });
         self.create_role(NewRole {
             name: &name,
-            path: &format!("{SERVICES_PATH}{service}/"),
+            path: &path,
             trust: &trust.to_string(),
             description,
             ..NewRole::default()

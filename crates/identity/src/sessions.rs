@@ -26,6 +26,10 @@ const SESSION_POLICIES_CHARS_MAX: usize = 2_048;
 const CHAINED_SECS_MAX: u32 = 3_600;
 const SESSION_SECS_DEFAULT: u32 = 3_600;
 
+/// The permissions to become a role, and to give the session tags.
+const ASSUME: &str = "sts:AssumeRole";
+const TAG: &str = "sts:TagSession";
+
 /// What a session may do that was given nothing: what everybody may. A denial would bind policies of queues too, which may name it.
 const NOTHING: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:GetCallerIdentity","Resource":"*"}}"#;
 
@@ -146,14 +150,15 @@ impl Transaction<'_> {
         context: &Context,
         request: SessionRequest<'_>,
     ) -> Result<(Role, AccountId, Session), IdentityError> {
-        let denied = || {
+        let denied_to = |action: &str| {
             let message = format!(
-                "User: {} is not authorized to perform: sts:AssumeRole on resource: {}",
+                "User: {} is not authorized to perform: {action} on resource: {}",
                 caller.arn(partition),
                 request.role_arn
             );
             IdentityError::new(Kind::AccessDenied, message)
         };
+        let denied = || denied_to(ASSUME);
         if matches!(caller.actor, Actor::Federated { .. }) {
             return Err(denied());
         }
@@ -165,19 +170,33 @@ impl Transaction<'_> {
         // Whether there is such a role is told to nobody who may not become it.
         let role = self.of_account(account).role(&name).map_err(|_| denied())?;
         let names = [caller.arn(partition), caller.principal_arn(partition)];
-        let asked = iam::Request {
-            caller: iam::Caller::Aws {
-                account: &caller.account.to_string(),
-                names: &[&names[0], &names[1]],
-            },
-            action: "sts:AssumeRole",
-            resource: request.role_arn,
-            context,
-        };
+        // The role is found by its name in any case and under any path: policies are asked about the ARN that it has.
+        let arn = format!(
+            "arn:{partition}:iam::{account}:role{}{}",
+            role.path, role.name
+        );
+        let mut context = context.clone();
+        context.set("aws:ResourceAccount", vec![account.to_string()]);
+        for (key, value) in &role.tags {
+            context.insert(&format!("aws:ResourceTag/{key}"), value.as_str());
+        }
         let trust = iam::Policy::parse(&role.trust).map_err(|_| denied())?;
-        let is_trusted = trust.evaluate(&asked).outcome == Outcome::Allow;
-        if !is_trusted || caller.authorize(&asked, account, Some(&trust)).is_err() {
-            return Err(denied());
+        // A session's tags take the place of the role's in conditions.
+        let tagging = (!request.tags.is_empty()).then_some(TAG);
+        for action in std::iter::once(ASSUME).chain(tagging) {
+            let asked = iam::Request {
+                caller: iam::Caller::Aws {
+                    account: &caller.account.to_string(),
+                    names: &[&names[0], &names[1]],
+                },
+                action,
+                resource: &arn,
+                context: &context,
+            };
+            let is_trusted = trust.evaluate(&asked).outcome == Outcome::Allow;
+            if !is_trusted || caller.authorize(&asked, account, Some(&trust)).is_err() {
+                return Err(denied_to(action));
+            }
         }
         let secs_max = match caller.actor {
             Actor::Session { .. } => role.session_secs_max.min(CHAINED_SECS_MAX),

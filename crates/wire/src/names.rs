@@ -61,7 +61,7 @@ macro_rules! actions_with_members {
 
         impl Action {
             /// The members that must be there.
-            const fn required(self) -> &'static [&'static str] {
+            pub const fn required(self) -> &'static [&'static str] {
                 match self { $(Self::$name => &[$(stringify!($required),)*],)* }
             }
         }

@@ -3,6 +3,7 @@
 
 mod accounts;
 mod changes;
+mod permissions;
 mod reads;
 mod shown;
 mod simulate;
@@ -11,7 +12,6 @@ use levada_identity::{Actor, Transaction};
 use levada_wire::iam::Request;
 use levada_wire::protocol::Answer;
 
-use crate::access::Asked;
 use crate::caller::Caller;
 use crate::clock;
 use crate::failure::Failure;
@@ -42,53 +42,20 @@ pub(crate) async fn call(
             }),
     };
     let (account, now_ms) = (caller.account, clock::now_ms());
-    let resource = resource(&asker, caller, request);
-    let asked = Asked {
-        action: &format!("iam:{}", request.action.name()),
-        resource: &resource,
-        owner: account,
-        keys: &[],
-        tags: None,
-    };
-    gateway.access.permit(caller, asked)?;
-    let answered = if is_reading(request.action.name()) {
-        let read = |transaction: &Transaction<'_>| reads::answer(transaction, &asker, request);
+    // Asked of the same rows that the action then reads or changes.
+    let permit = |of: &Transaction<'_>| permissions::check(gateway, caller, of, &asker, request);
+    if is_reading(request.action.name()) {
+        let read = |of: &Transaction<'_>| {
+            permit(of)?;
+            Ok(reads::answer(of, &asker, request)?)
+        };
         identity.read(account, now_ms, read).await
     } else {
-        let change =
-            |transaction: &mut Transaction<'_>| changes::answer(transaction, &asker, request);
+        let change = |of: &mut Transaction<'_>| {
+            permit(of)?;
+            Ok(changes::answer(of, &asker, request)?)
+        };
         identity.change(account, now_ms, change).await
-    };
-    Ok(answered?)
-}
-
-/// What a request is about, as policies name it.
-fn resource(asker: &Asker<'_>, caller: &Caller, request: &Request) -> String {
-    if let Some(policy) = request
-        .opt("PolicyArn")
-        .filter(|_| request.opt("UserName").is_none())
-    {
-        return policy.to_owned();
-    }
-    let named_whole = request
-        .opt("OpenIDConnectProviderArn")
-        .or_else(|| request.opt("PolicySourceArn"));
-    if let Some(named) = named_whole {
-        return named.to_owned();
-    }
-    let path = request.opt("Path").unwrap_or("/");
-    let named = |(member, kind): (&str, &'static str)| Some((kind, request.opt(member)?));
-    let own = || Some(("user", asker.user?));
-    let found = [
-        ("UserName", "user"),
-        ("RoleName", "role"),
-        ("GroupName", "group"),
-        ("PolicyName", "policy"),
-        ("InstanceProfileName", "instance-profile"),
-    ];
-    match found.into_iter().find_map(named).or_else(own) {
-        Some((kind, name)) => shown::arn(asker.partition, caller.account, kind, path, name),
-        None => "*".to_owned(),
     }
 }
 

@@ -87,20 +87,10 @@ impl fmt::Debug for Intake {
     }
 }
 
-/// The place of `arn:aws:firehose:REGION:ACCOUNT:deliverystream/NAME`.
-fn place_of(arn: &str) -> Option<Place> {
-    let mut parts = arn.splitn(6, ':').skip(3);
-    Some(Place {
-        region: parts.next()?.parse().ok()?,
-        account: parts.next()?.parse().ok()?,
-        name: parts.next()?.strip_prefix("deliverystream/")?.to_owned(),
-    })
-}
-
 impl RecordIntake for Intake {
     fn put<'a>(&'a self, arn: &'a str, data: Bytes) -> BoxFuture<'a, Report> {
         Box::pin(async move {
-            let Some(place) = place_of(arn) else {
+            let Some(place) = Place::of_arn(arn) else {
                 return Report::never(None, "the endpoint is not the ARN of a delivery stream");
             };
             match DeliveryStream::put(&self.0, &place, vec![data]).await {

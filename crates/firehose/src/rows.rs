@@ -30,6 +30,16 @@ levada_types::place!(
 );
 
 impl Place {
+    /// The place of `arn:aws:firehose:REGION:ACCOUNT:deliverystream/NAME`.
+    pub fn of_arn(arn: &str) -> Option<Self> {
+        let mut parts = arn.splitn(6, ':').skip(3);
+        Some(Self {
+            region: parts.next()?.parse().ok()?,
+            account: parts.next()?.parse().ok()?,
+            name: parts.next()?.strip_prefix("deliverystream/")?.to_owned(),
+        })
+    }
+
     /// The ARN of the delivery stream that is there.
     pub fn arn(&self) -> String {
         let (account, region, name) = (self.account, &self.region, &self.name);

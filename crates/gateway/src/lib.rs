@@ -38,6 +38,7 @@ mod listener;
 mod memory;
 mod metrics;
 mod named_tags;
+mod on_behalf;
 mod options;
 mod pages;
 mod places;

@@ -23,7 +23,7 @@ use serde_json::json;
 use super::access::{self, Attached};
 use super::context::{Context, must_be_active, reference_to};
 use super::opaque_tokens::Kind;
-use super::pages;
+use super::{encryption, pages};
 use crate::clock;
 use crate::failure::Failure;
 use crate::random;
@@ -97,6 +97,12 @@ pub(super) async fn create(
     Destination::of(To::Channel, &destination).map_err(KinesisError::invalid_argument)?;
     let now_ms = clock::now_ms();
     let role = request.service_execution_role_arn.unwrap_or_default();
+    let behalf = cx.gateway.on_behalf_of(cx.caller);
+    let permitted = behalf
+        .pass_role(&role, "kinesis.amazonaws.com")
+        .and_then(|()| behalf.read_stream(&stream));
+    permitted.map_err(|error| KinesisError::new(KinesisErrorKind::AccessDenied, error.message))?;
+    encryption::check_key(cx.gateway, cx.caller, &stream, encryption::TO_READ)?;
     let source = SourceRow::begin(cx.broker, &stream, &arn.to_string(), &role, now_ms).await?;
     let row = DeliveryStream {
         name: name.clone(),

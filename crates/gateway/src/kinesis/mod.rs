@@ -43,6 +43,7 @@ use crate::caller::Caller;
 use crate::failure::Failure;
 use crate::front::Gateway;
 use context::Context;
+pub(crate) use encryption::{TO_READ, check_key};
 pub(crate) use events::Before;
 
 /// An answer.

@@ -1,6 +1,6 @@
 //! The actions of Firehose, over what `levada-firehose` keeps of delivery streams.
 
-use levada_broker::RouteError;
+use levada_broker::{RouteError, Stream};
 use levada_firehose::{
     ChangeError, DeliveryStream, Destination, Kind as To, Place, PutError, SourceRow,
 };
@@ -15,8 +15,10 @@ use crate::clock;
 use crate::encryption::NO_MASTER_KEY;
 use crate::failure::Failure;
 use crate::front::Gateway;
-use crate::random;
+use crate::{kinesis, random};
 
+/// To whom roles are passed.
+const SERVICE: &str = "firehose.amazonaws.com";
 const DIRECT_PUT: &str = "DirectPut";
 const DESTINATION_ID: &str = "destinationId-000000000001";
 const NAMES_DEFAULT: usize = 10;
@@ -215,6 +217,7 @@ impl Call<'_> {
         let (kind, configuration) = destination_of(document, "Configuration")?;
         let destination = Destination::described(kind, configuration);
         Destination::of(kind, &destination).map_err(|why| Kind::InvalidArgument.error(why))?;
+        self.permit_named(configuration).await?;
         let wanted = &document["KinesisStreamSourceConfiguration"];
         let source = match members.opt("DeliveryStreamType").unwrap_or(DIRECT_PUT) {
             DIRECT_PUT if wanted.is_null() => None,
@@ -279,15 +282,6 @@ impl Call<'_> {
     async fn source(&self, wanted: &Value) -> Result<SourceRow, Failure> {
         let text = |name: &str| wanted[name].as_str().unwrap_or_default();
         let arn = text("KinesisStreamARN");
-        let asked = Asked {
-            action: "kinesis:GetRecords",
-            resource: arn,
-            owner: self.place.account,
-            keys: &[],
-            tags: None,
-        };
-        let permitted = self.gateway.access.permit(self.caller, asked);
-        permitted.map_err(|error| Kind::AccessDenied.error(error.message))?;
         let broker = self.gateway.broker()?;
         let parts: Vec<&str> = arn.splitn(6, ':').collect();
         let mut found = None;
@@ -302,7 +296,44 @@ impl Call<'_> {
             Kind::InvalidArgument.error(format!("There is no stream {arn} of this account."))
         })?;
         let (role, now_ms) = (text("RoleARN"), clock::now_ms());
+        self.permit_source(&stream)?;
+        self.permit_named(wanted).await?;
         Ok(SourceRow::begin(broker, &stream, arn, role, now_ms).await?)
+    }
+
+    /// Refuses a caller who may not read the stream that is delivered.
+    fn permit_source(&self, stream: &Stream) -> Result<(), AwsError> {
+        let behalf = self.gateway.on_behalf_of(self.caller);
+        behalf.read_stream(stream).map_err(denied)?;
+        let opened = kinesis::check_key(self.gateway, self.caller, stream, kinesis::TO_READ);
+        opened.map_err(|error| Kind::InvalidArgument.error(error.message))
+    }
+
+    /// Refuses a caller who may not pass the roles, or invoke the functions, that a configuration names at any depth.
+    async fn permit_named(&self, configuration: &Value) -> Result<(), Failure> {
+        let behalf = self.gateway.on_behalf_of(self.caller);
+        let mut parts = vec![configuration];
+        while let Some(part) = parts.pop() {
+            let parameter = |name: &str| {
+                let value = part["ParameterValue"].as_str();
+                value.filter(|_| part["ParameterName"] == name)
+            };
+            for role in [part["RoleARN"].as_str(), parameter("RoleArn")]
+                .into_iter()
+                .flatten()
+            {
+                behalf.pass_role(role, SERVICE).map_err(denied)?;
+            }
+            if let Some(function) = parameter("LambdaArn") {
+                match behalf.write_to(function, None).await {
+                    Err(Failure::Aws(error)) => return Err(denied(error).into()),
+                    other => other?,
+                }
+            }
+            parts.extend(part.as_array().into_iter().flatten());
+            parts.extend(part.as_object().into_iter().flat_map(|of| of.values()));
+        }
+        Ok(())
     }
 
     async fn delete(&self) -> Answer {
@@ -398,6 +429,12 @@ impl Call<'_> {
             return Err(Kind::InvalidArgument.error(message).into());
         }
         let (kind, update) = destination_of(document, "Update")?;
+        self.permit_named(update).await?;
+        // Who says where a stream's records go reads them.
+        let (broker, source) = (self.gateway.broker()?, self.find().await?.source);
+        if let Some(stream) = source.and_then(|source| broker.numbered_stream(source.stream)) {
+            self.permit_source(&stream)?;
+        }
         let expected = members.text("CurrentDeliveryStreamVersionId");
         let now_ms = clock::now_ms();
         self.change(|row| {

@@ -14,6 +14,7 @@ mod get_topic_attributes;
 mod large_messages;
 mod list_subscriptions;
 mod list_topics;
+mod on_behalf;
 mod outgoing;
 mod phones;
 mod platform_events;
@@ -82,6 +83,7 @@ macro_rules! answer {
 }
 
 async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
+    on_behalf::check_roles(cx, &request)?;
     Ok(answer!(cx, request, {
         AddPermission => policy::add,
         CheckIfPhoneNumberIsOptedOut => phones::check_opted_out,

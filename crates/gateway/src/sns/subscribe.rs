@@ -15,7 +15,7 @@ use levada_wire::sns::{
 };
 
 use super::context::Context;
-use super::{confirmation, large_messages, platforms, refusal, replay_policies};
+use super::{confirmation, large_messages, on_behalf, platforms, refusal, replay_policies};
 use crate::failure::Failure;
 use crate::limits::CHANGE_ATTEMPTS_MAX;
 use crate::random;
@@ -41,6 +41,13 @@ pub(super) async fn call(
     if protocol == SubscriptionProtocol::Application {
         platforms::check_endpoint(cx, request.endpoint()).await?;
     }
+    if matches!(
+        protocol,
+        SubscriptionProtocol::Sqs | SubscriptionProtocol::Lambda | SubscriptionProtocol::Firehose
+    ) {
+        on_behalf::check_endpoint(cx, &topic, request.endpoint()).await?;
+    }
+    on_behalf::check_dead_letters(cx, &topic, &attributes).await?;
     let needs_token = needs_token(cx, protocol, request.endpoint())?;
     let endpoint = endpoint_of(cx, &topic, protocol, request.endpoint()).await?;
     let row = SubscriptionRow {

@@ -11,7 +11,7 @@ use levada_wire::sns::{
 };
 
 use super::context::Context;
-use super::replay_policies;
+use super::{on_behalf, replay_policies};
 use crate::failure::Failure;
 
 pub(super) async fn get(
@@ -44,6 +44,7 @@ pub(super) async fn set(
     let (topic, row) = cx.subscription(&arn, "SetSubscriptionAttributes").await?;
     let changes = request.changes(&facts(&topic, &row)?)?;
     replay_policies::check(&topic, &changes).map_err(SnsError::invalid_parameter)?;
+    on_behalf::check_dead_letters(cx, &topic, &changes).await?;
     let replay_policy = SubscriptionAttributeName::ReplayPolicy.as_str();
     let is_about_replays = changes.verbatim.contains_key(replay_policy);
     cx.change_subscription(row.number, |before, row| {

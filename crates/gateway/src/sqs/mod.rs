@@ -36,6 +36,7 @@ mod tag_queue;
 mod untag_queue;
 
 pub use declared::{EnsureQueueError, QueueDeclaration};
+pub(crate) use encryption::{TO_RECEIVE, check_key};
 pub(crate) use receive_message::receive_for_function;
 pub use shown::shown_message;
 

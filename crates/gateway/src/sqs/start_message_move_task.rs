@@ -1,12 +1,21 @@
 //! `StartMessageMoveTask`.
 
+use levada_broker::Queue;
 use levada_engine::proto::StartMoveTask;
 use levada_wire::sqs::paging::TaskHandle;
 use levada_wire::sqs::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
 
 use super::context::Context;
+use super::encryption::{self, TO_RECEIVE, TO_SEND};
 use super::refusal;
 use crate::failure::Failure;
+
+/// What a task does to its source. Source: SQS's guide, "Configuring queue permissions for dead-letter queue redrive".
+const TO_TAKE: &[&str] = &[
+    "sqs:receivemessage",
+    "sqs:deletemessage",
+    "sqs:getqueueattributes",
+];
 
 pub(super) async fn call(
     cx: &Context<'_>,
@@ -22,6 +31,15 @@ pub(super) async fn call(
     if cx.broker.dead_letter_sources(source.id, None, 1).is_empty() {
         return Err(StartMessageMoveTaskRequest::source_is_no_dead_letter_queue().into());
     }
+    let behalf = cx.gateway.on_behalf_of(cx.caller);
+    behalf.use_queue(&source, TO_TAKE)?;
+    encryption::check_key(cx.gateway, cx.caller, &source, TO_RECEIVE)?;
+    let check_sending = |queue: &Queue| -> Result<(), Failure> {
+        behalf.use_queue(queue, &["sqs:sendmessage"])?;
+        Ok(encryption::check_key(
+            cx.gateway, cx.caller, queue, TO_SEND,
+        )?)
+    };
     let mut destination = 0;
     if let Some(arn) = request.destination()? {
         let found = cx.queue_of_arn(&arn).await?;
@@ -34,7 +52,13 @@ pub(super) async fn call(
             let message = "The source queue and the destination queue must be of the same type.";
             return Err(SqsError::invalid_parameter(message).into());
         }
+        check_sending(&queue)?;
         destination = queue.id.0;
+    } else {
+        // Each message goes back to where it came from.
+        for queue in cx.broker.dead_letter_sources(source.id, None, usize::MAX) {
+            check_sending(&queue)?;
+        }
     }
     let command = StartMoveTask {
         source: source.id.0,

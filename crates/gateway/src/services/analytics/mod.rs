@@ -121,13 +121,21 @@ impl Call<'_> {
         };
         let access = &self.gateway.access;
         access.permit(self.caller, asked).map_err(denied)?;
-        if self.request.action() == Action::CreateApplication {
-            let tag = "kinesisanalytics:TagResource";
-            access
-                .permit_first_tags(self.caller, tag, &resource)
-                .map_err(denied)?;
-        }
-        Ok(())
+        let role = match self.request.action() {
+            Action::CreateApplication => {
+                let tag = "kinesisanalytics:TagResource";
+                access
+                    .permit_first_tags(self.caller, tag, &resource)
+                    .map_err(denied)?;
+                self.request.text("ServiceExecutionRole")
+            }
+            Action::UpdateApplication => self.request.text("ServiceExecutionRoleUpdate"),
+            _ => return Ok(()),
+        };
+        let behalf = self.gateway.on_behalf_of(self.caller);
+        behalf
+            .pass_role(role, "kinesisanalytics.amazonaws.com")
+            .map_err(denied)
     }
 
     /// The application as the catalog's leader knows it: whoever waits for a state asks any node.

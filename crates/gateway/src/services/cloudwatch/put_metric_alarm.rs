@@ -10,6 +10,7 @@ use super::reads::read_queries;
 use super::{Call, failed};
 use crate::clock;
 use crate::failure::Failure;
+use crate::on_behalf::Writer;
 
 /// What AWS says of an alarm that was never looked at. Recorded.
 const UNCHECKED: &str = "Unchecked: Initial alarm creation";
@@ -24,6 +25,7 @@ impl Call<'_> {
             self.permit_alarm("TagResource", &request.name)?;
         }
         let settings = settings(request)?;
+        self.permit_actions(request).await?;
         let now_ms = clock::now_ms();
         let put = |before: Option<Alarm>| {
             let before = before.unwrap_or_else(|| Alarm {
@@ -46,6 +48,30 @@ impl Call<'_> {
         let changed = change_alarm(self.broker, account, region, &request.name, put).await;
         changed.map_err(failed)?;
         Ok(Answer::default())
+    }
+
+    /// Refuses a caller who may not have the alarm tell its topics and functions.
+    async fn permit_actions(&self, request: &PutMetricAlarmRequest) -> Result<(), Failure> {
+        let account = self.caller.account;
+        let source = Alarm::arn(account, &self.caller.region, &request.name);
+        let actions = request.ok_actions.iter().chain(&request.alarm_actions);
+        for arn in actions.chain(&request.insufficient_data_actions) {
+            let service = if arn.contains(":lambda:") {
+                "lambda.alarms.cloudwatch.amazonaws.com"
+            } else {
+                "cloudwatch.amazonaws.com"
+            };
+            let writer = Writer {
+                service,
+                source: &source,
+                account,
+            };
+            self.gateway
+                .on_behalf_of(self.caller)
+                .write_to(arn, Some(writer))
+                .await?;
+        }
+        Ok(())
     }
 }
 

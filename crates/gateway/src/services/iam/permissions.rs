@@ -95,6 +95,12 @@ pub(super) fn check(
     if let Some(tag) = action.first_tags() {
         access.permit_first_tags(caller, &format!("iam:{}", tag.name()), &subject.arn)?;
     }
+    if action == Action::AddRoleToInstanceProfile {
+        let role = finder.named("role", request.text("RoleName"));
+        gateway
+            .on_behalf_of(caller)
+            .pass_role(&role.arn, "ec2.amazonaws.com")?;
+    }
     if let Some(resource) = &finder.renamed(request, &subject) {
         access.permit(caller, Asked { resource, ..asked })?;
     }

@@ -137,6 +137,7 @@ impl Call<'_> {
         let (place, qualifier, row) = self.asked().await?;
         self.check_event_settings(&place)?;
         row.ok_or_else(no_function)?;
+        self.permit_destinations().await?;
         let qualifier = qualifier.as_deref();
         let changed = self.change_row(&place, |function| {
             let settings = function.event_settings_mut(qualifier);

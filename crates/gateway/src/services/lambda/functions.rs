@@ -29,6 +29,7 @@ impl Call<'_> {
         };
         self.check_new()?;
         self.permit_first_tags(&place.arn())?;
+        self.permit_configuration().await?;
         let sizes = self.layer_sizes().await?;
         settings::take(&mut made.settings, &self.request.document)?;
         settings::take_sizes(&mut made.settings, &self.request.document, &sizes);
@@ -269,6 +270,8 @@ impl Call<'_> {
     }
 
     pub(super) async fn update_configuration(&self) -> Answer {
+        self.named()?;
+        self.permit_configuration().await?;
         let sizes = self.layer_sizes().await?;
         let document = &self.request.document;
         self.update(|function| {

@@ -1,13 +1,12 @@
 //! Event source mappings: which queues and streams a function is given.
 
 use levada_functions::{Function, Mapping, Place, SourceKind, Start};
-use levada_types::{AccountId, QueueArn};
+use levada_types::QueueArn;
 use levada_wire::kinesis::{ConsumerArn, StreamArn};
 use levada_wire::lambda::{Action, LATEST, LambdaErrorKind as Kind, NameOf};
 use serde_json::{Value, json};
 
 use super::{Answer, Call, failed, json as answer, violation};
-use crate::access::Asked;
 use crate::clock;
 use crate::failure::Failure;
 use crate::random;
@@ -95,8 +94,7 @@ impl Call<'_> {
             let found = found.ok_or_else(|| {
                 invalid("Error occurred while ReceiveMessage. SQS Error Code: AWS.SimpleQueueService.NonExistentQueue. SQS Error Message: The specified queue does not exist.")
             })?;
-            let policy = found.attributes.get("Policy").map(String::as_str);
-            self.may_read(("sqs:ReceiveMessage", "SQS"), arn, found.account, policy)?;
+            self.permit_queue(&found)?;
             return Ok(Source {
                 kind: SourceKind::Queue,
                 number: found.id.0,
@@ -114,9 +112,7 @@ impl Call<'_> {
             .find_stream(stream.account, &stream.region, &stream.name)
             .await?;
         let found = found.ok_or_else(|| invalid(format!("Stream not found: {stream}")))?;
-        let policy = Some(&*found.row.policy).filter(|policy| !policy.is_empty());
-        let read = ("kinesis:GetRecords", "Kinesis");
-        self.may_read(read, &stream.to_string(), stream.account, policy)?;
+        self.permit_stream(&found, &stream.to_string())?;
         if let Some(consumer) = &consumer
             && !found
                 .row
@@ -130,30 +126,6 @@ impl Call<'_> {
             kind: consumer.map_or(SourceKind::Stream, |_| SourceKind::Consumer),
             number: found.row.stream,
             visibility_timeout_secs: 0,
-        })
-    }
-
-    /// Whoever gives a function something must be allowed to read it himself: the function reads as he does.
-    fn may_read(
-        &self,
-        (action, service): (&str, &str),
-        arn: &str,
-        owner: AccountId,
-        policy: Option<&str>,
-    ) -> Result<(), Failure> {
-        let asked = Asked {
-            action,
-            resource: arn,
-            owner,
-            keys: &[],
-            tags: None,
-        };
-        let checked = self.gateway.access.check(self.caller, policy, asked);
-        checked.map_err(|_| {
-            let (_, action) = action.split_once(':').unwrap_or_default();
-            invalid(format!(
-                "The provided execution role does not have permissions to call {action} on {service}"
-            ))
         })
     }
 
@@ -317,6 +289,7 @@ impl Call<'_> {
         // AWS leaves `$LATEST` out of whole ARNs, and only there.
         let qualifier = qualifier.filter(|named| named != LATEST || !name.starts_with("arn:"));
         let source = self.source(arn).await?;
+        self.permit_destinations().await?;
         let is_queue = source.kind == SourceKind::Queue;
         let start = match is_queue {
             true if !document["StartingPosition"].is_null() => {
@@ -538,6 +511,18 @@ impl Call<'_> {
             }
             None => None,
         };
+        self.permit_destinations().await?;
+        if let Some((function, qualifier)) = function
+            .as_ref()
+            .filter(|_| self.caller.principal().is_some())
+        {
+            self.broker.catch_up_catalog().await?;
+            let kept: Mapping = self.broker.document(&row).ok_or_else(unknown)?;
+            // Who gives the source to another function reads it.
+            if (&kept.function, &kept.qualifier) != (function, qualifier) {
+                self.source(&kept.source_arn).await?;
+            }
+        }
         let changed = self.broker.change_document(&row, |kept: Option<Mapping>| {
             let before = kept.ok_or_else(unknown)?;
             let mut mapping = before.clone();

@@ -10,6 +10,7 @@ mod invoke;
 mod kept;
 mod layers;
 mod mappings;
+mod on_behalf;
 mod policies;
 mod serve;
 mod settings;

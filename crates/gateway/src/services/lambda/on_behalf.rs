@@ -1,0 +1,79 @@
+//! Whether a caller may give a function its role, its sources and its destinations. `crate::on_behalf` decides.
+
+use levada_broker::{Queue, Stream};
+use levada_wire::lambda::LambdaErrorKind as Kind;
+
+use super::Call;
+use crate::access::Asked;
+use crate::failure::Failure;
+use crate::{kinesis, sqs};
+
+/// AWS's words for a source that can't be read. `action` has its service.
+fn unreadable(action: &str, service: &str) -> Failure {
+    let (_, action) = action.split_once(':').unwrap_or_default();
+    let message = format!(
+        "The provided execution role does not have permissions to call {action} on {service}"
+    );
+    Kind::InvalidParameterValue.error(message).into()
+}
+
+impl Call<'_> {
+    /// Refuses a caller who may not pass the role, or write to the dead-letter queue, of a function's configuration.
+    pub(super) async fn permit_configuration(&self) -> Result<(), Failure> {
+        let behalf = self.gateway.on_behalf_of(self.caller);
+        behalf.pass_role(
+            self.text("Role").unwrap_or_default(),
+            "lambda.amazonaws.com",
+        )?;
+        let target = self.request.document["DeadLetterConfig"]["TargetArn"].as_str();
+        behalf.write_to(target.unwrap_or_default(), None).await
+    }
+
+    /// Refuses a caller who may not write to the destinations that the request names.
+    pub(super) async fn permit_destinations(&self) -> Result<(), Failure> {
+        let behalf = self.gateway.on_behalf_of(self.caller);
+        for name in ["OnSuccess", "OnFailure"] {
+            let target = self.request.document["DestinationConfig"][name]["Destination"].as_str();
+            behalf.write_to(target.unwrap_or_default(), None).await?;
+        }
+        Ok(())
+    }
+
+    /// Whoever gives a function a queue must be allowed to empty it himself: the function reads as he does.
+    pub(super) fn permit_queue(&self, queue: &Queue) -> Result<(), Failure> {
+        let policy = queue.attributes.get("Policy").map(String::as_str);
+        let asked = Asked {
+            action: "sqs:ReceiveMessage",
+            resource: &queue.arn,
+            owner: queue.account,
+            keys: &[],
+            tags: Some(&queue.tags),
+        };
+        let checked = self.gateway.access.check(self.caller, policy, asked);
+        checked.map_err(|_| unreadable(asked.action, "SQS"))?;
+        let delete = "sqs:DeleteMessage";
+        let checked = self
+            .gateway
+            .on_behalf_of(self.caller)
+            .use_queue(queue, &[delete]);
+        checked.map_err(|_| unreadable(delete, "SQS"))?;
+        let opened = sqs::check_key(self.gateway, self.caller, queue, sqs::TO_RECEIVE);
+        opened.map_err(|error| Kind::InvalidParameterValue.error(error.message).into())
+    }
+
+    /// The same of a stream, which has this ARN.
+    pub(super) fn permit_stream(&self, stream: &Stream, arn: &str) -> Result<(), Failure> {
+        let policy = Some(&*stream.row.policy).filter(|policy| !policy.is_empty());
+        let asked = Asked {
+            action: "kinesis:GetRecords",
+            resource: arn,
+            owner: stream.account,
+            keys: &[],
+            tags: Some(&stream.row.tags),
+        };
+        let checked = self.gateway.access.check(self.caller, policy, asked);
+        checked.map_err(|_| unreadable(asked.action, "Kinesis"))?;
+        let opened = kinesis::check_key(self.gateway, self.caller, stream, kinesis::TO_READ);
+        opened.map_err(|error| Kind::InvalidParameterValue.error(error.message).into())
+    }
+}

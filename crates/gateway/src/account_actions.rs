@@ -26,7 +26,13 @@ pub(crate) fn check(gateway: &Gateway, caller: &Caller, call: &Call) -> Result<(
         },
         Call::Sns(request) => match request {
             sns::Request::CreateTopic(r) => Some(("SNS", in_region("sns", &r.name))),
-            sns::Request::Publish(r) if r.topic_arn.is_some() => None,
+            // `TargetArn` can name a topic as well.
+            sns::Request::Publish(r)
+                if r.topic_arn.is_some()
+                    || matches!(r.target(), Ok(sns::PublishTarget::Topic(_))) =>
+            {
+                None
+            }
             request if is_about_topic(request.action()) => None,
             _ => Some(("SNS", "*".to_owned())),
         },

@@ -47,14 +47,52 @@ impl Resource {
         })
     }
 
-    /// The stream itself, or the one that the consumer or queue reads.
-    pub(super) async fn stream(&self, cx: &Context<'_>) -> Result<StreamArn, Failure> {
+    /// The stream itself, or the one that the consumer or queue reads; and the context in which it is to be found.
+    pub(super) async fn stream<'a>(
+        &self,
+        cx: &Context<'a>,
+    ) -> Result<(Context<'a>, StreamArn), Failure> {
+        let same = Context { ..*cx };
         Ok(match self {
-            Self::Stream(arn) => arn.clone(),
-            Self::Consumer(arn) => arn.stream.clone(),
-            Self::Queue(arn) => arn_of(&queues::current(cx, arn).await?.stream),
+            Self::Stream(arn) => (same, arn.clone()),
+            Self::Consumer(arn) => (
+                permitted(cx, &ConsumerReference::Arn(arn.clone())).await?,
+                arn.stream.clone(),
+            ),
+            Self::Queue(arn) => (same, arn_of(&queues::current(cx, arn).await?.stream)),
         })
     }
+}
+
+/// Asks whether the caller may do this to a consumer of its own account: policies name the consumer, not its stream. For another
+/// account the stream is still to be asked, which opens none of this.
+async fn permitted<'a>(
+    cx: &Context<'a>,
+    reference: &ConsumerReference<'_>,
+) -> Result<Context<'a>, Failure> {
+    let of = stream_of(reference);
+    let is_permitted = of.account == cx.caller.account;
+    if is_permitted {
+        cx.broker.catch_up_catalog().await?;
+        let stream = cx.look_up(&reference_to(of)).await?;
+        let row = stream
+            .as_deref()
+            .and_then(|stream| find(stream, reference).ok());
+        let arn = match reference {
+            ConsumerReference::Arn(arn) => arn.clone(),
+            ConsumerReference::Name(stream, name) => ConsumerArn {
+                stream: stream.clone(),
+                name: (**name).into(),
+                created_secs: row.map_or(0, |row| row.created_at / 1_000),
+            },
+        };
+        let found = row.map(|row| (row.policy.as_str(), &row.tags));
+        access::check_access(cx, Attached::Consumer, &arn, of.account, found)?;
+    }
+    Ok(Context {
+        is_permitted,
+        ..*cx
+    })
 }
 
 pub(super) async fn register(
@@ -104,6 +142,7 @@ pub(super) async fn deregister(
 ) -> Result<Empty, Failure> {
     let reference = request.consumer()?;
     let arn = stream_of(&reference).clone();
+    let cx = permitted(cx, &reference).await?;
     let edit = |stream: &Stream| {
         let found = find(stream, &reference)?.name.clone();
         let mut row = stream.row.clone();
@@ -122,7 +161,10 @@ pub(super) async fn describe(
     let stream = match &reference {
         ConsumerReference::Arn(arn) => stream_read_by(cx, arn).await?,
         // A caller of another account must give the consumer's ARN.
-        ConsumerReference::Name(stream, _) => cx.current(&reference_to(stream)).await?,
+        ConsumerReference::Name(stream, _) => {
+            let cx = permitted(cx, &reference).await?;
+            cx.current(&reference_to(stream)).await?
+        }
     };
     let row = find(&stream, &reference)?;
     Ok(DescribeStreamConsumerResponse {

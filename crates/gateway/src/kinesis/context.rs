@@ -23,6 +23,8 @@ pub(super) struct Context<'a> {
     pub(super) broker: &'a Broker,
     pub(super) caller: &'a Caller,
     pub(super) action: Action,
+    /// The request is about a consumer, for which it was permitted: nothing is asked for the stream.
+    pub(super) is_permitted: bool,
 }
 
 /// A change of a stream.
@@ -154,6 +156,9 @@ impl Context<'_> {
     }
 
     fn check_access(&self, arn: &StreamArn, stream: Option<&Stream>) -> Result<(), KinesisError> {
+        if self.is_permitted {
+            return Ok(());
+        }
         let found = stream.map(|stream| (stream.row.policy.as_str(), &stream.row.tags));
         access::check_access(self, Attached::Stream, arn, arn.account, found)
     }

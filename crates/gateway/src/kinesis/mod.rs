@@ -77,6 +77,7 @@ pub(crate) async fn call(
         broker: gateway.broker()?,
         caller,
         action: request.action(),
+        is_permitted: false,
     };
     let answered = match request {
         Request::PutRecord(r) => put_record::call(&cx, r).await.map(Response::PutRecord),

@@ -56,7 +56,7 @@ pub(super) async fn get(
     request: GetResourcePolicyRequest,
 ) -> Result<GetResourcePolicyResponse, Failure> {
     let resource = Resource::of(request.resource_arn.as_deref())?;
-    let stream = resource.stream(cx).await?;
+    let (cx, stream) = resource.stream(cx).await?;
     let stream = cx.current(&reference_to(&stream)).await?;
     must_be_usable(&stream)?;
     let mut row = stream.row.clone();
@@ -81,7 +81,7 @@ async fn change(
         change(policy_of(stream, &mut row, resource)?)?;
         Ok(row.into())
     };
-    let stream = resource.stream(cx).await?;
+    let (cx, stream) = resource.stream(cx).await?;
     cx.change(&reference_to(&stream), &edit).await?;
     Ok(Empty {})
 }

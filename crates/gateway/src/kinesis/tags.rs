@@ -98,9 +98,8 @@ pub(super) async fn list_of_resource(
         return Ok(ListTagsForResourceResponse { tags });
     }
     let resource = Resource::of(request.resource_arn.as_deref())?;
-    let stream = cx
-        .current(&reference_to(&resource.stream(cx).await?))
-        .await?;
+    let (cx, stream) = resource.stream(cx).await?;
+    let stream = cx.current(&reference_to(&stream)).await?;
     let mut row = stream.row.clone();
     Ok(ListTagsForResourceResponse {
         tags: to_list(tags_of(&stream, &mut row, &resource)?),
@@ -123,7 +122,7 @@ async fn change_of(
         change(stream, tags_of(stream, &mut row, resource)?)?;
         Ok(row.into())
     };
-    let stream = resource.stream(cx).await?;
+    let (cx, stream) = resource.stream(cx).await?;
     cx.change(&reference_to(&stream), &edit).await?;
     Ok(Empty {})
 }

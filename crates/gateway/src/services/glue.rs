@@ -127,13 +127,14 @@ impl Call<'_> {
             (database, "") => format!("database/{database}"),
             (database, table) => format!("table/{database}/{table}"),
         };
-        let resource = match self.request.members.opt("ResourceArn") {
-            Some(arn) => arn.to_owned(),
-            None => format!(
-                "arn:{}:glue:{region}:{account}:{resource}",
-                region.partition()
-            ),
+        let resource = match self.request.action() {
+            Action::GetTags | Action::TagResource | Action::UntagResource => self.tagged_name(),
+            _ => resource,
         };
+        let resource = format!(
+            "arn:{}:glue:{region}:{account}:{resource}",
+            region.partition()
+        );
         let action = format!("glue:{}", self.request.action().name());
         let asked = Asked {
             action: &action,
@@ -296,10 +297,16 @@ impl Call<'_> {
         Ok(json!({}))
     }
 
+    /// The end of the request's ARN, by which alone a database or a table is found.
+    fn tagged_name(&self) -> String {
+        let arn = self.text("ResourceArn");
+        arn.splitn(6, ':').last().unwrap_or_default().to_owned()
+    }
+
     /// What an ARN names, and its tags.
     fn tagged(&self, of: &Transaction<'_>) -> Result<(Tagged, BTreeMap<String, String>), AwsError> {
         let arn = self.request.members.text("ResourceArn");
-        let resource = arn.splitn(6, ':').last().unwrap_or_default().to_lowercase();
+        let resource = self.tagged_name();
         let parts: Vec<&str> = resource.split('/').collect();
         let found = match parts[..] {
             ["database", name] => {

@@ -32,8 +32,19 @@ impl Call<'_> {
         let name = self.request.text("AliasName");
         check_name(name)?;
         let key = self.find(of, self.request.text("TargetKeyId"))?;
-        self.permit(of, &key, self.request.action.name())?;
+        let operation = self.request.action.name();
+        self.permit(of, &key, operation)?;
+        self.permit_too(operation, &self.arn(name))?;
         let found = of.find::<Alias>(&self.place_of_alias(name));
+        // Else who has a key of his own could have others encrypt by it.
+        let before = found
+            .as_ref()
+            .filter(|_| self.request.action == Action::UpdateAlias);
+        if let Some(before) =
+            before.and_then(|alias| of.find::<Key>(&Key::place(&self.region, &alias.target)))
+        {
+            self.permit(of, &before, operation)?;
+        }
         let alias = match (self.request.action, found) {
             (Action::CreateAlias, None) => self.new_alias(of, name, &key.id),
             (Action::CreateAlias, Some(_)) => {
@@ -62,6 +73,7 @@ impl Call<'_> {
             Some(key) => self.permit(of, &key, "DeleteAlias")?,
             None => self.permit_all()?,
         }
+        self.permit_too("DeleteAlias", &self.arn(name))?;
         of.remove::<Alias>(&place);
         Ok(Value::Null)
     }

@@ -230,6 +230,19 @@ impl Call<'_> {
         permitted.map_err(|error| Kind::AccessDenied.error(error.message).into())
     }
 
+    /// Refuses a caller whose own policies do not allow what the request takes beside the permission on its key.
+    fn permit_too(&self, operation: &str, resource: &str) -> Result<(), AwsError> {
+        let asked = Asked {
+            action: &format!("kms:{operation}"),
+            resource,
+            owner: self.owner,
+            keys: &[],
+            tags: None,
+        };
+        let permitted = self.gateway.access.permit_too(self.caller, None, asked);
+        permitted.map_err(|error| Kind::AccessDenied.error(error.message))
+    }
+
     /// Refuses a caller who gives tags to a new key, and may not tag keys.
     fn permit_first_tags(&self) -> Result<(), AwsError> {
         let permitted = self

@@ -78,6 +78,7 @@ impl Call<'_> {
             return Err(Kind::Unsupported.error(message).into());
         }
         let region = self.request.text("ReplicaRegion");
+        self.permit_too("CreateKey", "*")?;
         self.permit_first_tags()?;
         let place = Key::place(region, &key.id);
         let is_taken = |old: Key| is_there(&old, of.now_ms());

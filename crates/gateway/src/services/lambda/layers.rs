@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::policies::{Wanted, statement};
 use super::{Answer, Call, code, empty, failed, json as answer, settings, violation};
+use crate::access::Asked;
 use crate::clock;
 use crate::failure::Failure;
 use crate::random;
@@ -49,8 +50,8 @@ impl Call<'_> {
         format!("arn:{partition}:lambda:{region}:{account}:layer:{name}")
     }
 
-    /// The layer that somebody calls so: by its name or by its ARN.
-    fn layer_of(&self, text: &str) -> Result<Place, Failure> {
+    /// The layer that somebody calls so: by its name or by its ARN. With a number, the caller asks for that version.
+    fn layer_of(&self, text: &str, number: Option<u64>) -> Result<Place, Failure> {
         let mut layer = Place {
             account: self.caller.account,
             region: self.caller.region.clone(),
@@ -68,15 +69,16 @@ impl Call<'_> {
             let constraint = r"satisfy regular expression pattern: (arn:(aws[a-zA-Z-]*)?:lambda:(eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\d{1}:\d{12}:layer:[a-zA-Z0-9-_]+)|[a-zA-Z0-9-_]+";
             return Err(violation(&Value::from(text), "layerName", constraint));
         }
-        self.permit(&self.layer_arn(&layer))?;
+        let version = number.map(|number| format!(":{number}"));
+        self.permit(&(self.layer_arn(&layer) + &version.unwrap_or_default()))?;
         Ok(layer)
     }
 
     /// The version that the path names.
     fn numbered(&self) -> Result<(Place, u64), Failure> {
-        let layer = self.layer_of(&self.request.name)?;
         let number: i64 = self.request.part.parse().unwrap_or_default();
         let number = u64::try_from(number).ok().filter(|number| *number > 0);
+        let layer = self.layer_of(&self.request.name, number)?;
         let number = number.ok_or_else(|| {
             Kind::InvalidParameterValue.error("Layer Version Cannot be less than 1")
         })?;
@@ -120,7 +122,7 @@ impl Call<'_> {
     }
 
     pub(super) async fn publish_layer(&self) -> Answer {
-        let layer = self.layer_of(&self.request.name)?;
+        let layer = self.layer_of(&self.request.name, None)?;
         self.check_layer()?;
         let code = code::of(&self.request.document["Content"])?;
         let kept = LayerVersion::all(self.broker, layer.account, &layer.region);
@@ -185,8 +187,8 @@ impl Call<'_> {
             return Err(violation(&Value::from(arn), "arn", &constraint));
         };
         let layer = &arn[..arn.len() - number.len() - 1];
-        let layer = self.layer_of(layer)?;
         let number = number.parse().unwrap_or_default();
+        let layer = self.layer_of(layer, Some(number))?;
         let version = self.layer_version(&layer, number).await?;
         let version = version.ok_or_else(unknown)?;
         Ok(answer(200, &self.layer_shown(&layer, &version, true)))
@@ -214,7 +216,7 @@ impl Call<'_> {
     }
 
     pub(super) async fn list_layer_versions(&self) -> Answer {
-        let layer = self.layer_of(&self.request.name)?;
+        let layer = self.layer_of(&self.request.name, None)?;
         self.broker.catch_up_catalog().await?;
         let all = LayerVersion::of(self.broker, &layer).into_iter().rev();
         let all = all.filter(|version| self.is_compatible(version));
@@ -361,6 +363,14 @@ impl Call<'_> {
                     name: name.to_owned(),
                 };
                 let number = number.parse().unwrap_or_default();
+                let asked = Asked {
+                    action: "lambda:GetLayerVersion",
+                    resource: &format!("{}:{number}", self.layer_arn(&layer)),
+                    owner: layer.account,
+                    keys: &[],
+                    tags: None,
+                };
+                self.gateway.access.permit_too(self.caller, None, asked)?;
                 let version = self.layer_version(&layer, number).await?;
                 let version = version
                     .ok_or_else(|| invalid(format!("Layer version {arn} does not exist.")))?;

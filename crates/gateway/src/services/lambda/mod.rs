@@ -196,6 +196,11 @@ impl Call<'_> {
     ) -> Result<(), AwsError> {
         let action = match self.request.action() {
             Action::Invoke => "lambda:InvokeFunction".to_owned(),
+            // Code comes with what describes it.
+            Action::GetFunctionCode => "lambda:GetFunction".to_owned(),
+            Action::GetLayerCode | Action::GetLayerVersionByArn => {
+                "lambda:GetLayerVersion".to_owned()
+            }
             other => format!("lambda:{}", other.name()),
         };
         let asked = Asked {
@@ -244,7 +249,9 @@ impl Call<'_> {
         let tags = found.flatten().map(|function| function.tags);
         // Policies say which version or alias somebody may invoke.
         match called.qualifier.as_ref().or(asked.as_ref()) {
-            Some(qualifier) if self.request.action() == Action::Invoke => {
+            Some(qualifier)
+                if matches!(self.request.action(), Action::Invoke | Action::InvokeAsync) =>
+            {
                 self.permit_tagged(&format!("{}:{qualifier}", place.arn()), tags.as_ref())?
             }
             _ => self.permit_tagged(&place.arn(), tags.as_ref())?,

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::request::Parts;
+use levada_types::Region;
 use levada_wire::message::UuidText;
 use levada_wire::sigv4::Signature;
 use levada_wire::{AwsError, Incoming};
@@ -201,6 +202,32 @@ impl Audit {
         let end = End {
             caller: operator.ok().flatten(),
             error: operator.is_err().then_some(("AccessDenied", "")),
+            request_id: request_id.as_str(),
+        };
+        if self.note(call, &end) {
+            self.flush().await;
+        }
+    }
+
+    /// Writes down that a request to the URL of a function is refused. `caller` is who has proved to make it.
+    pub(crate) async fn refused_url(
+        self: &Arc<Self>,
+        head: &Parts,
+        (peer, caller): (IpAddr, Option<&Caller>),
+        (region, function): (&Region, &str),
+        why: &str,
+    ) {
+        let request_id = random::uuid().text();
+        let called = ("lambda", Cow::Borrowed("InvokeFunctionUrl"));
+        let call = Call {
+            address: Some(peer.to_canonical()),
+            region: Some(region.clone()),
+            parameters: json!({ "functionName": shortened(function) }),
+            ..Call::new(called, false, head, &[], None)
+        };
+        let end = End {
+            caller,
+            error: Some(("AccessDenied", why)),
             request_id: request_id.as_str(),
         };
         if self.note(call, &end) {

@@ -16,8 +16,8 @@ use http::{HeaderMap, StatusCode};
 use hyper::body::Incoming;
 use levada_functions::{Function, InvokeError, Job, Place, limits};
 use levada_types::Timestamp;
-use levada_wire::Fault;
 use levada_wire::sns::timestamp;
+use levada_wire::{AwsError, Fault};
 use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
@@ -86,7 +86,12 @@ pub(crate) async fn answer(
 ) -> Answer {
     let opened = match open(gateway, head).await {
         Ok(opened) => opened,
-        Err((status, message)) => return answer::closing(said(status, message)),
+        Err((status, message)) => {
+            if status == StatusCode::FORBIDDEN {
+                note_refusal(gateway, head, address, None, message).await;
+            }
+            return answer::closing(said(status, message));
+        }
     };
     let (asked, mut function, claim) = opened;
     let body = match body::collect(body, room, limits::PAYLOAD_BYTES_MAX).await {
@@ -100,11 +105,11 @@ pub(crate) async fn answer(
             return answer::closing(said(status, "The request's body was not read."));
         }
     };
-    let id = random::uuid().text().to_string();
-    let mut event = event(&asked, head, &body.bytes, &id, address);
+    let signature = claim.as_ref().and_then(Claim::signature);
+    let access_key = signature.map(|signature| signature.access_key.clone());
+    let mut signer = None;
     if let Some(claim) = claim {
         let (options, signature) = (&gateway.options, claim.signature());
-        let access_key = signature.map(|signature| signature.access_key.clone());
         let caller = Caller::of(
             &head.uri,
             &head.headers,
@@ -114,11 +119,20 @@ pub(crate) async fn answer(
             address,
         );
         let proved = claim.prove(gateway, head, &body.bytes, "lambda");
-        let caller = proved.ok().flatten().map(|who| caller.proved(who, false));
-        let Some(caller) = caller.filter(|caller| may_ask(gateway, caller, &asked, &mut function))
-        else {
+        let proved = proved.and_then(|who| who.ok_or_else(AwsError::missing_authentication_token));
+        let permitted = proved.and_then(|who| {
+            let caller = signer.insert(caller.proved(who, false));
+            permit(gateway, caller, &asked, &mut function)
+        });
+        if let Err(error) = permitted {
+            note_refusal(gateway, head, address, signer.as_ref(), &error.message).await;
             return said(FORBIDDEN.0, FORBIDDEN.1);
-        };
+        }
+    }
+    // An event takes several times the memory of its body: none is made for who is refused.
+    let id = random::uuid().text().to_string();
+    let mut event = event(&asked, head, &body.bytes, &id, address);
+    if let Some(caller) = signer {
         let (context, account) = (&mut event["requestContext"], caller.account.to_string());
         context["accountId"] = json!(account);
         context["authorizer"]["iam"] = json!({
@@ -157,6 +171,22 @@ pub(crate) async fn answer(
 
 fn said(status: StatusCode, message: &str) -> Answer {
     answer::page(status, JSON, json!({ "Message": message }).to_string())
+}
+
+/// Writes a refusal into the audit log, which is told more of the reason than the caller is.
+async fn note_refusal(
+    gateway: &Gateway,
+    head: &Parts,
+    address: IpAddr,
+    caller: Option<&Caller>,
+    why: &str,
+) {
+    if let Some((audit, asked)) = gateway.audit.as_ref().zip(asked(head.uri.path())) {
+        let place = &asked.place;
+        audit
+            .refused_url(head, (address, caller), (&place.region, &place.arn()), why)
+            .await;
+    }
 }
 
 /// The function of an address, and what the caller has still to prove when its body is there.
@@ -204,7 +234,12 @@ async fn open(
 }
 
 /// Whether the caller's policies, or the function's, let it ask. Of another account both must.
-fn may_ask(gateway: &Gateway, caller: &Caller, asked: &Asked, function: &mut Function) -> bool {
+fn permit(
+    gateway: &Gateway,
+    caller: &Caller,
+    asked: &Asked,
+    function: &mut Function,
+) -> Result<(), AwsError> {
     let policy = function.policy_mut(asked.qualifier.as_deref());
     let policy = (!policy.is_empty()).then(|| policy.document());
     let resource = match &asked.qualifier {
@@ -218,10 +253,7 @@ fn may_ask(gateway: &Gateway, caller: &Caller, asked: &Asked, function: &mut Fun
         keys: &[("lambda:FunctionUrlAuthType", "AWS_IAM")],
         tags: Some(&function.tags),
     };
-    gateway
-        .access
-        .check(caller, policy.as_deref(), asked)
-        .is_ok()
+    gateway.access.permit_by(caller, policy.as_deref(), asked)
 }
 
 /// Whether a statement lets everybody ask. One with conditions on who asks does not.

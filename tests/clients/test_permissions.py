@@ -20,10 +20,11 @@ OTHER = "111111111111"
 
 
 @pytest.fixture(scope="module")
-def guarded():
+def guarded(tmp_path_factory):
     """A node whose callers must prove who they are."""
     cluster = Cluster(1)
     cluster.nodes[0].environment |= {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
+    cluster.nodes[0].environment["LEVADA_AUDIT_FILE"] = str(tmp_path_factory.mktemp("audit") / "audit.jsonl")
     with cluster:
         yield cluster.nodes[0]
 
@@ -138,5 +139,9 @@ def test_a_url_with_aws_iam_answers_who_signs_and_may(guarded, tmp_path):
         assert post(url, her_key)[1]["requestContext"]["authorizer"]["iam"]["userArn"] == ada
         for answer in [post(url), post(url, his_key), post(url, her_key, b"other")]:
             assert answer == (403, {"Message": "Forbidden"})
+        with open(guarded.environment["LEVADA_AUDIT_FILE"]) as lines:
+            refusals = [record for record in map(json.loads, lines) if record["eventName"] == "InvokeFunctionUrl"]
+        assert [record["userIdentity"].get("arn") for record in refusals] == [None, bob, None]
+        assert all(record["requestParameters"]["functionName"].endswith(":function:hook") for record in refusals)
         roots.add_permission(FunctionName="hook", StatementId="bob", Action="lambda:InvokeFunctionUrl", Principal=bob, FunctionUrlAuthType="AWS_IAM")
         assert post(url, his_key)[1]["body"] == "hello"

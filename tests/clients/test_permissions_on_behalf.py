@@ -76,6 +76,8 @@ def test_a_target_is_named_by_who_may_write_to_it(node):
     letters = {"RedrivePolicy": json.dumps({"deadLetterTargetArn": box})}
     made = client(node, "sns").subscribe(TopicArn=topic(node), Protocol="sqs", Endpoint=queue(node)[1])["SubscriptionArn"]
     failure = {"OnFailure": {"Destination": box}}
+    # In place of a new topic's policy, which lets alarms in.
+    client(node, "sns").set_topic_attributes(TopicArn=news, AttributeName="Policy", AttributeValue=policy(may("SNS:Subscribe", on=news, Principal={"AWS": ACCOUNT})))
     alarm = {"ComparisonOperator": "GreaterThanThreshold", **ALARM}
     for service, action, target, call in [
         ("sns", "sqs:SendMessage", box, lambda by: by.subscribe(TopicArn=topic(node), Protocol="sqs", Endpoint=box)),
@@ -83,7 +85,6 @@ def test_a_target_is_named_by_who_may_write_to_it(node):
         ("sns", "firehose:PutRecordBatch", logs, lambda by: by.subscribe(TopicArn=topic(node), Protocol="firehose", Endpoint=logs, Attributes={"SubscriptionRoleArn": ROLE})),
         ("sns", "sqs:SendMessage", box, lambda by: by.subscribe(TopicArn=topic(node), Protocol="sms", Endpoint="+15555550100", Attributes=letters)),
         ("sns", "sqs:SendMessage", box, lambda by: by.set_subscription_attributes(SubscriptionArn=made, AttributeName="RedrivePolicy", AttributeValue=letters["RedrivePolicy"])),
-        ("sqs", "sqs:sendmessage", box, lambda by: by.create_queue(QueueName=fresh(), Attributes=redrive(box))),
         ("lambda", "SNS:Publish", news, lambda by: by.create_function(**wanted(fresh(), DeadLetterConfig={"TargetArn": news}))),
         ("lambda", "sqs:SendMessage", box, lambda by: by.put_function_event_invoke_config(FunctionName=mine, DestinationConfig=failure)),
         ("lambda", "sqs:SendMessage", box, lambda by: by.create_event_source_mapping(FunctionName=mine, EventSourceArn=clicks, StartingPosition="LATEST", DestinationConfig=failure)),
@@ -99,15 +100,17 @@ def test_a_target_is_named_by_who_may_write_to_it(node):
 
 
 def test_a_target_that_lets_the_service_in_takes_no_more(node):
-    ada, news, other, code = User(node, may("sns:Subscribe", "sqs:CreateQueue")), topic(node), topic(node), function(node)
+    ada, news, other, code = User(node, may("sns:Subscribe", "sqs:CreateQueue", "cloudwatch:PutMetricAlarm")), topic(node), topic(node), function(node)
     of_news = {"Principal": {"Service": "sns.amazonaws.com"}, "Condition": {"ArnEquals": {"aws:SourceArn": news}}}
-    _, box = queue(node, Policy=policy(may("sqs:SendMessage", **of_news)), RedriveAllowPolicy=json.dumps({"redrivePermission": "allowAll"}))
+    _, box = queue(node, Policy=policy(may("sqs:SendMessage", **of_news)))
     client(node, "lambda").add_permission(FunctionName=code, StatementId="s", Action="lambda:InvokeFunction", Principal="sns.amazonaws.com", SourceArn=news)
     for protocol, endpoint in [("sqs", box), ("lambda", code)]:
         ada("sns").subscribe(TopicArn=news, Protocol=protocol, Endpoint=endpoint)
         with denied(endpoint):
             ada("sns").subscribe(TopicArn=other, Protocol=protocol, Endpoint=endpoint)
+    # As at AWS, a queue takes dead letters and a topic takes alarms unless it says otherwise.
     ada("sqs").create_queue(QueueName=fresh(), Attributes=redrive(box))
+    ada("cloudwatch").put_metric_alarm(AlarmName=fresh(), AlarmActions=[news], ComparisonOperator="GreaterThanThreshold", **ALARM)
 
 
 def test_another_account_reaches_no_function_and_no_delivery_stream(node):

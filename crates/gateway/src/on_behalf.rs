@@ -12,7 +12,7 @@ use levada_functions::Function;
 use levada_policy::iam::{self, Outcome};
 use levada_types::{AccountId, QueueArn};
 use levada_wire::AwsError;
-use levada_wire::sns::TopicArn;
+use levada_wire::sns::{TopicArn, default_policy};
 
 use crate::access::Asked;
 use crate::caller::Caller;
@@ -236,7 +236,8 @@ impl Target {
             .find_topic(arn.account, &arn.region, arn.name.as_str())
             .await?
         {
-            target.policy = topic.row.attributes.get(POLICY).cloned();
+            let policy = topic.row.attributes.get(POLICY).cloned();
+            target.policy = Some(policy.unwrap_or_else(|| default_policy(&arn)));
             target.tags.clone_from(&topic.row.tags);
         }
         Ok(Some(target))

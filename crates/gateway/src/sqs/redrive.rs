@@ -27,17 +27,12 @@ pub(super) async fn check(
     if target.settings.fifo != source.name.is_fifo() {
         return Err(RedrivePolicy::target_of_other_type(text).into());
     }
-    match attributes_of(&target).redrive_allow_policy {
-        Some(allowed) if allowed.allows(source) => return Ok(()),
-        Some(_) => return Err(RedrivePolicy::target_forbids(text).into()),
-        None => {}
+    let allowed = attributes_of(&target)
+        .redrive_allow_policy
+        .is_none_or(|policy| policy.allows(source));
+    if allowed {
+        Ok(())
+    } else {
+        Err(RedrivePolicy::target_forbids(text).into())
     }
-    // Dead letters are a way into the target, which has not said who may use it.
-    let before = cx.queue_of_arn(source).await?;
-    let before = before.and_then(|queue| attributes_of(&queue).redrive_policy);
-    if before.is_none_or(|before| before.dead_letter_target != policy.dead_letter_target) {
-        let behalf = cx.gateway.on_behalf_of(cx.caller);
-        behalf.use_queue(&target, &["sqs:sendmessage"])?;
-    }
-    Ok(())
 }

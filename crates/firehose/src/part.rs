@@ -187,7 +187,9 @@ async fn read(
         let mut at = source.next(progress, shard.number);
         while at < end {
             let wanted = usize::try_from(end - at).unwrap_or(usize::MAX);
-            let read = broker.read_shard(shard, at, wanted.min(RECORDS_AT_ONCE), BYTES_AT_ONCE);
+            // Another node may have sealed the part, and this one's copy be behind.
+            let read =
+                broker.read_shard_current(shard, at, wanted.min(RECORDS_AT_ONCE), BYTES_AT_ONCE);
             let read = read.await.map_err(|error| error.to_string())?;
             if read.next <= at {
                 break;

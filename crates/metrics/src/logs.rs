@@ -157,7 +157,7 @@ impl Log {
         let stream = self.stream(broker).await?;
         let shard = stream.shards().next().ok_or(RouteError::Unavailable)?;
         let read = broker
-            .read_shard(shard, from, records_max, bytes_max)
+            .read_shard_current(shard, from, records_max, bytes_max)
             .await?;
         Ok((read.records, read.next))
     }

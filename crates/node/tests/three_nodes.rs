@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Queue, ReceiveOptions, ReceivedMessage};
-use levada_engine::proto::{CreateQueue, NewMessage};
+use levada_broker::{Broker, Queue, ReceiveOptions, ReceivedMessage, StreamRecord};
+use levada_engine::proto::{CreateQueue, NewMessage, StreamRow, StreamStatus};
 use levada_node::{Node, NodeOptions, PartitionStatus};
 use levada_types::{AccountId, NodeId, Region};
 use tempfile::TempDir;
@@ -348,4 +348,47 @@ async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
     assert_eq!(counts.ready, 30);
     nodes.remove(0).shutdown().await;
     back.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_is_behind_hides_no_record_from_who_must_miss_nothing() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_all(&dir, &free_addresses(3)).await;
+    let (writer, region) = (nodes[0].broker(), Region::us_east_1());
+    let row = StreamRow {
+        account: account().to_string(),
+        region: region.to_string(),
+        name: "s".into(),
+        retention_hours: 24,
+        record_kib_max: 1,
+        ..StreamRow::default()
+    };
+    let created = writer.create_stream(row, 1).await.expect("a leader");
+    created.expect("a new name");
+    let stream = loop {
+        let generation = writer.catalog_generation();
+        let found = writer.find_stream(account(), &region, "s").await;
+        let found = found.expect("a leader").expect("the stream");
+        if found.row.status() != StreamStatus::Creating {
+            break found;
+        }
+        writer.catalog_changed(generation).await;
+    };
+    let shard = stream.shards().next().expect("a shard");
+    for (position, node) in (1..=300).zip(nodes.iter().cycle()) {
+        let record = StreamRecord {
+            hash: 0,
+            partition_key: "k".into(),
+            data: Bytes::from_static(b"r"),
+        };
+        let put = writer.put_records(&stream, vec![record]).await;
+        put.expect("a leader");
+        // Followers hear of a commit after the writer.
+        let reader = node.broker();
+        for (from, records) in [(position, 1), (position + 1, 0)] {
+            let read = reader.read_shard_current(shard, from, 1, 1).await;
+            let read = read.expect("a leader");
+            assert_eq!((read.records.len(), read.next), (records, position + 1));
+        }
+    }
 }

@@ -67,7 +67,37 @@ impl Broker {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<ShardRead, RouteError> {
-        self.read(shard, from, records_max, bytes_max, false).await
+        let route = self.router.route(PartitionId(shard.partition));
+        if let Some(group) = route.ok_or(RouteError::Unavailable)?.group() {
+            let (records, log) = (self.router.records(), log_of(shard));
+            let found = read_here(records, &group, log, from, records_max, bytes_max);
+            if let Some(found) = found.await? {
+                return Ok(found);
+            }
+        }
+        self.read_at_leader(shard, from, records_max, bytes_max, false)
+            .await
+    }
+
+    /// As [`Self::read_shard`], for a reader that has its position from elsewhere and must miss nothing: it stays at `from` only
+    /// if the shard ends there, and never because this node's copy is behind.
+    #[boxed]
+    pub async fn read_shard_current(
+        &self,
+        shard: &ShardRow,
+        from: u64,
+        records_max: usize,
+        bytes_max: usize,
+    ) -> Result<ShardRead, RouteError> {
+        let read = self.read_shard(shard, from, records_max, bytes_max).await?;
+        // Positions count from 1.
+        if read.next > from || self.shard_ends(shard, None).await?.next <= from.max(1) {
+            return Ok(read);
+        }
+        let read = self.read_at_leader(shard, from, records_max, bytes_max, false);
+        // A leader that was replaced may not know it yet.
+        let read = Some(read.await?).filter(|read| read.next > from);
+        read.ok_or(RouteError::Unavailable)
     }
 
     /// As [`Self::read_shard`], within AWS's limits for reads of a shard. The leader counts them, so the read always
@@ -80,10 +110,11 @@ impl Broker {
         records_max: usize,
         bytes_max: usize,
     ) -> Result<ShardRead, RouteError> {
-        self.read(shard, from, records_max, bytes_max, true).await
+        self.read_at_leader(shard, from, records_max, bytes_max, true)
+            .await
     }
 
-    async fn read(
+    async fn read_at_leader(
         &self,
         shard: &ShardRow,
         from: u64,
@@ -92,23 +123,6 @@ impl Broker {
         limited: bool,
     ) -> Result<ShardRead, RouteError> {
         let partition = PartitionId(shard.partition);
-        let route = self
-            .router
-            .route(partition)
-            .ok_or(RouteError::Unavailable)?;
-        if let Some(group) = route.group().filter(|_| !limited) {
-            let found = read_here(
-                self.router.records(),
-                &group,
-                log_of(shard),
-                from,
-                records_max,
-                bytes_max,
-            );
-            if let Some(found) = found.await? {
-                return Ok(found);
-            }
-        }
         let request = peer::ReadShardRequest {
             log: shard.log,
             from,

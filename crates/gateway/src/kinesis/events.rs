@@ -161,7 +161,9 @@ impl Gateway {
                 let mut at = begin;
                 while at < end {
                     let wanted = usize::try_from(end - at).unwrap_or(usize::MAX);
-                    let read = broker.read_shard(shard, at, wanted, READ_BYTES_MAX).await?;
+                    let read = broker
+                        .read_shard_current(shard, at, wanted, READ_BYTES_MAX)
+                        .await?;
                     if read.next <= at {
                         break;
                     }

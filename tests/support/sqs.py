@@ -110,7 +110,8 @@ class Client:
         if response.status != 200:
             _document(response.status, refusal)
         try:
-            if self.connection:
+            # A node that is stopping says that it will close the connection, and http.client leaves the socket to the response.
+            if self.connection and self.connection.sock:
                 self.connection.sock.settimeout(silence_s)
             yield frames(response.read)
         except TimeoutError:

@@ -27,7 +27,7 @@ pub(crate) enum KeyEvent {
         at_ms: u64,
         /// Whether it does. None if it cannot tell, and lets nobody in.
         is_let_in: Option<bool>,
-        /// The machine is a member of a cluster in which nothing fails.
+        /// The machine is a member of a cluster in which nothing has failed since before the last change.
         is_whole: bool,
     },
 }

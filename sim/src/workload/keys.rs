@@ -21,6 +21,9 @@ const PAUSE_MS_MIN: u64 = 500;
 const PAUSE_MS_MAX: u64 = 4_000;
 /// Between two tries of what must succeed.
 const AGAIN: Duration = Duration::from_millis(100);
+/// From the last fault until every member hears every other. What was lost before is still sent again, and until it arrives a
+/// member takes the other for cut off, and answers a change without waiting for it.
+const HEARD_AFTER: Duration = Duration::from_secs(2);
 
 /// How far the administrator is.
 #[derive(Default)]
@@ -42,6 +45,9 @@ pub(super) async fn run(shared: Arc<Shared>) {
         let pause = random.within(PAUSE_MS_MIN..=PAUSE_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
         let is_whole = shared.drains();
+        if is_whole {
+            tokio::time::sleep(HEARD_AFTER).await;
+        }
         let (key, is_answered) = replace(&shared, last.clone(), &mut random).await;
         let made = KeyEvent::Made { key: key.clone() };
         shared.note(Event::Key(made));
@@ -52,10 +58,10 @@ pub(super) async fn run(shared: Arc<Shared>) {
                 at_ms,
             };
             shared.note(Event::Key(ended));
-            try_everywhere(&shared, &last).await;
+            try_everywhere(&shared, &last, is_whole).await;
             is_last = is_whole;
         }
-        try_everywhere(&shared, &key).await;
+        try_everywhere(&shared, &key, is_whole).await;
         last = Some(key);
     }
     shared.keys.0.store(true, Ordering::Relaxed);
@@ -99,10 +105,11 @@ async fn change(
         .await
 }
 
-async fn try_everywhere(shared: &Shared, key: &str) {
+/// `was_whole`: the change began in a cluster in which nothing fails.
+async fn try_everywhere(shared: &Shared, key: &str, was_whole: bool) {
     for machine in 0..shared.access.machines() {
         let (at_ms, wanted) = (trace::now_ms(), key.to_owned());
-        let is_whole = is_member(shared, machine);
+        let is_whole = was_whole && is_member(shared, machine);
         let answer = shared
             .access
             .identify(machine, move |identity| is_let_in(identity, wanted))

@@ -8,6 +8,20 @@ use super::request::Context;
 use crate::cidr::Cidr;
 use crate::json::Json;
 
+/// How the keys begin, in lower case, that AWS takes from a request and Levada does not. To count them as missing would open what
+/// they are there to narrow: `ForAllValues` holds of no values, and a Deny would not match.
+const NOT_JUDGED: [&str; 9] = [
+    "cloudwatch:alarmactions",
+    "dynamodb:",
+    "lambda:codesigningconfigarn",
+    "lambda:functionarn",
+    "lambda:layer",
+    "lambda:principal",
+    "lambda:securitygroupids",
+    "lambda:subnetids",
+    "lambda:vpcids",
+];
+
 /// A condition on one key.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Condition {
@@ -186,13 +200,16 @@ impl Condition {
     }
 
     /// Whether the condition holds for a request. `denies` tells what its statement does. A condition with `Not` and an
-    /// unknown variable holds only if the statement denies. One with an empty list of values never holds if the
-    /// statement allows: an empty list must not open anything.
+    /// unknown variable holds only if the statement denies, and so does one on a key that is [not judged](NOT_JUDGED). One
+    /// with an empty list of values never holds if the statement allows: an empty list must not open anything.
     pub(super) fn holds(&self, context: &Context, denies: bool) -> bool {
         if self.wanted == Wanted::Nothing && !denies {
             return false;
         }
         let values = context.get(&self.key);
+        if values.is_none() && NOT_JUDGED.iter().any(|begin| self.key.starts_with(begin)) {
+            return denies;
+        }
         if let Wanted::Absent(absent) = &self.wanted {
             // "The key is absent or its value is null".
             return values.is_none_or(<[String]>::is_empty) == *absent;

@@ -1,5 +1,7 @@
 //! What safety costs: callers who prove who they are, and encrypted disks, each against the same without.
 
+use std::time::Duration;
+
 use levada_agent::sign::Credentials;
 use serde_json::json;
 
@@ -15,6 +17,12 @@ const PART_MIN: f64 = 0.90;
 
 /// What a signature and a policy may take of the processor for each request.
 const CPU_MORE_US_MAX: f64 = 2.0;
+
+/// The machine's speed drifts by more than a key costs. So two rounds that follow each other are compared, short ones, many times.
+const PAIRS: usize = 41;
+const PAIRS_QUICK: usize = 5;
+const ROUND: Duration = Duration::from_millis(800);
+const WARMUP: Duration = Duration::from_millis(200);
 
 /// The master key of disks that are deleted within the hour.
 const MASTER_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
@@ -52,24 +60,23 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
     let request = http::request(&asking[0].http, Api::Sqs, "CreateQueue", &queue);
     signed_call(&asking[0], "sqs", &request, &root).await?;
     let key = Some(make_user(&asking[0], &root).await?);
-    let [without, with] = in_turn(
-        bench,
-        "one node",
-        [("open to everybody", &open), ("by a user's key", &asking)],
-        key.as_ref(),
-    )
-    .await;
-    if let (Some(less), Some(more)) = (without.cpu_s_per_100k, with.cpu_s_per_100k) {
-        // Seconds for 100,000 requests are tens of microseconds for one.
-        let more_us = (more - less) * 10.0;
-        bench.table.figure(Figure {
-            name: "one node, SendMessage by a user's key: more CPU a request".to_owned(),
-            measured: format!("{more_us:.1} µs"),
-            target: format!("at most {CPU_MORE_US_MAX:.1} µs"),
-            met: Some(more_us <= CPU_MORE_US_MAX),
-            ratio: None,
-        });
-    }
+    let subjects = [
+        ("open to everybody", &open[..]),
+        ("by a user's key", &asking),
+    ];
+    let pairs = in_turn(bench, "one node", subjects, key.as_ref()).await;
+    // Seconds for 100,000 requests are tens of microseconds for one.
+    let more_us = |[without, with]: &[Report; 2]| {
+        Some(10.0 * (with.cpu_s_per_100k? - without.cpu_s_per_100k?))
+    };
+    let [low, middle, high] = quartiles(pairs.iter().filter_map(more_us).collect());
+    bench.table.figure(Figure {
+        name: "one node, SendMessage by a user's key: more CPU a request".to_owned(),
+        measured: format!("{middle:.1} µs (half of the pairs: {low:.1} to {high:.1})"),
+        target: format!("at most {CPU_MORE_US_MAX:.1} µs"),
+        met: Some(middle <= CPU_MORE_US_MAX),
+        ratio: None,
+    });
     Ok(())
 }
 
@@ -99,41 +106,60 @@ async fn on_disks(
     Ok(())
 }
 
-/// The same load on both in turn, so that both have what the machine gives; the median round of each counts.
+/// The same load on both in turn, so that both have what the machine gives; the median pair counts. Answers all pairs.
 async fn in_turn(
     bench: &mut Bench,
     who: &str,
     subjects: [(&str, &[Server]); 2],
     key: Option<&Credentials>,
-) -> [Report; 2] {
-    let mut rounds = [Vec::new(), Vec::new()];
-    for _ in 0..(if bench.quick { 1 } else { 3 }) {
-        for ((what, servers), reports) in subjects.iter().zip(&mut rounds) {
-            let plan = Plan {
-                key: key.cloned(),
-                ..bench.plan(&format!("{who}, SendMessage, {what}"), servers, "bench")
-            };
-            reports.push(send::run(&plan).await);
-        }
+) -> Vec<[Report; 2]> {
+    let [without, with] = subjects.map(|(what, servers)| Plan {
+        key: key.cloned(),
+        warmup: WARMUP,
+        duration: ROUND,
+        ..bench.plan(&format!("{who}, SendMessage, {what}"), servers, "bench")
+    });
+    let mut pairs = Vec::new();
+    for pair in 0..(if bench.quick { PAIRS_QUICK } else { PAIRS }) {
+        // Each is first as often as second: a round also pays for what the one before has left to write.
+        pairs.push(if pair % 2 == 0 {
+            [send::run(&without).await, send::run(&with).await]
+        } else {
+            let first = send::run(&with).await;
+            [send::run(&without).await, first]
+        });
     }
-    let [without, with] = rounds.map(median);
-    let part = with.messages_per_s / without.messages_per_s;
+    let part = |[without, with]: &[Report; 2]| with.messages_per_s / without.messages_per_s;
+    let [low, part, high] = quartiles(pairs.iter().map(part).collect());
+    let [without, with] =
+        [0, 1].map(|side| median(pairs.iter().map(|pair| pair[side].clone()).collect()));
     bench.table.figure(Figure {
         name: format!("{}, 64 connections", with.name),
         measured: format!(
-            "{:.0} messages/s ({:.0} % of the {:.0} of {})",
-            with.messages_per_s,
+            "{:.0} % of the {:.0} messages/s of {} (half of the pairs: {:.0} to {:.0} %)",
             100.0 * part,
             without.messages_per_s,
-            subjects[0].0
+            subjects[0].0,
+            100.0 * low,
+            100.0 * high
         ),
         target: format!("{:.0} %", 100.0 * PART_MIN),
         met: Some(part >= PART_MIN),
         ratio: None,
     });
-    bench.table.load(without.clone());
-    bench.table.load(with.clone());
-    [without, with]
+    bench.table.load(without);
+    bench.table.load(with);
+    pairs
+}
+
+/// The values that a quarter, a half and three quarters are below. Not numbers, if there are none.
+fn quartiles(mut values: Vec<f64>) -> [f64; 3] {
+    values.sort_by(f64::total_cmp);
+    [1, 2, 3].map(|nth| {
+        values
+            .get(values.len() * nth / 4)
+            .map_or(f64::NAN, |value| *value)
+    })
 }
 
 /// A user with a policy; its key.

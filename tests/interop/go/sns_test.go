@@ -50,6 +50,10 @@ func bodies(t *testing.T, url *string, count int) []string {
 		before = len(got)
 		for _, message := range receive(t, url, 10) {
 			got = append(got, *message.Body)
+			// Until it is deleted, a FIFO queue holds back the rest of its group.
+			must[*sqs.DeleteMessageOutput](t)(client().DeleteMessage(ctx, &sqs.DeleteMessageInput{
+				QueueUrl: url, ReceiptHandle: message.ReceiptHandle,
+			}))
 		}
 	}
 	return got

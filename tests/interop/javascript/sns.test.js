@@ -27,7 +27,13 @@ import {
   paginateListSubscriptionsByTopic,
   paginateListTopics,
 } from "@aws-sdk/client-sns";
-import { CreateQueueCommand, GetQueueAttributesCommand, ReceiveMessageCommand, SQSClient } from "@aws-sdk/client-sqs";
+import {
+  CreateQueueCommand,
+  DeleteMessageCommand,
+  GetQueueAttributesCommand,
+  ReceiveMessageCommand,
+  SQSClient,
+} from "@aws-sdk/client-sqs";
 import MessageValidator from "sns-validator";
 
 const client = new SNSClient({
@@ -61,12 +67,16 @@ async function subscribe(TopicArn, { arn }, Attributes = {}) {
 }
 
 // So many messages of a queue, or fewer if no more come.
+// Each is deleted: until then a FIFO queue holds back the rest of its group.
 async function receive({ url }, count) {
   const got = [];
   for (let before = -1; got.length < count && got.length > before; ) {
     before = got.length;
     const input = { QueueUrl: url, MaxNumberOfMessages: 10, WaitTimeSeconds: 10, MessageAttributeNames: ["All"] };
-    got.push(...((await sqs.send(new ReceiveMessageCommand(input))).Messages ?? []));
+    for (const message of (await sqs.send(new ReceiveMessageCommand(input))).Messages ?? []) {
+      got.push(message);
+      await sqs.send(new DeleteMessageCommand({ QueueUrl: url, ReceiptHandle: message.ReceiptHandle }));
+    }
   }
   return got;
 }

@@ -87,6 +87,12 @@ async fn receive(sqs: &aws_sdk_sqs::Client, url: &str, count: usize) -> Vec<Mess
         if more.is_empty() {
             break;
         }
+        // Until it is deleted, a FIFO queue holds back the rest of its group.
+        for message in &more {
+            let delete = sqs.delete_message().queue_url(url);
+            let delete = delete.set_receipt_handle(message.receipt_handle.clone());
+            delete.send().await.unwrap();
+        }
         got.extend(more);
     }
     got

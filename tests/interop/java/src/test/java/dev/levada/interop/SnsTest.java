@@ -105,6 +105,10 @@ class SnsTest {
                             .waitTimeSeconds(10)
                             .messageAttributeNames("All"))
                     .messages());
+            // Until it is deleted, a FIFO queue holds back the rest of its group.
+            for (var message : got.subList(before, got.size())) {
+                sqs.deleteMessage(r -> r.queueUrl(queue).receiptHandle(message.receiptHandle()));
+            }
         }
         return got;
     }

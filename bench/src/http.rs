@@ -266,6 +266,7 @@ fn encode(host: &str, api: Api, action: &str, content_type: &'static str, body: 
 pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8> {
     let end = memchr::memmem::find(request, b"\r\n\r\n").unwrap_or(request.len());
     let head = String::from_utf8_lossy(&request[..end]);
+    let path = head.split(' ').nth(1).unwrap_or("/");
     let headers = head.split("\r\n").filter_map(|line| line.split_once(": "));
     let headers: Vec<(String, &str)> = headers
         .map(|(name, value)| (name.to_ascii_lowercase(), value))
@@ -278,14 +279,14 @@ pub(crate) fn signed(request: &[u8], service: &str, key: &Credentials) -> Vec<u8
     let body = request.get(end + 4..).unwrap_or_default();
     let unsigned = sign::Request {
         method: "POST",
-        path: "/",
+        path,
         headers: &kept,
         body,
     };
     let made = sign::headers(&unsigned, "us-east-1", service, key);
     let length = body.len().to_string();
     let made = made.iter().map(|(name, value)| (*name, value.as_str()));
-    let mut signed = b"POST / HTTP/1.1\r\n".to_vec();
+    let mut signed = format!("POST {path} HTTP/1.1\r\n").into_bytes();
     for (name, value) in kept
         .into_iter()
         .chain(made)

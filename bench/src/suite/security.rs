@@ -1,9 +1,10 @@
 //! What safety costs: callers who prove who they are, and encrypted disks, each against the same without.
 
+use std::slice;
 use std::time::Duration;
 
 use levada_agent::sign::Credentials;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::server::Server;
 use super::table::Figure;
@@ -11,6 +12,7 @@ use super::throughput::median;
 use super::{Bench, create};
 use crate::http::{self, Api, Connection};
 use crate::load::{Plan, Report, send};
+use crate::template::queue_url;
 
 /// The least that is left of the rate without.
 const PART_MIN: f64 = 0.90;
@@ -46,30 +48,24 @@ pub(super) fn root() -> Credentials {
     }
 }
 
+const MODE_PATH: &str = "/_levada/auth/mode";
+
 /// What the user may do.
 const POLICY: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sqs:SendMessage","Resource":"*"}]}"#;
 
 pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
-    let asking = [bench.node_with("keys/asking", &ROOT_SETTINGS).await?];
-    let open = [bench
-        .node_with("keys/open", &[("LEVADA_AUTH", "open")])
-        .await?];
-    let root = root();
-    create(&open[0], "bench").await?;
-    let queue = json!({"QueueName": "bench"}).to_string();
-    let request = http::request(&asking[0].http, Api::Sqs, "CreateQueue", &queue);
-    signed_call(&asking[0], "sqs", &request, &root).await?;
-    let key = Some(make_user(&asking[0], &root).await?);
-    let subjects = [
-        ("open to everybody", &open[..]),
-        ("by a user's key", &asking),
-    ];
-    let pairs = in_turn(bench, "one node", subjects, key.as_ref()).await;
-    // Seconds for 100,000 requests are tens of microseconds for one.
-    let more_us = |[without, with]: &[Report; 2]| {
-        Some(10.0 * (with.cpu_s_per_100k? - without.cpu_s_per_100k?))
-    };
-    let [low, middle, high] = quartiles(pairs.iter().filter_map(more_us).collect());
+    let first = Keyed::start(bench, "keys/first").await?;
+    let second = Keyed::start(bench, "keys/second").await?;
+    let without = first.plan(bench, Mode::Open, "bench").await?;
+    let with = second.plan(bench, Mode::Enforce, "bench").await?;
+    in_turn(bench, Mode::Open.words(), [without, with]).await;
+    let mut more_us = Vec::new();
+    for pair in 0..pair_count(bench) {
+        let one_way = more_cpu_us(bench, [&first, &second], &format!("one-{pair}")).await?;
+        let other = more_cpu_us(bench, [&second, &first], &format!("other-{pair}")).await?;
+        more_us.push(one_way.midpoint(other));
+    }
+    let [low, middle, high] = quartiles(more_us);
     bench.table.figure(Figure {
         name: "one node, SendMessage by a user's key: more CPU a request".to_owned(),
         measured: format!("{middle:.1} µs (half of the pairs: {low:.1} to {high:.1})"),
@@ -78,6 +74,86 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
         ratio: None,
     });
     Ok(())
+}
+
+/// The CPU time that a request takes more at the second node, which enforces keys, than at the first, which is open.
+///
+/// Both are loaded at once, so that the machine's drift is the same in both. Two processes of one program differ by as much as a
+/// key costs: the caller has them change places.
+async fn more_cpu_us(bench: &Bench, nodes: [&Keyed; 2], queue: &str) -> Result<f64, String> {
+    let without = nodes[0].plan(bench, Mode::Open, queue).await?;
+    let with = nodes[1].plan(bench, Mode::Enforce, queue).await?;
+    let (without, with) = tokio::join!(send::run(&without), send::run(&with));
+    // Else a backlog grows, and is written in bursts that fall on some rounds and not on others.
+    for node in nodes {
+        let url = queue_url(&node.server.http, queue);
+        node.sqs("DeleteQueue", &json!({"QueueUrl": url})).await?;
+    }
+    if let Some(error) = without.first_error.or(with.first_error) {
+        return Err(error);
+    }
+    let both = with.cpu_s_per_100k.zip(without.cpu_s_per_100k);
+    let (with, without) = both.ok_or("the nodes' CPU time is not known")?;
+    // Seconds for 100,000 requests are tens of microseconds for one.
+    Ok(10.0 * (with - without))
+}
+
+#[derive(Clone, Copy)]
+enum Mode {
+    Open,
+    Enforce,
+}
+
+impl Mode {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Enforce => "enforce",
+        }
+    }
+
+    const fn words(self) -> &'static str {
+        match self {
+            Self::Open => "open to everybody",
+            Self::Enforce => "by a user's key",
+        }
+    }
+}
+
+/// A node that has a user, and the user's key.
+struct Keyed {
+    server: Server,
+    key: Credentials,
+}
+
+impl Keyed {
+    async fn start(bench: &Bench, name: &str) -> Result<Self, String> {
+        let server = bench.node_with(name, &ROOT_SETTINGS).await?;
+        let key = make_user(&server, &root()).await?;
+        Ok(Self { server, key })
+    }
+
+    /// Puts the node into a mode, and creates the queue of a load that is signed by the user.
+    async fn plan(&self, bench: &Bench, mode: Mode, queue: &str) -> Result<Plan, String> {
+        let request = format!(
+            "POST {MODE_PATH} HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\n\r\n{}",
+            self.server.http,
+            json!({"mode": mode.name()})
+        );
+        signed_call(&self.server, "levada", request.as_bytes(), &root()).await?;
+        self.sqs("CreateQueue", &json!({"QueueName": queue}))
+            .await?;
+        let name = format!("one node, SendMessage, {}", mode.words());
+        Ok(Plan {
+            key: Some(self.key.clone()),
+            ..round(bench, &name, slice::from_ref(&self.server), queue)
+        })
+    }
+
+    async fn sqs(&self, action: &str, body: &Value) -> Result<String, String> {
+        let request = http::request(&self.server.http, Api::Sqs, action, &body.to_string());
+        signed_call(&self.server, "sqs", &request, &root()).await
+    }
 }
 
 pub(super) async fn encryption(bench: &mut Bench) -> Result<(), String> {
@@ -101,26 +177,32 @@ async fn on_disks(
 ) -> Result<(), String> {
     create(&clear[0], "bench").await?;
     create(&sealed[0], "bench").await?;
-    let subjects = [("disks in clear", clear), ("encrypted disks", sealed)];
-    in_turn(bench, who, subjects, None).await;
+    let without = "disks in clear";
+    let plans = [(without, clear), ("encrypted disks", sealed)].map(|(what, servers)| {
+        let name = format!("{who}, SendMessage, {what}");
+        round(bench, &name, servers, "bench")
+    });
+    in_turn(bench, without, plans).await;
     Ok(())
 }
 
-/// The same load on both in turn, so that both have what the machine gives; the median pair counts. Answers all pairs.
-async fn in_turn(
-    bench: &mut Bench,
-    who: &str,
-    subjects: [(&str, &[Server]); 2],
-    key: Option<&Credentials>,
-) -> Vec<[Report; 2]> {
-    let [without, with] = subjects.map(|(what, servers)| Plan {
-        key: key.cloned(),
+/// One short round of sends.
+fn round(bench: &Bench, name: &str, servers: &[Server], queue: &str) -> Plan {
+    Plan {
         warmup: WARMUP,
         duration: ROUND,
-        ..bench.plan(&format!("{who}, SendMessage, {what}"), servers, "bench")
-    });
+        ..bench.plan(name, servers, queue)
+    }
+}
+
+const fn pair_count(bench: &Bench) -> usize {
+    if bench.quick { PAIRS_QUICK } else { PAIRS }
+}
+
+/// Both loads in turn, so that both have what the machine gives; the median pair counts. `plain` names the first.
+async fn in_turn(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
     let mut pairs = Vec::new();
-    for pair in 0..(if bench.quick { PAIRS_QUICK } else { PAIRS }) {
+    for pair in 0..pair_count(bench) {
         // Each is first as often as second: a round also pays for what the one before has left to write.
         pairs.push(if pair % 2 == 0 {
             [send::run(&without).await, send::run(&with).await]
@@ -136,10 +218,9 @@ async fn in_turn(
     bench.table.figure(Figure {
         name: format!("{}, 64 connections", with.name),
         measured: format!(
-            "{:.0} % of the {:.0} messages/s of {} (half of the pairs: {:.0} to {:.0} %)",
+            "{:.0} % of the {:.0} messages/s of {plain} (half of the pairs: {:.0} to {:.0} %)",
             100.0 * part,
             without.messages_per_s,
-            subjects[0].0,
             100.0 * low,
             100.0 * high
         ),
@@ -149,7 +230,6 @@ async fn in_turn(
     });
     bench.table.load(without);
     bench.table.load(with);
-    pairs
 }
 
 /// The values that a quarter, a half and three quarters are below. Not numbers, if there are none.

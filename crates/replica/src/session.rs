@@ -9,6 +9,8 @@
 //! an error to whatever it has in flight to that follower by then, which is already the next session: it would
 //! restart that and ignore its answers, again and again.
 
+mod pace;
+
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -18,18 +20,12 @@ use futures::{FutureExt as _, Stream, StreamExt as _};
 use levada_rpc::{StreamReceiver, StreamSender};
 use openraft::OptionalSend;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
+use self::pace::Pace;
 use crate::codec::LogId;
 use crate::config::TypeConfig;
 use crate::network::{RpcError, append_reply_from, append_to, lost, unreadable};
-
-/// How long a request that carries only the commit index waits for entries, with which the commit index is sent too.
-/// In a busy group they follow at once, and each request that is saved saves its answer as well.
-const COMMIT_HOLD: Duration = Duration::from_millis(1);
-/// A group is busy while its entries follow each other within this. In a quiet one the followers learn of a
-/// commit at once, and so does a long poll that waits at one of them.
-const BUSY_INTERVAL: Duration = Duration::from_millis(4);
 
 /// From this age on an answer is late. openraft takes an answer for one to the newest request that ends at the same entry, and
 /// counts from then how long a majority has known it as the leader. One that had waited in a broken link would let a leader that
@@ -48,9 +44,15 @@ pub(crate) struct Session {
     in_flight: Arc<Mutex<InFlight>>,
 }
 
-/// Requests that openraft has given and that are not answered, in their order.
+/// What sending and answers share.
 #[derive(Default)]
-struct InFlight(VecDeque<Given>);
+struct InFlight {
+    /// Requests that openraft has given and that are not answered, in their order.
+    given: VecDeque<Given>,
+    pace: Pace,
+    /// The newest commit that a request has told of.
+    committed: Option<LogId>,
+}
 
 struct Given {
     at: Instant,
@@ -58,32 +60,40 @@ struct Given {
     end: Option<LogId>,
     /// Some give way to the one after them.
     is_sent: bool,
+    /// It has entries that waited for a majority when it was given.
+    races: bool,
 }
 
 impl InFlight {
     fn give(&mut self, request: &Request) {
         let last = request.entries.last().map(|entry| entry.log_id);
-        self.0.push_back(Given {
+        self.committed = request.leader_commit;
+        self.given.push_back(Given {
             at: Instant::now(),
             end: last.or(request.prev_log_id),
             is_sent: false,
+            races: last > self.committed,
         });
     }
 
-    /// The last one that was given is sent.
-    fn send(&mut self) {
-        if let Some(last) = self.0.back_mut() {
+    /// The last one that was given is sent. Returns how long to pause after it.
+    fn send(&mut self, request: &Request) -> Option<Duration> {
+        if let Some(last) = self.given.back_mut() {
             last.is_sent = true;
         }
+        self.pace.sent(request, Instant::now())
     }
 
     /// The next one that was sent is answered. Whether openraft must not see that, as it would take it for the answer to a
     /// later request, which will have its own.
     fn answer(&mut self, matched: Option<&LogId>) -> bool {
-        let answered = std::iter::from_fn(|| self.0.pop_front()).find(|given| given.is_sent);
+        let answered = std::iter::from_fn(|| self.given.pop_front()).find(|given| given.is_sent);
+        if let Some(given) = answered.as_ref().filter(|given| given.races) {
+            self.pace.answered(given.end <= self.committed);
+        }
         let is_late = answered.is_some_and(|given| given.at.elapsed() >= LATE);
         let is_taken_for = |later: &Given| later.end.as_ref() <= matched;
-        is_late && self.0.front().is_some_and(is_taken_for)
+        is_late && self.given.front().is_some_and(is_taken_for)
     }
 }
 
@@ -149,7 +159,7 @@ impl Session {
     async fn next_event(&mut self) -> Event {
         let reply = loop {
             let Some(sending) = &mut self.sending else {
-                if lock(&self.in_flight).0.is_empty() {
+                if lock(&self.in_flight).given.is_empty() {
                     return Event::Complete;
                 }
                 break self.replies.next().await;
@@ -173,90 +183,81 @@ async fn send_all<S>(
     S: Stream<Item = Request> + Unpin,
 {
     let mut requests = requests.inspect(|request| lock(&in_flight).give(request));
-    let mut pace = Pace::default();
-    while let Some(request) = next_request(&mut requests, &pace).await {
-        if !request.entries.is_empty() {
-            pace.entries_sent(Instant::now());
-        }
+    let hold = || lock(&in_flight).pace.commit_hold();
+    while let Some(request) = next_request(&mut requests, hold).await {
         // Noted first: a request that can't be sent is one without an answer.
-        lock(&in_flight).send();
+        let pause = lock(&in_flight).send(&request);
         if sender.send(append_to(request, target)).await.is_err() {
             return;
         }
+        // openraft reads the log when a request is taken: the next one has all entries that were written meanwhile.
+        if let Some(pause) = pause {
+            sleep(pause).await;
+        }
     }
 }
 
-/// The next request to send. In a busy group, one that carries only the commit index is replaced by the one after it,
-/// which carries it too.
-async fn next_request<S>(requests: &mut S, pace: &Pace) -> Option<Request>
+/// The next request to send. One that carries only the commit index is replaced by the one after it, which carries it
+/// too, if that comes within `hold`.
+async fn next_request<S>(requests: &mut S, hold: impl Fn() -> Option<Duration>) -> Option<Request>
 where
     S: Stream<Item = Request> + Unpin,
 {
-    let request = requests.next().await?;
-    if !request.entries.is_empty() || !pace.is_busy() {
+    let mut request = requests.next().await?;
+    let Some(hold) = request.entries.is_empty().then(hold).flatten() else {
         return Some(request);
+    };
+    let until = Instant::now() + hold;
+    while request.entries.is_empty()
+        && Instant::now() < until
+        && let Ok(Some(next)) = timeout_at(until, requests.next()).await
+    {
+        request = next;
     }
-    match timeout(COMMIT_HOLD, requests.next()).await {
-        Ok(Some(next)) => Some(next),
-        Ok(None) | Err(_) => Some(request),
-    }
-}
-
-/// How closely entries follow each other.
-#[derive(Default)]
-struct Pace {
-    last: Option<Instant>,
-    interval: Option<Duration>,
-}
-
-impl Pace {
-    fn entries_sent(&mut self, now: Instant) {
-        self.interval = self.last.map(|last| now - last);
-        self.last = Some(now);
-    }
-
-    fn is_busy(&self) -> bool {
-        self.interval
-            .is_some_and(|interval| interval < BUSY_INTERVAL)
-    }
+    Some(request)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
+    use levada_types::Timestamp;
     use openraft::EntryPayload;
     use openraft::Vote;
     use openraft::vote::RaftLeaderId as _;
 
     use super::*;
-    use crate::codec::{Entry, LogId};
+    use crate::codec::Entry;
+    use crate::config::Command;
 
-    fn request(committed: u64, entries: usize) -> Request {
-        let id = |index| {
-            LogId::new(
-                openraft::vote::leader_id_adv::CommittedLeaderId::new(1, 1),
-                index,
-            )
+    fn id(index: u64) -> LogId {
+        let leader = openraft::vote::leader_id_adv::CommittedLeaderId::new(1, 1);
+        LogId::new(leader, index)
+    }
+
+    pub(super) fn request(committed: u64, entries: u64) -> Request {
+        request_of(committed, committed..committed + entries, 0)
+    }
+
+    /// With these entries, of so many bytes each.
+    pub(super) fn request_of(committed: u64, entries: Range<u64>, bytes: usize) -> Request {
+        let entry = |index| Entry {
+            log_id: id(index),
+            payload: EntryPayload::Normal(Command {
+                at: Timestamp::from_millis(0),
+                proposals: vec![vec![0; bytes].into()],
+            }),
         };
-        let entries = (0..entries as u64)
-            .map(|n| Entry {
-                log_id: id(committed + n),
-                payload: EntryPayload::Blank,
-            })
-            .collect();
         Request {
             vote: Vote::new_committed(1, 1),
             prev_log_id: None,
-            entries,
+            entries: entries.map(entry).collect(),
             leader_commit: Some(id(committed)),
         }
     }
 
-    fn busy() -> Pace {
-        let mut pace = Pace::default();
-        let now = Instant::now();
-        pace.entries_sent(now);
-        pace.entries_sent(now + BUSY_INTERVAL / 2);
-        pace
+    fn busy() -> Option<Duration> {
+        Some(Duration::from_millis(1))
     }
 
     fn committed(request: Option<Request>) -> Option<u64> {
@@ -275,20 +276,20 @@ mod tests {
         for (waits, is_held_back) in [(Duration::ZERO, false), (LATE, true)] {
             let mut in_flight = InFlight::default();
             in_flight.give(&first);
-            in_flight.send();
+            in_flight.send(&first);
             tokio::time::advance(waits).await;
             in_flight.give(&bare);
-            in_flight.send();
+            in_flight.send(&bare);
             assert_eq!(in_flight.answer(end(&first).as_ref()), is_held_back);
             assert!(!in_flight.answer(end(&first).as_ref()), "its own answer");
         }
         // What ends at a later entry can't be taken for answered.
         let mut in_flight = InFlight::default();
         in_flight.give(&first);
-        in_flight.send();
+        in_flight.send(&first);
         tokio::time::advance(LATE).await;
         in_flight.give(&request(2, 1));
-        in_flight.send();
+        in_flight.send(&request(2, 1));
         assert!(!in_flight.answer(end(&first).as_ref()));
     }
 
@@ -296,39 +297,40 @@ mod tests {
     async fn in_a_busy_group_a_bare_commit_gives_way_to_what_follows() {
         let follow = futures::stream::iter([request(1, 0), request(2, 1), request(3, 0)]);
         let mut requests = follow.chain(futures::stream::pending()).boxed();
-        assert_eq!(
-            committed(next_request(&mut requests, &busy()).await),
-            Some(2)
-        );
+        assert_eq!(committed(next_request(&mut requests, busy).await), Some(2));
         // Nothing follows: it is sent after the wait, and what comes later is not lost.
-        assert_eq!(
-            committed(next_request(&mut requests, &busy()).await),
-            Some(3)
-        );
+        assert_eq!(committed(next_request(&mut requests, busy).await), Some(3));
     }
 
     #[tokio::test(start_paused = true)]
     async fn in_a_quiet_group_it_leaves_at_once_and_at_the_end_it_is_not_lost() {
         let mut requests = futures::stream::iter([request(1, 0), request(2, 1)]);
         assert_eq!(
-            committed(next_request(&mut requests, &Pace::default()).await),
+            committed(next_request(&mut requests, || None).await),
             Some(1)
         );
-        assert_eq!(
-            committed(next_request(&mut requests, &busy()).await),
-            Some(2)
-        );
+        assert_eq!(committed(next_request(&mut requests, busy).await), Some(2));
         let mut last = futures::stream::iter([request(4, 0)]);
-        assert_eq!(committed(next_request(&mut last, &busy()).await), Some(4));
-        assert_eq!(committed(next_request(&mut last, &busy()).await), None);
+        assert_eq!(committed(next_request(&mut last, busy).await), Some(4));
+        assert_eq!(committed(next_request(&mut last, busy).await), None);
     }
 
-    #[test]
-    fn a_group_is_busy_while_its_entries_follow_each_other() {
-        assert!(!Pace::default().is_busy());
-        let mut pace = busy();
-        assert!(pace.is_busy());
-        pace.entries_sent(Instant::now() + 2 * BUSY_INTERVAL);
-        assert!(!pace.is_busy());
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_trails_if_entries_are_committed_before_its_answers() {
+        for is_slower in [false, true] {
+            let mut in_flight = InFlight::default();
+            let mut paused = false;
+            for index in 1..20 {
+                let entries = request_of(index - 1, index..index + 1, 8 * 1024);
+                in_flight.give(&entries);
+                paused |= in_flight.send(&entries).is_some();
+                tokio::time::advance(Duration::from_millis(2)).await;
+                if is_slower {
+                    in_flight.give(&request(index, 0));
+                }
+                in_flight.answer(Some(&id(index)));
+            }
+            assert_eq!(paused, is_slower);
+        }
     }
 }

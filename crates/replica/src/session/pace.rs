@@ -1,0 +1,209 @@
+//! Decides when a session sends. A request costs both nodes wake-ups and the follower a sync, however little it
+//! carries, so under load those that no caller waits for are saved (ADR 46):
+//!
+//! - A request with only the commit index waits for the next entries, which carry the index too.
+//! - A follower that the majority keeps overtaking trails: it gets several entries at a time.
+//!
+//! Both only delay a message, which Raft allows, and both stop as soon as a delay has saved nothing.
+
+use std::time::Duration;
+
+use openraft::EntryPayload;
+use tokio::time::Instant;
+
+use super::Request;
+
+/// A group is busy while its entries follow each other within this. In a quiet one the followers learn of a
+/// commit at once, and so does a long poll that waits at one of them.
+const BUSY_INTERVAL: Duration = Duration::from_millis(4);
+/// How long a bare commit waits in a busy group.
+const COMMIT_HOLD: Duration = Duration::from_millis(1);
+
+/// A group is crowded after so many requests in a row of [`CROWD_BYTES`], each within [`CROWD_INTERVAL`].
+const CROWD_REQUESTS: u32 = 8;
+/// Less is the work of a few callers. More pays for its request, and a pause after it would limit the throughput.
+const CROWD_BYTES: std::ops::Range<usize> = 4 * 1024..512 * 1024;
+const CROWD_INTERVAL: Duration = Duration::from_millis(20);
+/// How long a bare commit waits in a crowded group at most.
+const CROWD_HOLD_MAX: Duration = Duration::from_millis(10);
+
+/// A follower trails from this score on. To be overtaken adds two, anything else takes one off.
+const OVERTAKEN_SCORE: u32 = 4;
+/// A trailing follower gets a request after so many entries.
+const TRAIL_ENTRIES: u32 = 4;
+/// The longest pause: what a commit loses once, when the other follower stalls.
+const TRAIL_PAUSE_MAX: Duration = Duration::from_millis(20);
+/// Then it races again, as it may have become the quicker one.
+const TRAIL_FOR: Duration = Duration::from_secs(1);
+
+/// What one session has seen of its group's load.
+#[derive(Default)]
+pub(super) struct Pace {
+    last: Option<Instant>,
+    /// Between the last two requests with entries.
+    interval: Option<Duration>,
+    /// Moving average of the intervals while the group is crowded.
+    usual: Duration,
+    /// Requests in a row that count towards [`CROWD_REQUESTS`].
+    crowded: u32,
+    overtaken: u32,
+    trails_until: Option<Instant>,
+}
+
+impl Pace {
+    /// How long a bare commit waits for entries, if at all.
+    pub(super) fn commit_hold(&self) -> Option<Duration> {
+        if self.trails_until.is_some() {
+            None
+        } else if self.is_crowded() {
+            Some((2 * self.usual).clamp(COMMIT_HOLD, CROWD_HOLD_MAX))
+        } else {
+            let is_busy = self.interval.is_some_and(|took| took < BUSY_INTERVAL);
+            is_busy.then_some(COMMIT_HOLD)
+        }
+    }
+
+    /// Notes a request that is sent. Returns how long to pause before the next one is taken.
+    pub(super) fn sent(&mut self, request: &Request, now: Instant) -> Option<Duration> {
+        let bytes = request.entries.iter().map(|entry| match &entry.payload {
+            EntryPayload::Normal(command) => command.len(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => 0,
+        });
+        let is_of_crowd = CROWD_BYTES.contains(&bytes.sum());
+        if let Some(until) = self.trails_until {
+            // Else nothing was merged, or the majority has waited for this follower.
+            let has_saved = match &request.entries[..] {
+                [first, _, ..] => Some(first.log_id) <= request.leader_commit,
+                _ => false,
+            };
+            if !(is_of_crowd && has_saved && now < until) {
+                *self = Self::default();
+            }
+        } else if request.entries.is_empty() {
+            // It was held in vain: somebody may be waiting for this commit before it goes on.
+            if self.is_crowded() {
+                self.crowded = 0;
+            }
+        } else {
+            self.entries_sent(is_of_crowd, now);
+        }
+        self.trails_until
+            .map(|_| (TRAIL_ENTRIES * self.usual).min(TRAIL_PAUSE_MAX))
+    }
+
+    /// Notes the answer to a request with entries, and whether these were committed before it came.
+    pub(super) fn answered(&mut self, is_overtaken: bool) {
+        self.overtaken = if is_overtaken {
+            (self.overtaken + 2).min(OVERTAKEN_SCORE + 1)
+        } else {
+            self.overtaken.saturating_sub(1)
+        };
+    }
+
+    fn entries_sent(&mut self, is_of_crowd: bool, now: Instant) {
+        self.interval = self.last.replace(now).map(|last| now - last);
+        let close = self.interval.filter(|took| *took < CROWD_INTERVAL);
+        let Some(interval) = close.filter(|_| is_of_crowd) else {
+            self.crowded = 0;
+            return;
+        };
+        self.usual = match self.crowded {
+            0 => interval,
+            _ => (3 * self.usual + interval) / 4,
+        };
+        self.crowded = (self.crowded + 1).min(CROWD_REQUESTS);
+        if self.is_crowded() && self.overtaken >= OVERTAKEN_SCORE {
+            self.trails_until = Some(now + TRAIL_FOR);
+        }
+    }
+
+    const fn is_crowded(&self) -> bool {
+        self.crowded >= CROWD_REQUESTS
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{request, request_of};
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+    const CROWD: usize = CROWD_BYTES.start;
+
+    /// A pace that has sent an entry of so many bytes at each interval, and the time of the last.
+    fn after(interval: Duration, bytes: usize) -> (Pace, Instant) {
+        let (mut pace, mut now) = (Pace::default(), Instant::now());
+        for _ in 0..=CROWD_REQUESTS {
+            now += interval;
+            assert_eq!(pace.sent(&request_of(0, 1..2, bytes), now), None);
+        }
+        (pace, now)
+    }
+
+    fn trailing() -> (Pace, Instant) {
+        let (mut pace, now) = after(3 * MS, CROWD);
+        pace.answered(true);
+        pace.answered(true);
+        let pause = pace.sent(&request_of(0, 1..2, CROWD), now + 3 * MS);
+        assert_eq!(pause, Some(12 * MS));
+        (pace, now + 15 * MS)
+    }
+
+    #[test]
+    fn a_bare_commit_waits_by_the_load() {
+        assert_eq!(Pace::default().commit_hold(), None);
+        for (interval, bytes, hold) in [
+            (3 * MS, 100, Some(COMMIT_HOLD)),
+            (BUSY_INTERVAL, 100, None),
+            (3 * MS, CROWD, Some(6 * MS)),
+            (9 * MS, CROWD, Some(CROWD_HOLD_MAX)),
+            (CROWD_INTERVAL, CROWD, None),
+            (9 * MS, CROWD_BYTES.end, None),
+        ] {
+            let (pace, _) = after(interval, bytes);
+            assert_eq!(pace.commit_hold(), hold, "{interval:?}, {bytes}");
+        }
+    }
+
+    #[test]
+    fn a_long_hold_in_vain_is_not_repeated() {
+        let (mut pace, now) = after(5 * MS, CROWD);
+        pace.sent(&request(1, 0), now + 10 * MS);
+        pace.sent(&request_of(1, 2..3, CROWD), now + 11 * MS);
+        assert_eq!(pace.commit_hold(), None);
+    }
+
+    #[test]
+    fn only_an_overtaken_follower_of_a_crowded_group_trails() {
+        for (bytes, answers) in [
+            (CROWD, &[true, false, false, true, false, false, true][..]),
+            (100, &[true; 7]),
+            (CROWD_BYTES.end, &[true; 7]),
+        ] {
+            let (mut pace, mut now) = after(3 * MS, bytes);
+            for is_overtaken in answers {
+                now += 3 * MS;
+                pace.answered(*is_overtaken);
+                assert_eq!(pace.sent(&request_of(0, 1..2, bytes), now), None);
+            }
+        }
+    }
+
+    #[test]
+    fn it_trails_while_the_majority_does_without_it() {
+        let merged = request_of(4, 2..6, CROWD);
+        let (mut pace, now) = trailing();
+        assert_eq!(pace.sent(&merged, now), Some(12 * MS));
+        for (why, request, later) in [
+            ("needed", request_of(1, 2..6, CROWD), Duration::ZERO),
+            ("one entry", request_of(2, 2..3, CROWD), Duration::ZERO),
+            ("no entry", request(1, 0), Duration::ZERO),
+            ("far behind", request_of(200, 2..200, CROWD), Duration::ZERO),
+            ("races again", request_of(4, 2..6, CROWD), TRAIL_FOR),
+        ] {
+            let (mut pace, now) = trailing();
+            assert_eq!(pace.sent(&request, now + later), None, "{why}");
+            assert_eq!(pace.sent(&merged, now + later + MS), None, "{why}");
+        }
+    }
+}

@@ -29,6 +29,7 @@ mod words;
 mod xml;
 
 use std::io::Write as _;
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -177,9 +178,19 @@ fn main() -> ExitCode {
 
 /// Runs a command on a runtime of its own.
 fn run<T, E: From<std::io::Error>>(command: impl Future<Output = Result<T, E>>) -> Result<T, E> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()?;
+    run_with(None, command)
+}
+
+/// The same with so many worker threads, instead of one for each core.
+fn run_with<T, E: From<std::io::Error>>(
+    threads: Option<NonZeroUsize>,
+    command: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if let Some(threads) = threads {
+        builder.worker_threads(threads.get());
+    }
+    let runtime = builder.enable_all().build()?;
     let outcome = runtime.block_on(command);
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_MAX);
     outcome

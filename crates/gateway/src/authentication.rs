@@ -3,11 +3,10 @@
 //! [`Gateway::claim`] looks at the head: who has no key of this cluster is refused before its body is read. [`Claim::prove`] checks
 //! the signature once the body is there.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
-use http::header;
 use http::request::Parts;
+use http::{HeaderValue, header};
 use levada_identity::{AuthMode, Identity, Principal};
 use levada_types::Timestamp;
 use levada_types::calendar::BasicTime;
@@ -129,21 +128,15 @@ impl Gateway {
 
     /// The names by which a client may have called this server: the one that came with the request, and the public one, which a
     /// proxy may have replaced.
-    fn names<'h>(&'h self, head: &'h Parts) -> Vec<Cow<'h, str>> {
-        let host = head.headers.get(header::HOST);
-        let host = host.map(|host| String::from_utf8_lossy(host.as_bytes()));
-        let authority = head.uri.authority().map(|name| name.as_str().into());
-        let mut names: Vec<Cow<'_, str>> = host.or(authority).into_iter().collect();
-        if let Some((_, public)) = self.public_url().and_then(|url| url.split_once("://")) {
-            let without_port = public.rsplit_once(':').map(|(host, _)| host);
-            names.extend(
-                [Some(public), without_port]
-                    .into_iter()
-                    .flatten()
-                    .map(Cow::from),
-            );
-        }
-        names
+    fn names<'h>(&'h self, head: &'h Parts) -> impl Iterator<Item = &'h [u8]> {
+        let host = head.headers.get(header::HOST).map(HeaderValue::as_bytes);
+        let authority = || head.uri.authority().map(|name| name.as_str().as_bytes());
+        let public = self.public_url().into_iter().flat_map(|url| {
+            let public = url.split_once("://").map(|(_, public)| public);
+            let without_port = public.and_then(|public| Some(public.rsplit_once(':')?.0));
+            public.into_iter().chain(without_port).map(str::as_bytes)
+        });
+        host.or_else(authority).into_iter().chain(public)
     }
 
     fn public_url(&self) -> Option<&str> {
@@ -209,7 +202,7 @@ impl Claim {
             is_streamed: head.uri.path() == PUT_MEDIA,
         };
         let key = principal.signing_key(&signature);
-        signature.verify(&request, &terms, &key, &gateway.names(head))?;
+        signature.verify(&request, &terms, &key, gateway.names(head))?;
         Ok(Some(principal))
     }
 }

@@ -1,6 +1,6 @@
 //! Who an access key stands for, with all policies that say what it may do, parsed.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -96,7 +96,7 @@ pub struct Principal {
     pub(crate) session: Option<Vec<Arc<iam::Policy>>>,
     pub(crate) signing_keys: RwLock<Vec<(Scope, SigningKey)>>,
     /// What its own policies allow it whatever the circumstances, by action and resource.
-    pub(crate) allowed: RwLock<HashMap<String, HashSet<String>>>,
+    pub(crate) allowed: RwLock<BTreeMap<String, BTreeSet<String>>>,
 }
 
 /// Day, region and service.
@@ -235,7 +235,7 @@ impl Principal {
             return;
         }
         let mut allowed = self.allowed.write().unwrap_or_else(PoisonError::into_inner);
-        if allowed.values().map(HashSet::len).sum::<usize>() >= ALLOWED_KEPT_MAX {
+        if allowed.values().map(BTreeSet::len).sum::<usize>() >= ALLOWED_KEPT_MAX {
             allowed.clear();
         }
         let resources = allowed.entry(action.to_owned()).or_default();

@@ -2,8 +2,10 @@
 
 use std::fmt::Write as _;
 
-use http::header::CONTENT_LENGTH;
-use http::{HeaderMap, Method, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
+
+/// Up to so many headers, which is more than SDKs send, it is quicker to go through all than to parse and hash a name.
+const FEW_HEADERS: usize = 24;
 
 /// A request, as far as a signature covers it.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +24,7 @@ pub struct Signed<'a> {
 
 impl Signed<'_> {
     /// The canonical request, with `host` as the host that the client called.
-    pub(super) fn canonical(&self, signed_headers: &str, host: &str, body_hash: &[u8]) -> Vec<u8> {
+    pub(super) fn canonical(&self, signed_headers: &str, host: &[u8], body_hash: &[u8]) -> Vec<u8> {
         let mut text = String::with_capacity(512);
         text.push_str(self.method.as_str());
         text.push('\n');
@@ -31,8 +33,8 @@ impl Signed<'_> {
         write_query(&mut text, self.uri.query().unwrap_or(""));
         text.push('\n');
         let mut text = text.into_bytes();
-        for name in signed_headers.split(';') {
-            text.extend_from_slice(name.as_bytes());
+        for name in signed_headers.as_bytes().split(|b| *b == b';') {
+            text.extend_from_slice(name);
             text.push(b':');
             self.write_header(&mut text, name, host);
             text.push(b'\n');
@@ -45,33 +47,45 @@ impl Signed<'_> {
     }
 
     /// The values of a header, in the order in which they came.
-    fn write_header(&self, text: &mut Vec<u8>, name: &str, host: &str) {
-        match name {
-            // HTTP/2 has it by another name, and some clients sign it by that.
-            "host" | ":authority" => return text.extend_from_slice(host.as_bytes()),
-            // A proxy may have sent the body on in pieces.
-            "content-length" if !self.headers.contains_key(CONTENT_LENGTH) => {
-                return text.extend(self.body.len().to_string().bytes());
-            }
-            _ => {}
+    fn write_header(&self, text: &mut Vec<u8>, name: &[u8], host: &[u8]) {
+        // HTTP/2 has it by another name, and some clients sign it by that.
+        if matches!(name, b"host" | b":authority") {
+            return text.extend_from_slice(host);
         }
-        for (n, value) in self.headers.get_all(name).iter().enumerate() {
-            if n > 0 {
+        let mut is_found = false;
+        let mut write = |value: &HeaderValue| {
+            if std::mem::replace(&mut is_found, true) {
                 text.push(b',');
             }
-            let value = value.as_bytes();
-            if value.iter().fold(true, |all, b| all & b.is_ascii_graphic()) {
-                text.extend_from_slice(value);
-                continue;
-            }
-            let value = String::from_utf8_lossy(value);
-            for (n, word) in value.split_ascii_whitespace().enumerate() {
-                if n > 0 {
-                    text.push(b' ');
+            write_value(text, value.as_bytes());
+        };
+        if self.headers.len() <= FEW_HEADERS {
+            for (found, value) in self.headers {
+                if found.as_str().as_bytes().eq_ignore_ascii_case(name) {
+                    write(value);
                 }
-                text.extend_from_slice(word.as_bytes());
             }
+        } else if let Ok(name) = HeaderName::from_bytes(name) {
+            self.headers.get_all(name).iter().for_each(write);
         }
+        // A proxy may have sent the body on in pieces.
+        if !is_found && name == b"content-length" {
+            text.extend(self.body.len().to_string().bytes());
+        }
+    }
+}
+
+/// A header's value with one space between its words, and none around them.
+fn write_value(text: &mut Vec<u8>, value: &[u8]) {
+    if value.iter().fold(true, |all, b| all & b.is_ascii_graphic()) {
+        return text.extend_from_slice(value);
+    }
+    let value = String::from_utf8_lossy(value);
+    for (n, word) in value.split_ascii_whitespace().enumerate() {
+        if n > 0 {
+            text.push(b' ');
+        }
+        text.extend_from_slice(word.as_bytes());
     }
 }
 
@@ -137,6 +151,32 @@ fn encode(text: &mut String, bytes: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn headers_have_one_form_however_many_there_are() {
+        for others in [0, FEW_HEADERS] {
+            let mut headers = HeaderMap::new();
+            for (name, value) in [("b", "2"), ("a", " x  y "), ("b", "1"), ("empty", "")] {
+                headers.append(name, HeaderValue::from_static(value));
+            }
+            for n in 0..others {
+                headers.append(HeaderName::try_from(format!("x-{n}")).unwrap(), n.into());
+            }
+            let request = Signed {
+                method: &Method::POST,
+                uri: &Uri::from_static("/"),
+                headers: &headers,
+                body: b"abc",
+                is_streamed: false,
+            };
+            let signed = "a;B;content-length;empty;host;missing;no name";
+            let lines = "a:x y\nB:2,1\ncontent-length:3\nempty:\nhost:h\nmissing:\nno name:\n";
+            assert_eq!(
+                String::from_utf8(request.canonical(signed, b"h", b"hash")).unwrap(),
+                format!("POST\n/\n\n{lines}\n{signed}\nhash")
+            );
+        }
+    }
 
     #[test]
     fn paths_and_queries_have_one_form() {

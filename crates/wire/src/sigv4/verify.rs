@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use http::{HeaderMap, HeaderName, Uri, header};
+use http::{HeaderMap, HeaderValue, Uri};
 use levada_types::calendar::BasicTime;
 use levada_types::{Region, write_hex};
 use ring::{digest, hmac};
@@ -20,11 +20,10 @@ const SKEW_SECS_MAX: i64 = 900;
 const EXPIRES_SECS_MAX: i64 = 604_800;
 /// `YYYYMMDD`, which a time begins with.
 const DAY_LEN: usize = 8;
-const DATE: HeaderName = HeaderName::from_static("x-amz-date");
-const TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
+/// `YYYYMMDDTHHMMSSZ`.
+const TIME_LEN: usize = 16;
 /// What a header changes that nobody has signed: whom the request is for.
-const TARGET: HeaderName = HeaderName::from_static("x-amz-target");
-const BODY_HASH: HeaderName = HeaderName::from_static("x-amz-content-sha256");
+const TARGET: &str = "x-amz-target";
 /// What clients sign in the place of a body that they do not know yet.
 const UNKNOWN_BODIES: [&str; 2] = ["UNSIGNED-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"];
 
@@ -32,9 +31,47 @@ const UNKNOWN_BODIES: [&str; 2] = ["UNSIGNED-PAYLOAD", "STREAMING-AWS4-HMAC-SHA2
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Terms {
     /// When it was signed, as it says.
-    pub time: String,
+    pub(super) time: [u8; TIME_LEN],
     /// The token of a temporary key.
     pub token: Option<String>,
+    /// The hash of its body, if it says one.
+    body_hash: Option<HeaderValue>,
+}
+
+/// The first value of each header that bears on a signature.
+#[derive(Default)]
+struct Said<'h> {
+    amz_date: Option<&'h HeaderValue>,
+    date: Option<&'h HeaderValue>,
+    token: Option<&'h HeaderValue>,
+    target: Option<&'h HeaderValue>,
+    body_hash: Option<&'h HeaderValue>,
+}
+
+impl<'h> Said<'h> {
+    /// In one pass, which is quicker than to hash five names.
+    fn of(headers: &'h HeaderMap) -> Self {
+        let mut said = Self::default();
+        for (name, value) in headers {
+            let place = match name.as_str() {
+                "x-amz-date" => &mut said.amz_date,
+                "date" => &mut said.date,
+                "x-amz-security-token" => &mut said.token,
+                TARGET => &mut said.target,
+                "x-amz-content-sha256" => &mut said.body_hash,
+                _ => continue,
+            };
+            place.get_or_insert(value);
+        }
+        said
+    }
+}
+
+fn trimmed(value: &HeaderValue) -> Cow<'_, str> {
+    match value.to_str() {
+        Ok(text) => text.trim_ascii().into(),
+        Err(_) => String::from_utf8_lossy(value.as_bytes().trim_ascii()),
+    }
 }
 
 impl Signature {
@@ -47,10 +84,7 @@ impl Signature {
             let mut pairs = form_urlencoded::parse(uri.query()?.as_bytes());
             pairs.find_map(|(name, value)| (name == wanted).then(|| value.into_owned()))
         };
-        let in_header = |name: HeaderName| {
-            let value = headers.get(name)?;
-            Some(String::from_utf8_lossy(value.as_bytes()).trim().to_owned())
-        };
+        let said = Said::of(headers);
         if !self.presigned && in_query("X-Amz-Signature").is_some() {
             return Err(AwsError::wrong_signature(""));
         }
@@ -63,15 +97,15 @@ impl Signature {
                 "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.",
             ));
         }
-        if !is_signed(TARGET.as_str()) && headers.contains_key(TARGET) {
+        if said.target.is_some() && !is_signed(TARGET) {
             return Err(AwsError::wrong_signature(
                 "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
             ));
         }
         let written = if self.presigned {
-            in_query("X-Amz-Date")
+            in_query("X-Amz-Date").map(Cow::Owned)
         } else {
-            in_header(DATE).or_else(|| in_header(header::DATE))
+            said.amz_date.or(said.date).map(trimmed)
         };
         let Some(written) = written.filter(|written| !written.is_empty()) else {
             return Err(AwsError::incomplete_signature(if self.presigned {
@@ -80,7 +114,8 @@ impl Signature {
                 "Authorization header requires existence of either a 'X-Amz-Date' or a 'Date' header."
             }));
         };
-        let Some(time) = BasicTime::parse(&written) else {
+        let (Some(time), Ok(text)) = (BasicTime::parse(&written), written.as_bytes().try_into())
+        else {
             return Err(AwsError::incomplete_signature(format!(
                 "Date must be in ISO-8601 'basic format'. Got '{written}'. See http://en.wikipedia.org/wiki/ISO_8601"
             )));
@@ -107,11 +142,12 @@ impl Signature {
         let token = if self.presigned {
             in_query("X-Amz-Security-Token")
         } else {
-            in_header(TOKEN)
+            said.token.map(|token| trimmed(token).into_owned())
         };
         Ok(Terms {
-            time: written,
+            time: text,
             token,
+            body_hash: said.body_hash.cloned(),
         })
     }
 
@@ -132,14 +168,14 @@ impl Signature {
     ///
     /// # Errors
     /// It is not of this request, or not by this key. The answer has what should have been signed.
-    pub fn verify(
+    pub fn verify<'h>(
         &self,
         request: &Signed<'_>,
         terms: &Terms,
         key: &SigningKey,
-        hosts: &[Cow<'_, str>],
+        hosts: impl IntoIterator<Item = &'h [u8]>,
     ) -> Result<(), AwsError> {
-        let said = request.headers.get(BODY_HASH);
+        let said = terms.body_hash.as_ref();
         let unknown = said.filter(|_| request.is_streamed).and_then(|said| {
             let mut unknown = UNKNOWN_BODIES.into_iter();
             unknown.find(|words| said.as_bytes() == words.as_bytes())
@@ -168,19 +204,17 @@ impl Signature {
         )))
     }
 
-    fn string_to_sign(&self, time: &str, canonical: &[u8]) -> Vec<u8> {
+    fn string_to_sign(&self, time: &[u8; TIME_LEN], canonical: &[u8]) -> Vec<u8> {
         let mut text = Vec::with_capacity(192);
-        for (part, end) in [
-            (ALGORITHM, b'\n'),
-            (time, b'\n'),
-            (&self.date, b'/'),
-            (&self.region, b'/'),
-            (&self.service, b'/'),
-            ("aws4_request", b'\n'),
-        ] {
+        text.extend_from_slice(ALGORITHM.as_bytes());
+        text.push(b'\n');
+        text.extend_from_slice(time);
+        text.push(b'\n');
+        for part in [&self.date, &self.region, &self.service] {
             text.extend_from_slice(part.as_bytes());
-            text.push(end);
+            text.push(b'/');
         }
+        text.extend_from_slice(b"aws4_request\n");
         text.extend(digits(digest::digest(&digest::SHA256, canonical).as_ref()));
         text
     }

@@ -1,7 +1,5 @@
 //! Signatures that AWS has published, and what becomes of a request that was signed otherwise than it came.
 
-use std::borrow::Cow;
-
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 use levada_types::calendar::BasicTime;
 
@@ -69,8 +67,8 @@ impl Request {
             headers: &self.headers,
             body: &self.body,
         };
-        let hosts: Vec<Cow<'_, str>> = hosts.iter().map(|host| Cow::Borrowed(*host)).collect();
-        signature.verify(&request, &terms, &key, &hosts)
+        let hosts = hosts.iter().map(|host| host.as_bytes());
+        signature.verify(&request, &terms, &key, hosts)
     }
 }
 
@@ -250,7 +248,7 @@ fn a_url_is_signed_for_as_long_as_it_says() {
         let signature = request.signature();
         signature
             .terms(&request.uri, &request.headers, now)
-            .map(|terms| terms.time)
+            .map(|terms| String::from_utf8(terms.time.into()).unwrap())
     };
     assert_eq!(
         said(url("X-Amz-Expires=60&"), "20150830T123700Z"),

@@ -4,11 +4,16 @@
 use std::fmt::Write as _;
 use std::fs::File;
 use std::net::TcpListener;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::http::{CallError, Connection};
+
+/// Below the ports of outgoing connections: one of those may take a server's port before it listens, or connect to itself.
+const PORTS: Range<u32> = 10_000..20_000;
 
 /// A node that takes longer than this to be ready is not waited for.
 const READY_TIMEOUT: Duration = Duration::from_secs(180);
@@ -276,13 +281,17 @@ fn launch(
         .map_err(|error| format!("{}: {error}", program.display()))
 }
 
-/// A port that was free a moment ago.
+/// A port that was free a moment ago, and another one each time.
 pub(super) fn free_address() -> Result<String, String> {
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(|error| error.to_string())?;
-    listener
-        .local_addr()
-        .map(|address| address.to_string())
-        .map_err(|error| error.to_string())
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    let count = PORTS.end - PORTS.start;
+    let next = |_| {
+        let nth = std::process::id() + TRIED.fetch_add(1, Ordering::Relaxed);
+        format!("127.0.0.1:{}", PORTS.start + nth % count)
+    };
+    let mut addresses = PORTS.map(next);
+    let free = addresses.find(|address| TcpListener::bind(address).is_ok());
+    free.ok_or_else(|| format!("no port is free in {PORTS:?}"))
 }
 
 fn configuration(data: &Path, http: &str, peer: &str, peers: &[String]) -> String {

@@ -29,7 +29,7 @@ use crate::config::TypeConfig;
 use crate::group::Events;
 use crate::host::Blocking;
 use crate::proto;
-use crate::session::Session;
+use crate::session::{Seat, Session};
 use crate::snapshot::PartitionSnapshot;
 
 /// Methods of the peer protocol that belong to Raft.
@@ -68,6 +68,7 @@ pub(crate) struct Network {
     pub(crate) events: Arc<Events>,
     /// Parts of snapshots that members have received from this replica.
     pub(crate) parts_taken: Arc<AtomicU64>,
+    pub(crate) seat: Seat,
 }
 
 /// A group's connection to one member.
@@ -79,6 +80,7 @@ pub(crate) struct Connection {
     blocking: Blocking,
     events: Arc<Events>,
     parts_taken: Arc<AtomicU64>,
+    seat: Seat,
     heartbeat: bool,
 }
 
@@ -104,6 +106,7 @@ impl Network {
             blocking: self.blocking,
             events: self.events.clone(),
             parts_taken: self.parts_taken.clone(),
+            seat: self.seat.clone(),
             heartbeat,
         }
     }
@@ -233,7 +236,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 Ok(opened) => opened,
                 Err(error) => return Ok(failed_session(input, rpc_error(error))),
             };
-            let session = Session::new(input, self.target, tx, rx);
+            let session = Session::new(input, self.target, tx, rx, self.seat.clone());
             Ok(session.answers())
         })
     }

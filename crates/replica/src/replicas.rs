@@ -26,6 +26,7 @@ use crate::incoming::Incoming;
 use crate::log_store::GroupLog;
 use crate::machine::{Applied, Machine};
 use crate::network::{self, Network, method};
+use crate::session::Seat;
 use crate::throttle::Throttle;
 use crate::{proto, removed_copies};
 
@@ -128,6 +129,7 @@ impl Replicas {
             blocking,
             events: events.clone(),
             parts_taken: parts_taken.clone(),
+            seat: Seat::default(),
         };
         let raft = Raft::<TypeConfig, Machine>::new(
             self.node.0,

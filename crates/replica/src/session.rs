@@ -23,6 +23,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::pace::Pace;
+pub(crate) use self::pace::Seat;
 use crate::codec::LogId;
 use crate::config::TypeConfig;
 use crate::network::{RpcError, append_reply_from, append_to, lost, unreadable};
@@ -117,11 +118,15 @@ impl Session {
         target: u64,
         sender: StreamSender,
         replies: StreamReceiver,
+        seat: Seat,
     ) -> Self
     where
         S: Stream<Item = Request> + OptionalSend + Unpin + 'static,
     {
-        let in_flight = Arc::<Mutex<InFlight>>::default();
+        let in_flight = Arc::new(Mutex::new(InFlight {
+            pace: Pace::new(seat),
+            ..InFlight::default()
+        }));
         let sending = send_all(requests, target, sender, in_flight.clone());
         Self {
             replies,

@@ -6,9 +6,11 @@
 //!
 //! Both only delay a message, which Raft allows, and both stop as soon as a delay has saved nothing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::EntryPayload;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 use super::Request;
@@ -36,6 +38,21 @@ const TRAIL_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Then it races again, as it may have become the quicker one.
 const TRAIL_FOR: Duration = Duration::from_secs(1);
 
+/// A group's one place for a follower that trails. Two would make the majority wait for their pauses.
+#[derive(Clone)]
+pub(crate) struct Seat(Arc<Semaphore>);
+
+impl Default for Seat {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(1)))
+    }
+}
+
+struct Trail {
+    until: Instant,
+    _seat: OwnedSemaphorePermit,
+}
+
 /// What one session has seen of its group's load.
 #[derive(Default)]
 pub(super) struct Pace {
@@ -47,13 +64,21 @@ pub(super) struct Pace {
     /// Requests in a row that count towards [`CROWD_REQUESTS`].
     crowded: u32,
     overtaken: u32,
-    trails_until: Option<Instant>,
+    seat: Seat,
+    trail: Option<Trail>,
 }
 
 impl Pace {
+    pub(super) fn new(seat: Seat) -> Self {
+        Self {
+            seat,
+            ..Self::default()
+        }
+    }
+
     /// How long a bare commit waits for entries, if at all.
     pub(super) fn commit_hold(&self) -> Option<Duration> {
-        if self.trails_until.is_some() {
+        if self.trail.is_some() {
             None
         } else if self.is_crowded() {
             Some((2 * self.usual).clamp(COMMIT_HOLD, CROWD_HOLD_MAX))
@@ -70,14 +95,14 @@ impl Pace {
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
         });
         let is_of_crowd = CROWD_BYTES.contains(&bytes.sum());
-        if let Some(until) = self.trails_until {
+        if let Some(Trail { until, .. }) = self.trail {
             // Else nothing was merged, or the majority has waited for this follower.
             let has_saved = match &request.entries[..] {
                 [first, _, ..] => Some(first.log_id) <= request.leader_commit,
                 _ => false,
             };
             if !(is_of_crowd && has_saved && now < until) {
-                *self = Self::default();
+                *self = Self::new(self.seat.clone());
             }
         } else if request.entries.is_empty() {
             // It was held in vain: somebody may be waiting for this commit before it goes on.
@@ -87,8 +112,8 @@ impl Pace {
         } else {
             self.entries_sent(is_of_crowd, now);
         }
-        self.trails_until
-            .map(|_| (TRAIL_ENTRIES * self.usual).min(TRAIL_PAUSE_MAX))
+        let pause = (TRAIL_ENTRIES * self.usual).min(TRAIL_PAUSE_MAX);
+        self.trail.is_some().then_some(pause)
     }
 
     /// Notes the answer to a request with entries, and whether these were committed before it came.
@@ -112,8 +137,15 @@ impl Pace {
             _ => (3 * self.usual + interval) / 4,
         };
         self.crowded = (self.crowded + 1).min(CROWD_REQUESTS);
-        if self.is_crowded() && self.overtaken >= OVERTAKEN_SCORE {
-            self.trails_until = Some(now + TRAIL_FOR);
+        if self.is_crowded()
+            && self.overtaken >= OVERTAKEN_SCORE
+            && let Ok(seat) = self.seat.0.clone().try_acquire_owned()
+        {
+            tracing::debug!(interval = ?self.usual, "a follower trails");
+            self.trail = Some(Trail {
+                until: now + TRAIL_FOR,
+                _seat: seat,
+            });
         }
     }
 
@@ -187,6 +219,19 @@ mod tests {
                 assert_eq!(pace.sent(&request_of(0, 1..2, bytes), now), None);
             }
         }
+    }
+
+    #[test]
+    fn one_follower_of_a_group_trails_at_a_time() {
+        let (mut first, _) = trailing();
+        let (mut second, now) = after(3 * MS, CROWD);
+        second.seat = first.seat.clone();
+        second.answered(true);
+        second.answered(true);
+        let entry = request_of(0, 1..2, CROWD);
+        assert_eq!(second.sent(&entry, now + 3 * MS), None);
+        assert_eq!(first.sent(&request(1, 0), now + 5 * MS), None);
+        assert_eq!(second.sent(&entry, now + 6 * MS), Some(12 * MS));
     }
 
     #[test]

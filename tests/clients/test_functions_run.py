@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -27,6 +28,14 @@ def run(*words, directory=None, timeout_s=START_TIMEOUT_S, **variables):
     return subprocess.run(
         command, cwd=directory, env=environment | variables, capture_output=True, text=True, timeout=timeout_s
     )
+
+
+@contextmanager
+def registered(*arguments, **options):
+    """A running function, once the broker knows it."""
+    with Running(*arguments, **options) as running:
+        eventually(lambda: "at a time" in running.log(), timeout_s=START_TIMEOUT_S)
+        yield running
 
 
 def invoke(endpoint, name, event=None, **more):
@@ -77,8 +86,7 @@ def test_queues_streams_and_topics_come_by_one_command(endpoint, tmp_path, sqs, 
     sources = [word for source in (arn_of(sqs, queue), arn, topic) for word in ("--on", source)]
     # A second time nothing is connected twice.
     for text in ("first", "second"):
-        with Running(tmp_path, endpoint, "three-sources", *sources) as running:
-            eventually(lambda: "at a time" in running.log(), timeout_s=START_TIMEOUT_S)
+        with registered(tmp_path, endpoint, "three-sources", *sources) as running:
             sqs.send_message(QueueUrl=queue, MessageBody=f"{text} from a queue")
             sns.publish(TopicArn=topic, Message=f"{text} from a topic")
             running.records(3 if text == "first" else 5)
@@ -88,7 +96,7 @@ def test_queues_streams_and_topics_come_by_one_command(endpoint, tmp_path, sqs, 
 
 
 def test_a_process_ends_at_its_deadline_and_another_goes_on(endpoint, tmp_path):
-    with Running(tmp_path, endpoint, "slow", "--timeout", "1") as running:
+    with registered(tmp_path, endpoint, "slow", "--timeout", "1") as running:
         running.do({"sleep_s": 60}, {"answer": "well"})
         answer, error, _ = invoke(endpoint, "slow")
         assert error == "Unhandled" and answer["errorType"] == "Sandbox.Timedout"
@@ -98,7 +106,7 @@ def test_a_process_ends_at_its_deadline_and_another_goes_on(endpoint, tmp_path):
 
 
 def test_an_answer_that_is_too_long_is_an_error(endpoint, tmp_path):
-    with Running(tmp_path, endpoint, "long-winded") as running:
+    with registered(tmp_path, endpoint, "long-winded") as running:
         running.do({"answer": "x" * 7_000_000}, {"answer": "short"})
         answer, error, _ = invoke(endpoint, "long-winded")
         assert (error, answer["errorType"]) == ("Unhandled", "Function.ResponseSizeTooLarge")
@@ -106,7 +114,7 @@ def test_an_answer_that_is_too_long_is_an_error(endpoint, tmp_path):
 
 
 def test_what_is_under_way_may_end(endpoint, tmp_path):
-    with Running(tmp_path, endpoint, "patient", "--timeout", "30") as running:
+    with registered(tmp_path, endpoint, "patient", "--timeout", "30") as running:
         running.do({"sleep_s": 2, "answer": "in the end"})
         functions = lambda_client(endpoint)
         functions.invoke(FunctionName="patient", Payload=b"{}", InvocationType="Event")
@@ -118,7 +126,7 @@ def test_what_is_under_way_may_end(endpoint, tmp_path):
 
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="other systems tell no child of its parent's end")
 def test_no_process_outlives_one_that_is_killed(endpoint, tmp_path):
-    with Running(tmp_path, endpoint, "orphan", "--timeout", "60", concurrency=2) as running:
+    with registered(tmp_path, endpoint, "orphan", "--timeout", "60", concurrency=2) as running:
         running.do({"sleep_s": 1000})
         lambda_client(endpoint).invoke(FunctionName="orphan", Payload=b"{}", InvocationType="Event")
         running.wait_seen()
@@ -130,7 +138,7 @@ def test_no_process_outlives_one_that_is_killed(endpoint, tmp_path):
 
 
 def test_a_caller_hears_at_once_that_nobody_runs_his_event_any_more(endpoint, tmp_path):
-    with Running(tmp_path, endpoint, "killed", "--timeout", "60") as running, ThreadPoolExecutor() as callers:
+    with registered(tmp_path, endpoint, "killed", "--timeout", "60") as running, ThreadPoolExecutor() as callers:
         running.do({"sleep_s": 1000})
         called = callers.submit(invoke, endpoint, "killed")
         running.wait_seen()

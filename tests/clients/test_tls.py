@@ -205,7 +205,7 @@ def test_a_laptop_has_tls_by_one_option(tmp_path):
     certificate = tmp_path / "levada-data" / "tls" / "certificate.pem"
     try:
         # Written before the port is open, and whole: it is trusted by nothing else.
-        _await(lambda: certificate.exists() and process.poll() is None and _answers(http))
+        _await(lambda: certificate.exists() and process.poll() is None and _answers(tls))
         trusted = ssl.create_default_context(cafile=certificate)
         with socket.create_connection(("127.0.0.1", tls)) as plain:
             with trusted.wrap_socket(plain, server_hostname="localhost") as sealed:

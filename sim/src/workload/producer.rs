@@ -19,6 +19,10 @@ const PAUSE_MS_MAX: u64 = 120;
 /// Of a thousand messages so many are large, so that some leave memory for blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
+/// After so many of a thousand messages comes a burst without pauses, in which a follower trails (ADR 46).
+const BURST_PER_MILLE: u64 = 10;
+const BURST_MESSAGES: u32 = 40;
+const BURST_BYTES: usize = 5 * 1024;
 /// A FIFO send that nobody answers is sent again with the same deduplication id, so often at most.
 const ATTEMPTS_MAX: u32 = 8;
 /// Of a thousand acknowledged FIFO sends so many are sent again all the same.
@@ -32,16 +36,21 @@ pub(super) async fn run(
     mut random: Random,
     me: u64,
 ) {
+    let mut burst = 0;
     while shared.sends() {
         let number = shared.take_number();
         let group = plan
             .fifo
             .then(|| me * GROUPS + random.within(0..=GROUPS - 1));
-        let large = random.per_mille(LARGE_PER_MILLE);
+        let bytes = match burst {
+            0 if random.per_mille(LARGE_PER_MILLE) => LARGE_BYTES,
+            0 => size_of_val(&number),
+            _ => BURST_BYTES,
+        };
         let attempts = if plan.fifo { ATTEMPTS_MAX } else { 1 };
         let mut sent_again = false;
         for _ in 0..attempts {
-            let message = message(&mut random, number, group, large);
+            let message = message(&mut random, number, group, bytes);
             let acknowledged = send(&shared, plan, &queue, &mut random, message, number, group);
             if acknowledged.await {
                 // As a producer does that did not hear of the answer.
@@ -50,6 +59,13 @@ pub(super) async fn run(
                 }
                 sent_again = true;
             }
+        }
+        if burst > 0 {
+            burst -= 1;
+            continue;
+        }
+        if random.per_mille(BURST_PER_MILLE) {
+            burst = BURST_MESSAGES;
         }
         let pause = random.within(1..=PAUSE_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;
@@ -93,16 +109,14 @@ async fn send(
     true
 }
 
-fn message(random: &mut Random, number: u64, group: Option<u64>, large: bool) -> NewMessage {
+fn message(random: &mut Random, number: u64, group: Option<u64>, bytes: usize) -> NewMessage {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&random.within(0..=u64::MAX).to_be_bytes());
     id[8..].copy_from_slice(&number.to_be_bytes());
     let mut deduplication = [0; 16];
     deduplication[8..].copy_from_slice(&number.to_be_bytes());
     let mut payload = number.to_be_bytes().to_vec();
-    if large {
-        payload.resize(LARGE_BYTES, number as u8);
-    }
+    payload.resize(bytes, number as u8);
     NewMessage {
         message_id: Bytes::copy_from_slice(&id),
         payload: payload.into(),

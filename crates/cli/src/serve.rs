@@ -1,12 +1,12 @@
 //! `levada serve`: its options, and the node's process.
 
-use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::thread::available_parallelism;
 
 use clap::Args;
+use levada_server::doctor::is_this_machine;
 use levada_server::{Config, Ending, Spoken};
 
 use crate::master_keys::master_keys;
@@ -122,11 +122,8 @@ pub(crate) fn run(options: Options) -> ExitCode {
 /// This node's share of the cores. Members on the loopback run on this machine, and more threads than cores only wake
 /// and displace each other.
 fn share_of(cores: NonZeroUsize, members: &[String]) -> NonZeroUsize {
-    let is_here = |member: &&String| match member.parse::<SocketAddr>() {
-        Ok(address) => address.ip().is_loopback(),
-        Err(_) => member.starts_with("localhost:"),
-    };
-    let here = NonZeroUsize::new(members.iter().filter(is_here).count());
+    let here = members.iter().filter(|member| is_this_machine(member));
+    let here = NonZeroUsize::new(here.count());
     here.map_or(cores, |here| cores.div_ceil(here))
 }
 

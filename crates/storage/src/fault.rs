@@ -362,6 +362,10 @@ impl Disk for FaultDisk {
         self.opened(path)
     }
 
+    fn open_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, true)
+    }
+
     fn delete(&self, path: &Path) -> io::Result<()> {
         let mut state = self.powered()?;
         if let Some(id) = state.paths.remove(path) {

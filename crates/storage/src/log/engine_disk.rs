@@ -1,11 +1,12 @@
 //! Puts our [`Disk`] below raft-engine, so that one set of faults reaches log and blocks.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 
+use super::appender::Appender;
 use crate::disk::{Disk, DiskFile};
 
 /// raft-engine's file system on top of ours.
@@ -14,6 +15,7 @@ pub(super) struct EngineDisk(pub(super) Arc<dyn Disk>);
 /// An open file, shared by its readers and its writer.
 pub(super) struct EngineFile {
     file: Arc<dyn DiskFile>,
+    path: PathBuf,
     writable: bool,
 }
 
@@ -23,23 +25,32 @@ pub(super) struct Cursor {
     offset: u64,
 }
 
+/// The position at which a file is written. raft-engine moves it only to where the file's valid content ends.
+pub(super) struct WriteCursor {
+    at: Cursor,
+    appender: Appender,
+}
+
 impl FileSystem for EngineDisk {
     type Handle = EngineFile;
     type Reader = Cursor;
-    type Writer = Cursor;
+    type Writer = WriteCursor;
 
     fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<EngineFile> {
-        let file = self.0.create(path.as_ref())?;
         Ok(EngineFile {
-            file,
+            file: self.0.create(path.as_ref())?,
+            path: path.as_ref().to_owned(),
             writable: true,
         })
     }
 
     fn open<P: AsRef<Path>>(&self, path: P, perm: Permission) -> io::Result<EngineFile> {
         let writable = perm == Permission::ReadWrite;
-        let file = self.0.open(path.as_ref(), writable)?;
-        Ok(EngineFile { file, writable })
+        Ok(EngineFile {
+            file: self.0.open(path.as_ref(), writable)?,
+            path: path.as_ref().to_owned(),
+            writable,
+        })
     }
 
     fn delete<P: AsRef<Path>>(&self, path: P) -> io::Result<()> {
@@ -54,8 +65,11 @@ impl FileSystem for EngineDisk {
         Ok(Cursor { file, offset: 0 })
     }
 
-    fn new_writer(&self, file: Arc<EngineFile>) -> io::Result<Cursor> {
-        Ok(Cursor { file, offset: 0 })
+    fn new_writer(&self, file: Arc<EngineFile>) -> io::Result<WriteCursor> {
+        Ok(WriteCursor {
+            appender: Appender::new(&*self.0, &file.path, file.file.clone()),
+            at: Cursor { file, offset: 0 },
+        })
     }
 }
 
@@ -87,10 +101,10 @@ impl Read for Cursor {
     }
 }
 
-impl Write for Cursor {
+impl Write for WriteCursor {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        self.file.file.write_at(buf, self.offset)?;
-        self.offset += buf.len() as u64;
+        self.appender.write_at(buf, self.at.offset)?;
+        self.at.offset += buf.len() as u64;
         Ok(buf.len())
     }
 
@@ -114,14 +128,20 @@ impl Seek for Cursor {
     }
 }
 
-impl WriteExt for Cursor {
+impl Seek for WriteCursor {
+    fn seek(&mut self, position: SeekFrom) -> io::Result<u64> {
+        self.at.seek(position)
+    }
+}
+
+impl WriteExt for WriteCursor {
     fn truncate(&mut self, offset: usize) -> io::Result<()> {
-        self.file.file.truncate(offset as u64)?;
-        self.offset = offset as u64;
+        self.appender.truncate(offset as u64)?;
+        self.at.offset = offset as u64;
         Ok(())
     }
 
     fn allocate(&mut self, offset: usize, size: usize) -> io::Result<()> {
-        self.file.file.allocate(offset as u64, size as u64)
+        self.at.file.file.allocate(offset as u64, size as u64)
     }
 }

@@ -13,6 +13,7 @@
 //! truncation ended the log, and where a purge begins it, because raft-engine has no record for the first
 //! and may forget the second when it moves entries.
 
+mod appender;
 mod engine_disk;
 mod entry;
 mod files;

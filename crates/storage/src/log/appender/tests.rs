@@ -1,0 +1,170 @@
+//! Tests of the appender: on the real disk, and on one that is strict about its sectors.
+
+use std::sync::Mutex;
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::disk::RealDisk;
+
+/// What a recycled file holds from its earlier use.
+const STALE: u8 = 0xEE;
+
+/// A file that refuses what a disk with these sectors would, and notes how long the other writes were.
+struct Strict {
+    file: Arc<dyn DiskFile>,
+    sector: usize,
+    taken: Mutex<Vec<usize>>,
+}
+
+impl DiskFile for Strict {
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        let is_aligned = [bytes.len(), offset as usize].map(|n| n % self.sector) == [0, 0];
+        if !is_aligned || !bytes.as_ptr().addr().is_multiple_of(PAGE_BYTES) {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        self.taken.lock().unwrap().push(bytes.len());
+        self.file.write_at(bytes, offset)
+    }
+
+    fn read_at(&self, _: &mut [u8], _: u64) -> io::Result<usize> {
+        unreachable!("it is open to be written")
+    }
+
+    fn truncate(&self, _: u64) -> io::Result<()> {
+        unreachable!("it is open to be written")
+    }
+
+    fn allocate(&self, _: u64, _: u64) -> io::Result<()> {
+        unreachable!("it is open to be written")
+    }
+
+    fn size(&self) -> io::Result<u64> {
+        unreachable!("it is open to be written")
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        unreachable!("it is open to be written")
+    }
+}
+
+/// A file on the real disk, and what it must hold.
+struct Rig {
+    dir: tempfile::TempDir,
+    appender: Appender,
+    written: Vec<u8>,
+    size: usize,
+}
+
+impl Rig {
+    fn new(stale_bytes: usize) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("file"), vec![STALE; stale_bytes]).unwrap();
+        Self {
+            appender: Self::open(dir.path()),
+            dir,
+            written: Vec::new(),
+            size: stale_bytes,
+        }
+    }
+
+    fn open(dir: &Path) -> Appender {
+        let path = dir.join("file");
+        Appender::new(&RealDisk, &path, RealDisk.open(&path, true).unwrap())
+    }
+
+    fn with_sectors(&mut self, sector: usize) -> Arc<Strict> {
+        let strict = Arc::new(Strict {
+            file: self.appender.file.clone(),
+            sector,
+            taken: Mutex::default(),
+        });
+        self.appender.direct = Some(strict.clone());
+        strict
+    }
+
+    fn append(&mut self, len: usize) {
+        let at = self.written.len();
+        // Neither zero nor stale, and with a period that is no page's.
+        self.written
+            .extend((at..at + len).map(|n| (n % 199 + 1) as u8));
+        let bytes = &self.written[at..];
+        self.appender.write_at(bytes, at as u64).unwrap();
+        self.size = self.size.max(at + len);
+        self.check();
+    }
+
+    /// Reads through the cache, which therefore holds the page that is written next.
+    fn check(&self) {
+        let found = std::fs::read(self.dir.path().join("file")).unwrap();
+        assert_eq!(found.len(), self.size);
+        let (valid, behind) = found.split_at(self.written.len());
+        assert!(valid == self.written, "the content differs");
+        assert!(behind.iter().all(|byte| [0, STALE].contains(byte)));
+    }
+}
+
+#[derive(Clone, Debug)]
+enum Step {
+    Append(usize),
+    Cut(prop::sample::Index),
+    Reopen,
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    prop_oneof![
+        4 => (0..3 * PAGE_BYTES).prop_map(Step::Append),
+        2 => (1..4_usize).prop_map(|pages| Step::Append(pages * PAGE_BYTES)),
+        1 => any::<prop::sample::Index>().prop_map(Step::Cut),
+        1 => Just(Step::Reopen),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: 64,
+        rng_seed: prop::test_runner::RngSeed::Fixed(47),
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn a_file_has_what_was_written_and_is_no_longer(
+        stale_bytes in 0..12 * PAGE_BYTES,
+        steps in prop::collection::vec(step(), 1..20),
+    ) {
+        let mut rig = Rig::new(stale_bytes);
+        for step in steps {
+            match step {
+                Step::Append(len) => rig.append(len),
+                Step::Cut(at) => {
+                    rig.size = at.index(rig.written.len() + 1);
+                    rig.written.truncate(rig.size);
+                    rig.appender.truncate(rig.size as u64).unwrap();
+                }
+                Step::Reopen => rig.appender = Rig::open(rig.dir.path()),
+            }
+        }
+    }
+}
+
+#[test]
+fn whole_pages_go_past_the_cache_in_bounded_writes() {
+    let mut rig = Rig::new(2 * PAGE_BYTES);
+    let disk = rig.with_sectors(PAGE_BYTES);
+    for len in [100, PAGE_BYTES, WRITE_BYTES_MAX + PAGE_BYTES] {
+        rig.append(len);
+    }
+    let taken = [PAGE_BYTES, 2 * PAGE_BYTES, WRITE_BYTES_MAX, PAGE_BYTES];
+    assert_eq!(*disk.taken.lock().unwrap(), taken);
+}
+
+#[test]
+fn a_disk_with_larger_sectors_is_written_through_the_cache() {
+    let mut rig = Rig::new(16 * PAGE_BYTES);
+    let disk = rig.with_sectors(4 * PAGE_BYTES);
+    for len in [4 * PAGE_BYTES - 10, 100, 4 * PAGE_BYTES] {
+        rig.append(len);
+    }
+    assert_eq!(*disk.taken.lock().unwrap(), [4 * PAGE_BYTES]);
+    assert!(rig.appender.direct.is_none());
+}

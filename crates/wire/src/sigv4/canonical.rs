@@ -22,6 +22,14 @@ pub struct Signed<'a> {
     pub is_streamed: bool,
 }
 
+/// The names in a signature's list of headers.
+pub(super) fn names(signed_headers: &str) -> impl Iterator<Item = &[u8]> {
+    let list = signed_headers.as_bytes();
+    let ends = memchr::memchr_iter(b';', list).chain([list.len()]);
+    let mut start = 0;
+    ends.map(move |end| &list[std::mem::replace(&mut start, end + 1)..end])
+}
+
 impl Signed<'_> {
     /// The canonical request, with `host` as the host that the client called.
     pub(super) fn canonical(&self, signed_headers: &str, host: &[u8], body_hash: &[u8]) -> Vec<u8> {
@@ -33,7 +41,7 @@ impl Signed<'_> {
         write_query(&mut text, self.uri.query().unwrap_or(""));
         text.push('\n');
         let mut text = text.into_bytes();
-        for name in signed_headers.as_bytes().split(|b| *b == b';') {
+        for name in names(signed_headers) {
             text.extend_from_slice(name);
             text.push(b':');
             self.write_header(&mut text, name, host);
@@ -61,7 +69,9 @@ impl Signed<'_> {
         };
         if self.headers.len() <= FEW_HEADERS {
             for (found, value) in self.headers {
-                if found.as_str().as_bytes().eq_ignore_ascii_case(name) {
+                let found = found.as_str().as_bytes();
+                // The first is the rule, and compares many bytes at once.
+                if found == name || found.eq_ignore_ascii_case(name) {
                     write(value);
                 }
             }

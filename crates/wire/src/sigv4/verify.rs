@@ -11,6 +11,7 @@ use levada_types::{Region, write_hex};
 use ring::{digest, hmac};
 use subtle::ConstantTimeEq as _;
 
+use super::canonical::names;
 use super::{ALGORITHM, Signature, Signed};
 use crate::error::AwsError;
 
@@ -88,16 +89,17 @@ impl Signature {
         if !self.presigned && in_query("X-Amz-Signature").is_some() {
             return Err(AwsError::wrong_signature(""));
         }
-        let is_signed = |name: &str| {
-            let mut all = self.signed_headers.as_bytes().split(|b| *b == b';');
-            all.any(|signed| signed == name.as_bytes())
-        };
-        if !is_signed("host") && !is_signed(":authority") {
+        let (mut signs_host, mut signs_target) = (false, false);
+        for name in names(&self.signed_headers) {
+            signs_host |= name == b"host" || name == b":authority";
+            signs_target |= name == TARGET.as_bytes();
+        }
+        if !signs_host {
             return Err(AwsError::wrong_signature(
                 "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.",
             ));
         }
-        if said.target.is_some() && !is_signed(TARGET) {
+        if said.target.is_some() && !signs_target {
             return Err(AwsError::wrong_signature(
                 "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",
             ));

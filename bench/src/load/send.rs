@@ -21,28 +21,75 @@ pub(crate) fn spawn(plan: &Plan, recorder: &Arc<Recorder>) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     for index in 0..plan.connections {
         let (plan, recorder) = (plan.clone(), Arc::clone(recorder));
-        tasks.spawn(async move { sender(&plan, index, &recorder).await });
+        tasks.spawn(async move {
+            let mut sender = Sender::new(&plan, index, &recorder);
+            while sender.send().await {}
+        });
     }
     tasks
 }
 
-async fn sender(plan: &Plan, index: usize, recorder: &Recorder) {
-    let endpoint = plan.endpoint(index);
-    let mut line = Line::to(endpoint);
-    let mut template = template(plan, endpoint);
-    while recorder.take(plan.batch) {
-        stamp(&mut template, plan);
+/// Runs two plans in step: a connection sends its next request when its twin has its answer too. So both servers get as many requests,
+/// at the same moments, and gather them alike.
+pub(crate) async fn run_in_step(plans: [&Plan; 2]) -> [Report; 2] {
+    let recorders = plans.map(|plan| Arc::new(Recorder::start(plan)));
+    let mut tasks = JoinSet::new();
+    for index in 0..plans[0].connections {
+        let (plans, recorders) = (plans.map(Plan::clone), recorders.clone());
+        tasks.spawn(async move {
+            // Each server is asked first by half of the connections.
+            let [mut one, mut other] = [index % 2, 1 - index % 2]
+                .map(|side| Sender::new(&plans[side], index, &recorders[side]));
+            while tokio::join!(one.send(), other.send()) == (true, true) {}
+        });
+    }
+    let until_the_end =
+        JoinSet::from_iter([tokio::time::sleep(plans[1].warmup + plans[1].duration)]);
+    tokio::join!(
+        recorders[0].finish(plans[0], tasks),
+        recorders[1].finish(plans[1], until_the_end)
+    )
+    .into()
+}
+
+/// One connection of a plan.
+struct Sender<'a> {
+    plan: &'a Plan,
+    recorder: &'a Recorder,
+    line: Line<'a>,
+    template: Template,
+}
+
+impl<'a> Sender<'a> {
+    fn new(plan: &'a Plan, index: usize, recorder: &'a Recorder) -> Self {
+        let endpoint = plan.endpoint(index);
+        Self {
+            plan,
+            recorder,
+            line: Line::to(endpoint),
+            template: template(plan, endpoint),
+        }
+    }
+
+    /// Sends one request. False if the plan is at its end.
+    async fn send(&mut self) -> bool {
+        let (plan, recorder) = (self.plan, self.recorder);
+        if !recorder.take(plan.batch) {
+            return false;
+        }
+        stamp(&mut self.template, plan);
         let began = Instant::now();
-        let Some(answer) = line.call(template.bytes(), recorder).await else {
-            continue;
+        let Some(answer) = self.line.call(self.template.bytes(), recorder).await else {
+            return true;
         };
         let done = Instant::now();
         if plan.batch > 1 && has_failed_entry(plan.api, answer) {
             recorder.error(&CallError::FailedEntry);
-            continue;
+        } else {
+            recorder.latency(done, done - began);
+            recorder.count(done, plan.batch);
         }
-        recorder.latency(done, done - began);
-        recorder.count(done, plan.batch);
+        true
     }
 }
 

@@ -78,12 +78,12 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
 
 /// The CPU time that a request takes more at the second node, which enforces keys, than at the first, which is open.
 ///
-/// Both are loaded at once, so that the machine's drift is the same in both. Two processes of one program differ by as much as a
+/// Both are loaded in step, so that the machine's drift and the size of their batches are the same in both. Two processes of one program differ by as much as a
 /// key costs: the caller has them change places.
 async fn more_cpu_us(bench: &Bench, nodes: [&Keyed; 2], queue: &str) -> Result<f64, String> {
     let without = nodes[0].plan(bench, Mode::Open, queue).await?;
     let with = nodes[1].plan(bench, Mode::Enforce, queue).await?;
-    let (without, with) = tokio::join!(send::run(&without), send::run(&with));
+    let [without, with] = send::run_in_step([&without, &with]).await;
     // Else a backlog grows, and is written in bursts that fall on some rounds and not on others.
     for node in nodes {
         let url = queue_url(&node.server.http, queue);

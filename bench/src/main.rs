@@ -9,6 +9,7 @@
 
 mod function;
 mod http;
+mod journal;
 mod load;
 mod reference;
 mod suite;
@@ -21,6 +22,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use http::Api;
+use journal::Journal;
 use load::Plan;
 use load::drain::Encoding;
 
@@ -39,6 +41,12 @@ enum Role {
         /// Where to listen
         #[arg(long, default_value = "127.0.0.1:4600")]
         listen: String,
+        /// Also sync each request to a file in this directory before it is answered
+        #[arg(long)]
+        journal: Option<PathBuf>,
+        /// Of the journal; a request waits for two of three
+        #[arg(long, default_value_t = 1, requires = "journal")]
+        copies: usize,
     },
     /// Be an empty function under `levada functions run`, and tell who measures of each event
     Function {
@@ -144,7 +152,11 @@ struct LoadArguments {
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().role {
-        Role::Reference { listen } => reference(&listen),
+        Role::Reference {
+            listen,
+            journal,
+            copies,
+        } => reference(&listen, journal, copies),
         Role::Function { tell } => function::run(&tell),
         Role::Load(arguments) => load(&arguments),
         Role::Suite(arguments) => suite(arguments),
@@ -158,14 +170,19 @@ fn main() -> ExitCode {
     }
 }
 
-fn reference(listen: &str) -> Result<(), String> {
+fn reference(listen: &str, journal: Option<PathBuf>, copies: usize) -> Result<(), String> {
+    let start = |directory: PathBuf| {
+        let started = Journal::start(&directory, copies);
+        started.map_err(|error| format!("{}: {error}", directory.display()))
+    };
+    let journal = journal.map(start).transpose()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
     runtime.map_err(|error| error.to_string())?.block_on(async {
         let listener = tokio::net::TcpListener::bind(listen).await;
         let listener = listener.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
-        reference::serve(listener, reference::Bare)
+        reference::serve(listener, reference::Bare, journal)
             .await
             .map_err(|error| error.to_string())
     })

@@ -8,6 +8,7 @@ mod backlog;
 mod console;
 mod delivery;
 mod failover;
+mod floor;
 mod functions;
 mod idle;
 mod metrics;
@@ -51,6 +52,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "three",
         "three nodes: SendMessage and SendMessageBatch at 64 connections, against the reference",
+    ),
+    (
+        "floor",
+        "one node and three: sends, against a reference that does no more than keep them in as many journals",
     ),
     (
         "keys",
@@ -308,6 +313,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "one" => throughput::one(bench).await,
         "latency" => throughput::latency(bench).await,
         "three" => throughput::three(bench).await,
+        "floor" => floor::floor(bench).await,
         "keys" => security::keys(bench).await,
         "users" => users::users(bench).await,
         "encryption" => security::encryption(bench).await,

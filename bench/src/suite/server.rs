@@ -49,9 +49,20 @@ pub(crate) struct Server {
 impl Server {
     /// The reference, from this very binary.
     pub(crate) async fn reference(directory: &Path) -> Result<Self, String> {
+        Self::reference_with(directory, &[]).await
+    }
+
+    /// The same, which keeps each request in a journal of so many copies.
+    pub(crate) async fn journal(directory: &Path, copies: usize) -> Result<Self, String> {
+        let (path, copies) = (directory.display().to_string(), copies.to_string());
+        Self::reference_with(directory, &["--journal", &path, "--copies", &copies]).await
+    }
+
+    async fn reference_with(directory: &Path, options: &[&str]) -> Result<Self, String> {
         let http = free_address()?;
         let program = std::env::current_exe().map_err(|error| format!("this binary: {error}"))?;
-        let arguments = ["reference", "--listen", &http].map(str::to_owned).to_vec();
+        let arguments = [&["reference", "--listen", &http], options].concat();
+        let arguments = arguments.into_iter().map(str::to_owned).collect();
         let log = directory.join("reference.log");
         let mut server = Self::spawn(http, program, arguments, Vec::new(), log)?;
         server.ready().await?;

@@ -11,8 +11,8 @@ use super::{Bench, CONNECTIONS, create, delete};
 use crate::load::{Latency, Plan, Report, histogram, send, steady};
 
 /// The targets, as parts of the reference's messages a second.
-const ONE_SEND: f64 = 0.65;
-const ONE_BATCH: f64 = 0.55;
+pub(super) const ONE_SEND: f64 = 0.65;
+pub(super) const ONE_BATCH: f64 = 0.55;
 const THREE_SEND: f64 = 0.22;
 const THREE_BATCH: f64 = 0.13;
 

@@ -7,6 +7,7 @@ use std::process::Command;
 struct Ran {
     succeeded: bool,
     said: String,
+    log: String,
 }
 
 fn simulate(args: &[&str]) -> Ran {
@@ -23,6 +24,7 @@ fn simulate_with_log(args: &[&str], log: Option<&str>) -> Ran {
     Ran {
         succeeded: output.status.success(),
         said: String::from_utf8_lossy(&output.stdout).into_owned(),
+        log: String::from_utf8_lossy(&output.stderr).into_owned(),
     }
 }
 
@@ -48,6 +50,18 @@ fn the_log_changes_nothing() {
     let silent = simulate(&args);
     let loud = simulate_with_log(&args, Some("info,levada=debug"));
     assert_eq!(hash(&silent), hash(&loud));
+}
+
+/// Else the seeds would say nothing of a group under load (ADR 46).
+#[test]
+fn followers_trail_and_every_promise_holds() {
+    let trails = |seed: u64| {
+        let args = ["--seed", &seed.to_string(), "--fault-secs", "5"];
+        let ran = simulate_with_log(&args, Some("levada_replica::session=debug"));
+        assert!(ran.succeeded, "{}", ran.said);
+        ran.log.contains("a follower trails")
+    };
+    assert!((1..=30).any(trails), "no seed has such a load");
 }
 
 /// Runs a canary on a few seeds, and repeats the first failure by the command that it prints. Gives all that was found:

@@ -34,7 +34,7 @@ def run(*words, directory=None, timeout_s=START_TIMEOUT_S, **variables):
 def registered(*arguments, **options):
     """A running function, once the broker knows it."""
     with Running(*arguments, **options) as running:
-        eventually(lambda: "at a time" in running.log(), timeout_s=START_TIMEOUT_S)
+        running.wait_registered()
         yield running
 
 

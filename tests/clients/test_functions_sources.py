@@ -131,7 +131,7 @@ def test_attempts_are_counted_on_after_a_restart(tmp_path):
         letters = sqs.create_queue(QueueName="letters")["QueueUrl"]
         with Running(tmp_path, node.endpoint, "fails") as app:
             app.do({"error": "no"})
-            eventually(lambda: "at a time" in app.log(), 60)
+            app.wait_registered()
             kinesis.put_record(StreamName="s", Data=b"bad", PartitionKey="k")
             functions.create_event_source_mapping(
                 FunctionName="fails",

@@ -91,11 +91,13 @@ class Running:
         self.command += ["--concurrency", str(concurrency), *options, "--"]
         self.command += [sys.executable, "-m", "awslambdaric", "app.handler"]
         self.process = None
+        self.log_start = 0
 
     def __enter__(self):
         environment = {key: value for key, value in os.environ.items() if not key.startswith(("AWS_", "LEVADA_"))}
         environment |= {"AWS_ACCESS_KEY_ID": self.key[0], "AWS_SECRET_ACCESS_KEY": self.key[1], "AWS_REGION": "us-east-1"}
         with open(self.directory / "log", "ab") as log:
+            self.log_start = log.tell()
             self.process = subprocess.Popen(
                 self.command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
             )
@@ -108,6 +110,10 @@ class Running:
         except subprocess.TimeoutExpired:
             self.process.kill()
             self.process.wait()
+
+    def wait_registered(self):
+        """Until the broker knows it. What an earlier process has left in the log does not count."""
+        eventually(lambda: b"at a time" in (self.directory / "log").read_bytes()[self.log_start :], START_TIMEOUT_S)
 
     def do(self, *orders):
         """What it does with the next events: `answer`, `error`, `sleep_s`. The last order stays."""

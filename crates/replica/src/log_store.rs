@@ -139,6 +139,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        // In place even if it waits for the disk: when this yields, a restarted group may never find a leader (ADR 47).
         self.entries(start, end, READ_BYTES_MAX)
     }
 }

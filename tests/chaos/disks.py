@@ -123,8 +123,16 @@ class Disk:
                 continue
 
     def empty(self):
-        """Gives the room back."""
-        (self.path / "ballast").unlink(missing_ok=True)
+        """Gives the room back, for good: without the sync a power cut may bring the ballast back."""
+        ballast = self.path / "ballast"
+        if not ballast.exists():
+            return
+        ballast.unlink()
+        root = os.open(self.path, os.O_RDONLY)
+        try:
+            os.fsync(root)
+        finally:
+            os.close(root)
 
     def close(self, keep=False):
         """Unmounts it and deletes the image, unless someone wants to look at it."""

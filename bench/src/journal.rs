@@ -26,19 +26,24 @@ pub(crate) struct Journal(mpsc::Sender<Append>);
 impl Journal {
     /// One or three `copies`, each a file in `directory`.
     pub(crate) fn start(directory: &Path, copies: usize) -> io::Result<Self> {
+        // One follower is waited for, which makes a majority of no more than three.
+        if !matches!(copies, 1 | 3) {
+            let why = format!("a journal has one copy or three, not {copies}");
+            return Err(io::Error::other(why));
+        }
         let (acknowledge, acknowledged) = mpsc::channel();
         let mut followers = Vec::new();
         for number in 1..copies {
             let file = Ring::create(&directory.join(format!("copy-{number}")))?;
             let (near, far) = connected()?;
             let (answers, acknowledge) = (near.try_clone()?, acknowledge.clone());
-            std::thread::spawn(move || follow(far, file));
+            spawn(move || follow(far, file));
             std::thread::spawn(move || count_answers(answers, &acknowledge));
             followers.push(near);
         }
         let file = Ring::create(&directory.join("copy-0"))?;
         let (append, appended) = mpsc::channel();
-        std::thread::spawn(move || lead(&appended, file, followers, &acknowledged));
+        spawn(move || lead(&appended, file, followers, &acknowledged));
         Ok(Self(append))
     }
 
@@ -47,6 +52,15 @@ impl Journal {
         let (done, kept) = oneshot::channel();
         self.0.send((bytes, done)).is_ok() && kept.await.is_ok()
     }
+}
+
+/// Callers learn only that the journal has failed, so the reason goes to the server's log.
+fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
+    std::thread::spawn(move || {
+        if let Err(error) = work() {
+            eprintln!("levada-bench: a copy of the journal ends: {error}");
+        }
+    });
 }
 
 fn lead(

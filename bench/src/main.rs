@@ -44,7 +44,7 @@ enum Role {
         /// Also sync each request to a file in this directory before it is answered
         #[arg(long)]
         journal: Option<PathBuf>,
-        /// Of the journal; a request waits for two of three
+        /// Of the journal, 1 or 3; a request waits for two of three
         #[arg(long, default_value_t = 1, requires = "journal")]
         copies: usize,
     },

@@ -43,6 +43,7 @@ pub(crate) async fn run_in_step(plans: [&Plan; 2]) -> [Report; 2] {
             while tokio::join!(one.send(), other.send()) == (true, true) {}
         });
     }
+    // The first recorder has the tasks of both, and a recorder without any would end at once.
     let until_the_end =
         JoinSet::from_iter([tokio::time::sleep(plans[1].warmup + plans[1].duration)]);
     tokio::join!(

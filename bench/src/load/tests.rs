@@ -197,6 +197,18 @@ async fn a_load_by_number_sends_exactly_that_many() {
 }
 
 #[tokio::test]
+async fn servers_in_step_get_as_many_requests() {
+    let memories = [Memory::default(), Memory::default()];
+    let one = plan(endpoint(memories[0].clone()).await);
+    let other = plan(endpoint(memories[1].clone()).await);
+    let reports = send::run_in_step([&one, &other]).await;
+    assert!(reports.iter().all(|r| r.errors == 0 && r.messages > 0));
+    let [first, second] = memories.map(|memory| memory.0.lock().unwrap().waiting.len());
+    // The two times end a moment apart.
+    assert!(first.abs_diff(second) <= one.connections);
+}
+
+#[tokio::test]
 async fn what_is_sent_steadily_is_received_and_deleted_and_the_window_holds() {
     let memory = Memory::default();
     let plan = plan(endpoint(memory.clone()).await);

@@ -3,7 +3,8 @@
 use levada_broker::Counted;
 use levada_wire::AwsError;
 use levada_wire::sqs::{
-    SendMessageBatchRequest, SendMessageBatchResponse, SendMessageBatchResultEntry,
+    SendMessageBatchRequest, SendMessageBatchRequestEntry, SendMessageBatchResponse,
+    SendMessageBatchResultEntry,
 };
 
 use super::context::{Context, facts_of};
@@ -24,10 +25,11 @@ pub(super) async fn call(
     };
     let mut messages = Vec::with_capacity(entries.len());
     let mut accepted = Vec::with_capacity(entries.len());
-    for entry in entries {
+    let digests = SendMessageBatchRequestEntry::body_digests(&entries);
+    for (entry, body_md5) in entries.into_iter().zip(digests) {
         let (delay_seconds, bytes) = (entry.delay_seconds, entry.message_body.len());
         let system_attributes = entry.outgoing().system_attributes_md5();
-        let (id, mut stored) = entry.into_stored(&sender_id);
+        let (id, mut stored) = entry.into_stored(body_md5, &sender_id);
         cx.caller.add_trace(&mut stored);
         let (message, digests) =
             outgoing::new_message(&queue, stored, delay_seconds, system_attributes);

@@ -4,11 +4,14 @@
 //! big-endian bytes and the name; the same of the type; one byte, 1 for a string or 2 for bytes; the
 //! length and the value.
 
+mod lanes;
+
 use std::fmt;
 
 use md5::{Digest, Md5 as Hasher};
 use serde::{Serialize, Serializer};
 
+use self::lanes::LANES;
 use super::{MessageAttributeMap, StoredAttribute};
 use crate::protocol::xml::Plain;
 
@@ -20,6 +23,20 @@ impl Md5 {
     /// Of some bytes.
     pub fn of(bytes: &[u8]) -> Self {
         Self(Hasher::digest(bytes).into())
+    }
+
+    /// Of each of some texts, in their order. Quicker than one after the other.
+    pub fn of_each(texts: &[&[u8]]) -> Vec<Self> {
+        let mut digests = Vec::with_capacity(texts.len());
+        for texts in texts.chunks(LANES) {
+            if lanes::are_quicker(texts) {
+                let filled = std::array::from_fn(|lane| texts.get(lane).copied().unwrap_or(&[]));
+                digests.extend(lanes::digests(filled).map(Self).iter().take(texts.len()));
+            } else {
+                digests.extend(texts.iter().map(|text| Self::of(text)));
+            }
+        }
+        digests
     }
 
     /// From stored bytes; `None` unless there are 16.
@@ -97,8 +114,21 @@ fn of_sorted<'a>(
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::super::MessageAttributeValue;
     use super::*;
+
+    proptest! {
+        #[test]
+        fn texts_have_the_same_digests_together_as_alone(
+            texts in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..2 * LANES + 2),
+        ) {
+            let texts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
+            let alone: Vec<Md5> = texts.iter().map(|text| Md5::of(text)).collect();
+            prop_assert_eq!(Md5::of_each(&texts), alone);
+        }
+    }
 
     fn map(attributes: &[(&str, &str, &[u8])]) -> MessageAttributeMap {
         let value = |data_type: &str, value: &[u8]| {

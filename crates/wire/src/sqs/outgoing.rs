@@ -118,14 +118,13 @@ impl Outgoing<'_> {
 
 /// A message of which the parts are already checked, as it is kept. `body` is moved, not copied.
 pub(super) fn into_stored(
-    body: String,
+    (body, body_md5): (String, Md5),
     attributes: MessageAttributeMap,
     mut system_attributes: MessageAttributeMap,
     deduplication_id: Option<String>,
     group_id: Option<String>,
     sender_id: &str,
 ) -> StoredMessage {
-    let body_md5 = Md5::of(body.as_bytes());
     let attributes_md5 = digest::of_attribute_map(&attributes);
     let trace = system_attributes
         .remove("AWSTraceHeader")

@@ -57,8 +57,9 @@ impl SendMessageRequest {
 
     /// The message as it is kept. The body is moved, not copied.
     pub fn into_stored(self, sender_id: &str) -> StoredMessage {
+        let body_md5 = Md5::of(self.message_body.as_bytes());
         outgoing::into_stored(
-            self.message_body,
+            (self.message_body, body_md5),
             self.message_attributes,
             self.message_system_attributes,
             self.message_deduplication_id,

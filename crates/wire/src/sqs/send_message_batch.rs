@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::batch::{check_ids, triage, write_failed};
 use super::message_attribute::map_from_form;
 use super::{
-    BatchResultErrorEntry, Outgoing, QueueFacts, SendMessageResponse, Shape, SqsError,
+    BatchResultErrorEntry, Md5, Outgoing, QueueFacts, SendMessageResponse, Shape, SqsError,
     SqsErrorKind, StoredMessage, outgoing, validate,
 };
 use crate::error::AwsError;
@@ -80,10 +80,16 @@ impl SendMessageBatchRequestEntry {
         outgoing.check_against(queue)
     }
 
+    /// The digests of these entries' bodies.
+    pub fn body_digests(entries: &[Self]) -> Vec<Md5> {
+        let bodies = entries.iter().map(|entry| entry.message_body.as_bytes());
+        Md5::of_each(&bodies.collect::<Vec<_>>())
+    }
+
     /// The message as it is kept, and the entry's id. The body is moved, not copied.
-    pub fn into_stored(self, sender_id: &str) -> (String, StoredMessage) {
+    pub fn into_stored(self, body_md5: Md5, sender_id: &str) -> (String, StoredMessage) {
         let stored = outgoing::into_stored(
-            self.message_body,
+            (self.message_body, body_md5),
             self.message_attributes,
             self.message_system_attributes,
             self.message_deduplication_id,

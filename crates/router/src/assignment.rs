@@ -12,7 +12,7 @@ use levada_placement::{
 };
 use levada_types::{NodeId, PartitionId};
 
-use crate::Router;
+use crate::{Route, Router};
 
 /// Partitions that a standard queue of a cluster is spread over.
 const QUEUE_PARTS: usize = 3;
@@ -99,11 +99,17 @@ impl Router {
 
     /// The nearest of some partitions: one that this node leads, else one with a live leader.
     pub fn nearest(&self, parts: &[PartitionId]) -> Option<PartitionId> {
-        parts.iter().copied().min_by_key(|p| match self.route(*p) {
-            Some(route) if route.leader() == Some(self.node()) => 0,
-            Some(route) if route.is_healthy() => 1,
-            _ => 2,
-        })
+        if let [only] = parts {
+            return Some(*only);
+        }
+        let first = |is_it: &dyn Fn(&Route) -> bool| {
+            let mut parts = parts.iter();
+            parts.find(|part| self.route(**part).is_some_and(|route| is_it(&route)))
+        };
+        first(&|route| route.leader() == Some(self.node()))
+            .or_else(|| first(&Route::is_healthy))
+            .or(parts.first())
+            .copied()
     }
 
     /// Partitions that new queues, topics, shards and tables may use: all but the catalog and those whose groups are

@@ -433,7 +433,7 @@ impl Machine {
             .store(bytes.unwrap_or(DISK_BYTES), Ordering::Relaxed);
     }
 
-    /// Has the node write a checkpoint of each partition, one after the other.
+    /// Has the node write a checkpoint of each partition, one after the other. Some release all of their log.
     pub(crate) fn checkpoint(&self) {
         let Some(process) = &self.process else { return };
         let Some(node) = process.slot.node() else {
@@ -443,7 +443,11 @@ impl Machine {
         let (groups, trace, id) = (node.replicas().groups(), self.trace.clone(), self.id);
         process.runtime.spawn(async move {
             for group in groups {
-                if let Err(error) = group.checkpoint().await {
+                let written = match group.applied_index() % 2 {
+                    0 => group.checkpoint().await,
+                    _ => group.release_log().await,
+                };
+                if let Err(error) = written {
                     event!(
                         trace,
                         "machine {id}: no checkpoint of {}: {error}",

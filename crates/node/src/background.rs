@@ -21,6 +21,9 @@ const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);
 /// How often it is checked whether checkpoints are due.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often the log is asked whose entries are in its way. At full load it begins a file in this time, and after nine
+/// files it copies those entries.
+const RELEASE_EVERY: Duration = Duration::from_millis(250);
 /// Pause between two attempts to catch up with a partition's leader after a start.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 
@@ -96,9 +99,11 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>) {
 async fn checkpoint(router: Router) {
     let mut last = tokio::time::Instant::now();
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
-        for group in router.replicas().take_checkpoint_wishes() {
-            write_checkpoint(&group).await;
+        for _ in 0..LOOK_EVERY.as_millis() / RELEASE_EVERY.as_millis() {
+            tokio::time::sleep(RELEASE_EVERY).await;
+            for group in router.replicas().take_checkpoint_wishes() {
+                report(&group, group.release_log().await);
+            }
         }
         let mut groups: Vec<_> = router.replicas().groups();
         groups.retain(|g| g.bytes_since_checkpoint() > 0);
@@ -110,7 +115,7 @@ async fn checkpoint(router: Router) {
                 break;
             }
             total = total.saturating_sub(group.bytes_since_checkpoint());
-            write_checkpoint(&group).await;
+            report(&group, group.checkpoint().await);
         }
         if all {
             last = tokio::time::Instant::now();
@@ -118,8 +123,8 @@ async fn checkpoint(router: Router) {
     }
 }
 
-async fn write_checkpoint(group: &Group) {
-    if let Err(error) = group.checkpoint().await {
+fn report(group: &Group, written: std::io::Result<()>) {
+    if let Err(error) = written {
         tracing::error!(partition = %group.id(), %error, "the checkpoint was not written");
     }
 }

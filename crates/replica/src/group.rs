@@ -1,14 +1,14 @@
 //! One partition's replica on this node.
 
 mod batching;
+mod checkpoints;
 mod events;
 mod install;
 mod members;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -117,8 +117,6 @@ pub struct Group {
     raft: Raft<TypeConfig, Machine>,
     applied: Arc<Applied>,
     events: Arc<Events>,
-    /// The index of the newest checkpoint, if there is one.
-    checkpointed: Mutex<Option<u64>>,
     /// Parts of snapshots that members have received from this replica.
     parts_taken: Arc<AtomicU64>,
     batches: Batches,
@@ -137,13 +135,11 @@ impl Group {
         events: Arc<Events>,
         parts_taken: Arc<AtomicU64>,
     ) -> Self {
-        let loaded = applied.last_index();
         Self {
             id,
             raft,
             applied,
             events,
-            checkpointed: Mutex::new(loaded),
             parts_taken,
             batches: Batches::default(),
             installs: Semaphore::new(1),
@@ -358,44 +354,6 @@ impl Group {
     /// The state at this moment, for a backup; None before anything was applied.
     pub fn freeze(&self) -> Option<Frozen> {
         Frozen::of(self.applied.capture())
-    }
-
-    /// Writes a checkpoint, and purges the log up to the previous one.
-    #[boxed]
-    pub async fn checkpoint(&self) -> io::Result<()> {
-        let target = self.applied.last_index();
-        let Some(target) = target else { return Ok(()) };
-        self.raft
-            .trigger()
-            .snapshot()
-            .await
-            .map_err(io::Error::other)?;
-        let reached = self
-            .raft
-            .wait(Some(Duration::from_secs(60)))
-            .metrics(
-                |m| m.snapshot.is_some_and(|s| s.index >= target),
-                "checkpoint",
-            )
-            .await
-            .map_err(io::Error::other)?;
-        let now = reached.snapshot.map(|s| s.index);
-        let before = {
-            let mut newest = self.checkpointed.lock().unwrap_or_else(|e| e.into_inner());
-            if *newest == now {
-                // Nothing was applied since the newest checkpoint. The log before it must stay until there is another.
-                return Ok(());
-            }
-            std::mem::replace(&mut *newest, now)
-        };
-        if let Some(before) = before {
-            self.raft
-                .trigger()
-                .purge_log(before)
-                .await
-                .map_err(io::Error::other)?;
-        }
-        Ok(())
     }
 
     /// Stands for election now.

@@ -114,7 +114,7 @@ struct Follower {
     /// Whether the replica has stopped by itself.
     ended: Arc<AtomicBool>,
     transfers: Arc<AtomicU64>,
-    _stores: Arc<Stores>,
+    stores: Arc<Stores>,
 }
 
 impl Follower {
@@ -149,7 +149,7 @@ impl Follower {
             group,
             ended,
             transfers: Arc::default(),
-            _stores: stores,
+            stores,
         }
     }
 
@@ -207,6 +207,13 @@ impl Follower {
         let end = proto::SnapshotEnd { transfer };
         self.call(method::SNAPSHOT_END, end.encode_to_vec()).await?;
         Ok(())
+    }
+
+    /// Waits for the purge of all entries through `index`, and no more.
+    async fn has_purged(&self, index: u64) {
+        let wait = self.group.raft().wait(Some(PATIENCE));
+        let purged = wait.purged(Some(id(1, index)), "a purge").await;
+        purged.expect("a purge through that entry");
     }
 
     async fn has_applied(&self, index: u64) {
@@ -305,6 +312,40 @@ async fn a_snapshot_that_ends_within_the_log_is_no_step_back() {
     follower.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_at_rest_releases_all_of_its_log_and_goes_on_after_a_start() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let path = dir.path().join("data");
+    let follower = Follower::start(&path).await;
+    for (prev, last) in [(None, 20), (Some(20), 40)] {
+        let log = ids(1, prev.map_or(0, |prev| prev + 1)..=last);
+        let prev = prev.map(|prev| id(1, prev));
+        let told = follower.append(1, prev, &log, id(1, last)).await;
+        assert_eq!(told, Ok(Some(id(1, last))));
+        let wait = follower.group.raft().wait(Some(PATIENCE));
+        wait.applied_index(Some(last), "all")
+            .await
+            .expect("applied");
+        // The second has nothing to write, and must not count as a checkpoint.
+        for _ in 0..2 {
+            follower.group.checkpoint().await.expect("a checkpoint");
+        }
+    }
+    follower.has_purged(20).await;
+    follower.group.release_log().await.expect("released");
+    follower.has_purged(40).await;
+    assert_eq!(follower.stores.log.bounds(P), None);
+    follower.stop().await;
+    let follower = Follower::start(&path).await;
+    assert_eq!(follower.group.applied_index(), 40);
+    let told = follower
+        .append(1, Some(id(1, 40)), &ids(1, 41..=41), id(1, 41))
+        .await;
+    assert_eq!(told, Ok(Some(id(1, 41))));
+    follower.has_applied(41).await;
+    follower.stop().await;
+}
+
 /// A leader that sends whatever a leader may send, again and again, without waiting for answers.
 struct Leader {
     random: u64,
@@ -364,6 +405,9 @@ impl Leader {
             }
             10 => {
                 said.spawn(async move { drop(follower.group.checkpoint().await) });
+            }
+            11 => {
+                said.spawn(async move { drop(follower.group.release_log().await) });
             }
             _ => {
                 let from = self.last() - self.below(self.last().min(60) + 1);

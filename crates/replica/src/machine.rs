@@ -13,6 +13,7 @@ use levada_types::{NodeId, PartitionId, Timestamp};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot};
 use prost::Message as _;
+use tokio::sync::watch;
 
 use crate::codec::{self, LogId, Stored};
 use crate::config::{Command, TypeConfig};
@@ -32,9 +33,17 @@ pub(crate) struct Applied {
     events: Arc<Events>,
     blocks: Arc<BlockStore>,
     checkpoints: Arc<CheckpointStore>,
+    saved: watch::Sender<Saved>,
     bytes_since_checkpoint: AtomicU64,
     applied_bytes: AtomicU64,
     host: Host,
+}
+
+/// The last entries of the two checkpoints on the disk, as far as they are known since the start.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Saved {
+    pub(crate) newest: Option<u64>,
+    pub(crate) previous: Option<u64>,
 }
 
 struct State {
@@ -77,8 +86,13 @@ impl Applied {
             .map(|b| block_id(id, b))
             .collect();
         blocks.retain(id, &live);
+        let saved = watch::Sender::new(Saved {
+            newest: state.last.map(|id| id.index),
+            previous: None,
+        });
         Ok(Self {
             id,
+            saved,
             state: Mutex::new(state),
             events,
             blocks,
@@ -107,6 +121,10 @@ impl Applied {
 
     pub(crate) fn last_index(&self) -> Option<u64> {
         self.lock().last.map(|id| id.index)
+    }
+
+    pub(crate) fn saved(&self) -> watch::Receiver<Saved> {
+        self.saved.subscribe()
     }
 
     pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
@@ -192,6 +210,12 @@ impl Applied {
             .checkpoints
             .save(self.id, meta, &captured.snapshot.rows)
             .map_err(io::Error::other)?;
+        self.saved.send_modify(|saved| {
+            // The store leaves out one that a leader's snapshot has overtaken.
+            if Some(last.index) >= saved.newest {
+                saved.previous = saved.newest.replace(last.index);
+            }
+        });
         tracing::debug!(partition = %self.id, index = last.index, ?report, "wrote a checkpoint");
         Ok(())
     }

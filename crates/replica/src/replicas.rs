@@ -221,8 +221,8 @@ impl Replicas {
             .cloned()
     }
 
-    /// The groups whose old entries keep log files from being recycled, as far as found since the last call: a
-    /// checkpoint of each frees space. They may be idle, as every start of a node adds an entry to each.
+    /// The groups whose old entries keep log files from being recycled, as far as found since the last call:
+    /// [`Group::release_log`] frees space. They may be idle, as every start of a node adds an entry to each.
     pub fn take_checkpoint_wishes(&self) -> Vec<Arc<Group>> {
         let wishes = self.log.take_purge_wishes();
         wishes.into_iter().filter_map(|p| self.group(p)).collect()

@@ -1,0 +1,57 @@
+//! Checkpoints of a replica, and the purges of its log that they allow.
+//!
+//! The log is purged up to the checkpoint before the newest, so that either of the two on the disk is enough for a start. ADR 12.
+
+use std::io;
+use std::time::Duration;
+
+use levada_types::boxed;
+use tokio::time::{Instant, timeout};
+
+use super::Group;
+use crate::machine::Saved;
+
+/// How long a checkpoint is waited for.
+const SAVE_MAX: Duration = Duration::from_secs(60);
+/// openraft ignores the wish for a checkpoint until it has learned of the end of the last, so it is repeated.
+const WISH_AGAIN: Duration = Duration::from_millis(50);
+
+impl Group {
+    /// Writes a checkpoint, if anything was applied since the last, and purges the log up to the previous one.
+    #[boxed]
+    pub async fn checkpoint(&self) -> io::Result<()> {
+        let applied = self.applied.last_index();
+        self.save_until(|saved| saved.newest >= applied).await
+    }
+
+    /// As [`Self::checkpoint`]. If the partition is at rest, it is written twice, so that all of its log can go.
+    #[boxed]
+    pub async fn release_log(&self) -> io::Result<()> {
+        self.checkpoint().await?;
+        let newest = self.applied.saved().borrow().newest;
+        // A member that lacks an entry would need a snapshot in its place.
+        if self.applied.last_index() == newest && Some(self.settled_index()) >= newest {
+            self.save_until(|saved| saved.previous >= newest).await?;
+        }
+        Ok(())
+    }
+
+    async fn save_until(&self, is_enough: impl Fn(&Saved) -> bool) -> io::Result<()> {
+        let trigger = self.raft.trigger();
+        let mut saved = self.applied.saved();
+        let until = Instant::now() + SAVE_MAX;
+        while !is_enough(&saved.borrow_and_update()) {
+            if Instant::now() >= until {
+                let why = format!("it took more than {} s", SAVE_MAX.as_secs());
+                return Err(io::Error::new(io::ErrorKind::TimedOut, why));
+            }
+            trigger.snapshot().await.map_err(io::Error::other)?;
+            let _in_time = timeout(WISH_AGAIN, saved.changed()).await;
+        }
+        let previous = saved.borrow().previous;
+        match previous {
+            Some(index) => trigger.purge_log(index).await.map_err(io::Error::other),
+            None => Ok(()),
+        }
+    }
+}

@@ -3,6 +3,9 @@
 //! The log is synced at once and seldom read, so the kernel's copy of it only costs: a fresh page, a copy and a write-back for each
 //! 4 KiB. The disk takes whole pages from memory that is aligned to them. So the page in which the last write ended is written again,
 //! as the kernel would, and the page in which this one ends is filled with zeros. See ADR 47.
+//!
+//! The first write to a page of a new file changes the file system's own records, which the sync must then write too. So a small write
+//! takes zeros along, and those that follow it find their pages written.
 
 use std::io;
 use std::path::Path;
@@ -14,6 +17,10 @@ use crate::disk::{Disk, DiskFile};
 const PAGE_BYTES: usize = 4_096;
 /// Limit of one write to the disk, and of the memory that an appender keeps.
 const WRITE_BYTES_MAX: usize = 2 << 20;
+/// The zeros that a small write to new pages takes along.
+const AHEAD_BYTES: usize = 512 << 10;
+/// Larger writes are too few to make up for writing each page twice.
+const SMALL_BYTES_MAX: usize = AHEAD_BYTES / 8;
 
 /// The writer of one file.
 pub(super) struct Appender {
@@ -25,6 +32,8 @@ pub(super) struct Appender {
     end: Option<u64>,
     /// The file is at least so long.
     size: u64,
+    /// From here on the file was allocated and never written. None in a recycled file.
+    unwritten: Option<u64>,
 }
 
 impl Appender {
@@ -36,10 +45,11 @@ impl Appender {
             pages: Pages::default(),
             end: None,
             size: 0,
+            unwritten: None,
         }
     }
 
-    /// Writes `bytes` at `offset`, behind which nothing of value stands: the rest of their last page may become zeros. The file grows
+    /// Writes `bytes` at `offset`, behind which nothing of value stands: what follows them may become zeros. The file grows
     /// by no more than they need. They are not durable before [`DiskFile::sync`].
     pub(super) fn write_at(&mut self, mut bytes: &[u8], mut offset: u64) -> io::Result<()> {
         if self.direct.is_none() {
@@ -63,9 +73,15 @@ impl Appender {
         Ok(())
     }
 
+    /// Makes the file, which ends at `offset`, longer by `len` zeros.
+    pub(super) fn allocate(&mut self, offset: u64, len: u64) -> io::Result<()> {
+        self.unwritten.get_or_insert(offset);
+        self.file.allocate(offset, len)
+    }
+
     /// Cuts the file to `len` bytes.
     pub(super) fn truncate(&mut self, len: u64) -> io::Result<()> {
-        (self.end, self.size) = (None, 0);
+        (self.end, self.size, self.unwritten) = (None, 0, None);
         self.file.truncate(len)
     }
 
@@ -76,13 +92,21 @@ impl Appender {
         };
         let before = (offset % PAGE_BYTES as u64) as usize;
         let (first, len) = (offset - before as u64, before + bytes.len());
-        let pages = self.pages.of_len(len.next_multiple_of(PAGE_BYTES));
-        pages[before..len].copy_from_slice(bytes);
-        pages[len..].fill(0);
-        let padded_end = first + pages.len() as u64;
+        let mut padded = len.next_multiple_of(PAGE_BYTES);
+        let padded_end = first + padded as u64;
         if padded_end > self.size {
             self.size = self.file.size()?;
         }
+        if self.unwritten.is_some_and(|from| from < padded_end) {
+            if bytes.len() <= SMALL_BYTES_MAX {
+                let room = self.size.saturating_sub(padded_end);
+                padded += room.min(AHEAD_BYTES as u64) as usize / PAGE_BYTES * PAGE_BYTES;
+            }
+            self.unwritten = Some(first + padded as u64);
+        }
+        let pages = self.pages.of_len(padded);
+        pages[before..len].copy_from_slice(bytes);
+        pages[len..].fill(0);
         let whole = len - len % PAGE_BYTES;
         // Zeros that made a file longer would be taken for damage, and only the cache can write a part of a page.
         let (direct_part, cached_part) = if padded_end <= self.size {

@@ -142,6 +142,6 @@ impl WriteExt for WriteCursor {
     }
 
     fn allocate(&mut self, offset: usize, size: usize) -> io::Result<()> {
-        self.at.file.file.allocate(offset as u64, size as u64)
+        self.appender.allocate(offset as u64, size as u64)
     }
 }

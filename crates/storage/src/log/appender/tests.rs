@@ -94,6 +94,13 @@ impl Rig {
         self.check();
     }
 
+    fn allocate(&mut self, len: usize) {
+        let allocated = self.appender.allocate(self.size as u64, len as u64);
+        allocated.unwrap();
+        // Not every file system can.
+        self.size = self.appender.file.size().unwrap() as usize;
+    }
+
     /// Reads through the cache, which therefore holds the page that is written next.
     fn check(&self) {
         let found = std::fs::read(self.dir.path().join("file")).unwrap();
@@ -108,6 +115,7 @@ impl Rig {
 enum Step {
     Append(usize),
     Cut(prop::sample::Index),
+    Allocate(usize),
     Reopen,
 }
 
@@ -116,6 +124,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => (0..3 * PAGE_BYTES).prop_map(Step::Append),
         2 => (1..4_usize).prop_map(|pages| Step::Append(pages * PAGE_BYTES)),
         1 => any::<prop::sample::Index>().prop_map(Step::Cut),
+        2 => (1..8 * PAGE_BYTES).prop_map(Step::Allocate),
         1 => Just(Step::Reopen),
     ]
 }
@@ -141,6 +150,7 @@ proptest! {
                     rig.written.truncate(rig.size);
                     rig.appender.truncate(rig.size as u64).unwrap();
                 }
+                Step::Allocate(len) => rig.allocate(len),
                 Step::Reopen => rig.appender = Rig::open(rig.dir.path()),
             }
         }
@@ -156,6 +166,20 @@ fn whole_pages_go_past_the_cache_in_bounded_writes() {
     }
     let taken = [PAGE_BYTES, 2 * PAGE_BYTES, WRITE_BYTES_MAX, PAGE_BYTES];
     assert_eq!(*disk.taken.lock().unwrap(), taken);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn small_writes_to_new_pages_take_zeros_along_as_far_as_the_file_goes() {
+    let mut rig = Rig::new(0);
+    let disk = rig.with_sectors(PAGE_BYTES);
+    rig.allocate(AHEAD_BYTES + 5 * PAGE_BYTES + 10);
+    for len in [PAGE_BYTES, PAGE_BYTES, AHEAD_BYTES, PAGE_BYTES, 1] {
+        rig.append(len);
+    }
+    let ahead = AHEAD_BYTES / PAGE_BYTES;
+    let pages = [1 + ahead, 1, ahead, 3, 1];
+    assert_eq!(*disk.taken.lock().unwrap(), pages.map(|n| n * PAGE_BYTES));
 }
 
 #[test]

@@ -17,12 +17,14 @@ use crate::caller::Caller;
 use crate::clock;
 use crate::metrics::RequestMetrics;
 use crate::policies::Policies;
+use crate::recent_callers::RecentCallers;
 use crate::reports::Reports;
 
 /// Decides, and remembers what that takes.
 #[derive(Debug, Default)]
 pub(crate) struct Access {
     pub(crate) policies: Policies,
+    pub(crate) recent_callers: RecentCallers,
     pub(crate) reports: Reports,
 }
 
@@ -46,6 +48,7 @@ impl Access {
     pub(crate) fn new(metrics: Arc<RequestMetrics>) -> Self {
         Self {
             policies: Policies::default(),
+            recent_callers: RecentCallers::default(),
             reports: Reports::new(metrics),
         }
     }

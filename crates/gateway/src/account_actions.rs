@@ -15,9 +15,11 @@ pub(crate) fn check(gateway: &Gateway, caller: &Caller, call: &Call) -> Result<(
         return Ok(());
     }
     caller.note_tags(named_tags::of(call));
-    let (partition, region, account) = (caller.region.partition(), &caller.region, caller.account);
-    let in_region =
-        |service: &str, name: &str| format!("arn:{partition}:{service}:{region}:{account}:{name}");
+    let (region, account) = (&caller.region, caller.account);
+    let in_region = |service: &str, name: &str| {
+        let partition = region.partition();
+        format!("arn:{partition}:{service}:{region}:{account}:{name}")
+    };
     let asked = match call {
         Call::Sqs(request) => match request {
             sqs::Request::CreateQueue(r) => Some(("sqs", in_region("sqs", &r.queue_name))),

@@ -11,12 +11,13 @@ use levada_identity::{AuthMode, Identity, Principal};
 use levada_types::Timestamp;
 use levada_types::calendar::BasicTime;
 use levada_wire::AwsError;
-use levada_wire::sigv4::{self, Signature, Signed, Terms};
+use levada_wire::sigv4::{self, Precedent, Signature, Signed, Terms};
 use levada_wire::video::PUT_MEDIA;
 
 use crate::clock;
 use crate::front::Gateway;
 use crate::pages::is_reading;
+use crate::recent_callers::{Place, Recent, RecentCallers};
 
 /// What links in messages of topics ask for. The token or the ARN in the link is what they are good by.
 const LINKS: [&str; 2] = ["ConfirmSubscription", "Unsubscribe"];
@@ -30,6 +31,8 @@ pub(crate) enum Claim {
     Early,
     /// It names a key of this cluster.
     Named(Box<Named>),
+    /// It names the key of a recent request, and has a head like that.
+    Again(Again),
     /// It would be refused, if it had to prove who it is.
     Reported(AwsError),
 }
@@ -40,8 +43,25 @@ pub(crate) struct Named {
     signature: Signature,
     terms: Terms,
     principal: Arc<Principal>,
+    setting: Setting,
+}
+
+/// A recent caller, whose precedent this request follows.
+#[derive(Debug)]
+pub(crate) struct Again {
+    recent: Recent,
+    now: BasicTime,
+    setting: Setting,
+}
+
+/// What holds for a request, whoever it is by.
+#[derive(Clone, Copy, Debug)]
+struct Setting {
     /// A wrong signature is only noted.
     is_reported: bool,
+    /// The catalog's, before its caller was looked up.
+    generation: u64,
+    place: Option<Place>,
 }
 
 impl Gateway {
@@ -68,7 +88,16 @@ impl Gateway {
             return Err(AwsError::service_unavailable());
         }
         let is_reported = mode == AuthMode::Report;
-        match self.named(identity, head, is_reported).await {
+        let setting = Setting {
+            is_reported,
+            generation: identity.generation(),
+            place: Place::of(&head.headers),
+        };
+        let now_ms = clock::now_ms();
+        if let Some(again) = Again::of(self, head, setting, now_ms) {
+            return Ok(Claim::Again(again));
+        }
+        match Self::named(identity, head, setting, now_ms).await {
             Err(error) if is_reported => Ok(Claim::Reported(error)),
             claim => claim,
         }
@@ -91,10 +120,10 @@ impl Gateway {
     }
 
     async fn named(
-        &self,
         identity: &Identity,
         head: &Parts,
-        is_reported: bool,
+        setting: Setting,
+        now_ms: u64,
     ) -> Result<Claim, AwsError> {
         let Some(signature) = sigv4::parse(&head.uri, &head.headers)? else {
             return if is_link(head) {
@@ -103,7 +132,6 @@ impl Gateway {
                 Err(AwsError::missing_authentication_token())
             };
         };
-        let now_ms = clock::now_ms();
         let now = BasicTime::of(Timestamp::from_millis(now_ms));
         let terms = signature.terms(&head.uri, &head.headers, now)?;
         let (key, token) = (&signature.access_key, terms.token.as_deref());
@@ -122,7 +150,7 @@ impl Gateway {
             signature,
             terms,
             principal,
-            is_reported,
+            setting,
         })))
     }
 
@@ -157,6 +185,7 @@ impl Claim {
     pub(crate) fn signature(&self) -> Option<&Signature> {
         match self {
             Self::Named(named) => Some(&named.signature),
+            Self::Again(again) => Some(again.recent.precedent.signature()),
             Self::Taken | Self::Early | Self::Reported(_) => None,
         }
     }
@@ -164,7 +193,8 @@ impl Claim {
     /// Whether what is wrong with it is only noted.
     pub(crate) fn is_reported(&self) -> bool {
         match self {
-            Self::Named(named) => named.is_reported,
+            Self::Named(named) => named.setting.is_reported,
+            Self::Again(again) => again.setting.is_reported,
             Self::Reported(_) => true,
             Self::Taken | Self::Early => false,
         }
@@ -181,18 +211,30 @@ impl Claim {
         body: &[u8],
         service: &str,
     ) -> Result<Option<Arc<Principal>>, AwsError> {
-        let named = match self {
-            Self::Taken => return Ok(None),
-            Self::Early => return Err(AwsError::service_unavailable()),
-            Self::Reported(error) => return Err(error),
-            Self::Named(named) => named,
-        };
-        let Named {
+        match self {
+            Self::Taken => Ok(None),
+            Self::Early => Err(AwsError::service_unavailable()),
+            Self::Reported(error) => Err(error),
+            Self::Named(named) => named.prove(gateway, head, body, service).map(Some),
+            Self::Again(again) => again.prove(gateway, head, body, service).map(Some),
+        }
+    }
+}
+
+impl Named {
+    fn prove(
+        self,
+        gateway: &Gateway,
+        head: &Parts,
+        body: &[u8],
+        service: &str,
+    ) -> Result<Arc<Principal>, AwsError> {
+        let Self {
             signature,
             terms,
             principal,
-            is_reported: _,
-        } = *named;
+            setting,
+        } = self;
         signature.is_for(service)?;
         let request = Signed {
             method: &head.method,
@@ -202,7 +244,67 @@ impl Claim {
             is_streamed: head.uri.path() == PUT_MEDIA,
         };
         let key = principal.signing_key(&signature);
-        signature.verify(&request, &terms, &key, gateway.names(head))?;
-        Ok(Some(principal))
+        let verified = signature.verify(&request, &terms, &key, gateway.names(head))?;
+        if let Some(place) = setting.place.filter(|_| RecentCallers::wants_precedent())
+            && let Some(precedent) = Precedent::of(signature, key, &request, verified)
+        {
+            gateway.access.recent_callers.keep(
+                place,
+                Recent {
+                    precedent: Box::new(precedent),
+                    principal: principal.clone(),
+                    generation: setting.generation,
+                },
+            );
+        }
+        Ok(principal)
+    }
+}
+
+impl Again {
+    fn of(gateway: &Gateway, head: &Parts, setting: Setting, now_ms: u64) -> Option<Self> {
+        let recent = gateway
+            .access
+            .recent_callers
+            .take(setting.place?, setting.generation)?;
+        if recent.principal.is_expired(now_ms) {
+            return None;
+        }
+        let now = BasicTime::of(Timestamp::from_millis(now_ms));
+        let next = (&head.method, &head.uri, &head.headers);
+        let precedent = recent.precedent.followed_by(next, now)?;
+        Some(Self {
+            recent: Recent {
+                precedent,
+                ..recent
+            },
+            now,
+            setting,
+        })
+    }
+
+    fn prove(
+        self,
+        gateway: &Gateway,
+        head: &Parts,
+        body: &[u8],
+        service: &str,
+    ) -> Result<Arc<Principal>, AwsError> {
+        let (precedent, principal) = (&self.recent.precedent, self.recent.principal.clone());
+        precedent.signature().is_for(service)?;
+        if let Some(place) = self.setting.place.filter(|_| precedent.vouches_for(body)) {
+            gateway.access.recent_callers.keep(place, self.recent);
+            return Ok(principal);
+        }
+        // It may be signed for another name of this server. If not, the refusal says what should have been signed.
+        let signature = sigv4::parse(&head.uri, &head.headers)?;
+        let signature = signature.ok_or_else(AwsError::missing_authentication_token)?;
+        let named = Named {
+            terms: signature.terms(&head.uri, &head.headers, self.now)?,
+            signature,
+            principal,
+            setting: self.setting,
+        };
+        named.prove(gateway, head, body, service)
     }
 }

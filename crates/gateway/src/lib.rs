@@ -44,6 +44,7 @@ mod pages;
 mod places;
 mod policies;
 mod random;
+mod recent_callers;
 mod reports;
 mod seal;
 mod services;

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
 
 /// Up to so many headers, which is more than SDKs send, it is quicker to go through all than to parse and hash a name.
-const FEW_HEADERS: usize = 24;
+pub(super) const FEW_HEADERS: usize = 24;
 
 /// A request, as far as a signature covers it.
 #[derive(Clone, Copy, Debug)]
@@ -85,9 +85,14 @@ impl Signed<'_> {
     }
 }
 
+/// Whether a header's value is its own canonical form, as it has no spaces and is ASCII.
+pub(super) fn is_word(value: &[u8]) -> bool {
+    value.iter().fold(true, |all, b| all & b.is_ascii_graphic())
+}
+
 /// A header's value with one space between its words, and none around them.
 fn write_value(text: &mut Vec<u8>, value: &[u8]) {
-    if value.iter().fold(true, |all, b| all & b.is_ascii_graphic()) {
+    if is_word(value) {
         return text.extend_from_slice(value);
     }
     let value = String::from_utf8_lossy(value);

@@ -23,6 +23,11 @@ const EXPIRES_SECS_MAX: i64 = 604_800;
 const DAY_LEN: usize = 8;
 /// `YYYYMMDDTHHMMSSZ`.
 const TIME_LEN: usize = 16;
+/// Of a SHA-256 in hexadecimal.
+pub(super) const DIGITS: usize = 64;
+pub(super) const TIME: &str = "x-amz-date";
+pub(super) const TOKEN: &str = "x-amz-security-token";
+pub(super) const BODY_HASH: &str = "x-amz-content-sha256";
 /// What a header changes that nobody has signed: whom the request is for.
 const TARGET: &str = "x-amz-target";
 /// What clients sign in the place of a body that they do not know yet.
@@ -38,6 +43,9 @@ pub struct Terms {
     /// The hash of its body, if it says one.
     body_hash: Option<HeaderValue>,
 }
+
+/// That a signature is right. It holds the canonical request.
+pub struct Verified(pub(super) Vec<u8>);
 
 /// The first value of each header that bears on a signature.
 #[derive(Default)]
@@ -55,11 +63,11 @@ impl<'h> Said<'h> {
         let mut said = Self::default();
         for (name, value) in headers {
             let place = match name.as_str() {
-                "x-amz-date" => &mut said.amz_date,
+                TIME => &mut said.amz_date,
                 "date" => &mut said.date,
-                "x-amz-security-token" => &mut said.token,
+                TOKEN => &mut said.token,
                 TARGET => &mut said.target,
-                "x-amz-content-sha256" => &mut said.body_hash,
+                BODY_HASH => &mut said.body_hash,
                 _ => continue,
             };
             place.get_or_insert(value);
@@ -176,23 +184,23 @@ impl Signature {
         terms: &Terms,
         key: &SigningKey,
         hosts: impl IntoIterator<Item = &'h [u8]>,
-    ) -> Result<(), AwsError> {
+    ) -> Result<Verified, AwsError> {
         let said = terms.body_hash.as_ref();
         let unknown = said.filter(|_| request.is_streamed).and_then(|said| {
             let mut unknown = UNKNOWN_BODIES.into_iter();
             unknown.find(|words| said.as_bytes() == words.as_bytes())
         });
-        let hashed = digits(digest::digest(&digest::SHA256, request.body).as_ref());
+        let hashed = hash_digits(request.body);
         let body_hash = unknown.map_or(&hashed[..], str::as_bytes);
         let mut expected = None;
         for host in hosts {
             let canonical = request.canonical(&self.signed_headers, host, body_hash);
-            let to_sign = self.string_to_sign(&terms.time, &canonical);
+            let to_sign = self.string_to_sign(&terms.time, &hash_digits(&canonical));
             let right = digits(hmac::sign(&key.0, &to_sign).as_ref());
             if is_same(&right, self.signature.as_bytes())
                 && said.is_none_or(|said| said.as_bytes() == body_hash)
             {
-                return Ok(());
+                return Ok(Verified(canonical));
             }
             expected.get_or_insert([canonical, to_sign]);
         }
@@ -206,7 +214,7 @@ impl Signature {
         )))
     }
 
-    fn string_to_sign(&self, time: &[u8; TIME_LEN], canonical: &[u8]) -> Vec<u8> {
+    pub(super) fn string_to_sign(&self, time: &[u8], canonical_hash: &[u8]) -> Vec<u8> {
         let mut text = Vec::with_capacity(192);
         text.extend_from_slice(ALGORITHM.as_bytes());
         text.push(b'\n');
@@ -217,21 +225,25 @@ impl Signature {
             text.push(b'/');
         }
         text.extend_from_slice(b"aws4_request\n");
-        text.extend(digits(digest::digest(&digest::SHA256, canonical).as_ref()));
+        text.extend_from_slice(canonical_hash);
         text
     }
 }
 
 /// A SHA-256 in small hexadecimal digits.
-fn digits(hash: &[u8]) -> [u8; 64] {
-    let mut digits = [0; 64];
+pub(super) fn digits(hash: &[u8]) -> [u8; DIGITS] {
+    let mut digits = [0; DIGITS];
     write_hex(hash, &mut digits);
     digits
 }
 
+pub(super) fn hash_digits(bytes: &[u8]) -> [u8; DIGITS] {
+    digits(digest::digest(&digest::SHA256, bytes).as_ref())
+}
+
 /// How long it takes does not tell how much of a signature is right.
-fn is_same(right: &[u8; 64], given: &[u8]) -> bool {
-    let words = |digits: &[u8; 64]| -> [u64; 8] {
+pub(super) fn is_same(right: &[u8; DIGITS], given: &[u8]) -> bool {
+    let words = |digits: &[u8; DIGITS]| -> [u64; 8] {
         std::array::from_fn(|n| u64::from_ne_bytes(digits.as_chunks().0[n]))
     };
     given
@@ -253,7 +265,11 @@ fn expires(written: Option<String>) -> Result<i64, AwsError> {
     }
 }
 
-fn check_time(time: BasicTime, now: BasicTime, expires: Option<i64>) -> Result<(), AwsError> {
+pub(super) fn check_time(
+    time: BasicTime,
+    now: BasicTime,
+    expires: Option<i64>,
+) -> Result<(), AwsError> {
     let earliest = BasicTime(now.0 - SKEW_SECS_MAX);
     let latest = BasicTime(now.0 + SKEW_SECS_MAX);
     if time > latest {
@@ -295,5 +311,9 @@ impl SigningKey {
             let next = hmac::sign(&key, word.as_bytes());
             hmac::Key::new(hmac::HMAC_SHA256, next.as_ref())
         }))
+    }
+
+    pub(super) fn begin(&self) -> hmac::Context {
+        hmac::Context::with_key(&self.0)
     }
 }

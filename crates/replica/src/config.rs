@@ -80,7 +80,7 @@ impl Default for ReplicaOptions {
 }
 
 /// How long a heartbeat may take, in milliseconds. openraft also derives its tick from it, 13/64: time-outs are
-/// checked every 81 ms, in each group.
+/// checked every 81 ms, in each group that has not heard of its leader (`Group::watch_for_elections`).
 const CALL_TIMEOUT_MS: u64 = 400;
 
 impl ReplicaOptions {

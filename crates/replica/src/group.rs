@@ -124,6 +124,8 @@ pub struct Group {
     installs: Semaphore,
     commits: AtomicU64,
     commit_us_sum: AtomicU64,
+    /// A leader's heartbeat was accepted since the last beat of this node.
+    heard_leader: AtomicBool,
     stopping: AtomicBool,
 }
 
@@ -145,6 +147,7 @@ impl Group {
             installs: Semaphore::new(1),
             commits: AtomicU64::new(0),
             commit_us_sum: AtomicU64::new(0),
+            heard_leader: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
         }
     }
@@ -380,6 +383,18 @@ impl Group {
         if let Err(error) = self.raft.trigger().heartbeat().await {
             tracing::debug!(partition = %self.id, %error, "the replica has stopped");
         }
+    }
+
+    /// Notes that Raft has accepted a heartbeat, and so has put off its next election.
+    pub(crate) fn note_heartbeat(&self) {
+        self.heard_leader.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs Raft's timer only while an election may come due: it wakes the node twelve times a second for each group, and does
+    /// nothing else. Called at each beat, so the timer runs two beats after the last heartbeat, before the shortest time-out.
+    pub(crate) fn watch_for_elections(&self) {
+        let is_led = self.heard_leader.swap(false, Ordering::Relaxed) || self.is_leader();
+        self.raft.runtime_config().tick(!is_led);
     }
 
     /// Ends the pause that follows a failure to send to a member.

@@ -119,12 +119,16 @@ struct Follower {
 
 impl Follower {
     async fn start(path: &Path) -> Self {
+        Self::start_with(path, NO_ELECTION_MS).await
+    }
+
+    async fn start_with(path: &Path, election_timeout_ms: u64) -> Self {
         let stores = Arc::new(Stores::open(path));
         let ended = Arc::new(AtomicBool::new(false));
         let ends = ended.clone();
         let options = ReplicaOptions {
-            election_timeout_min_ms: NO_ELECTION_MS,
-            election_timeout_max_ms: 2 * NO_ELECTION_MS,
+            election_timeout_min_ms: election_timeout_ms,
+            election_timeout_max_ms: election_timeout_ms + 1,
             host: Host {
                 end_process: Arc::new(move || ends.store(true, Ordering::SeqCst)),
                 ..Host::default()
@@ -343,6 +347,48 @@ async fn a_replica_at_rest_releases_all_of_its_log_and_goes_on_after_a_start() {
         .await;
     assert_eq!(told, Ok(Some(id(1, 41))));
     follower.has_applied(41).await;
+    follower.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_stands_for_election_only_after_a_beat_without_a_heartbeat() {
+    const TIMEOUT_MS: u64 = 450;
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let follower = Follower::start_with(&dir.path().join("data"), TIMEOUT_MS).await;
+    // Else the timer could run out on a slow machine before the first beat.
+    follower.group.note_heartbeat();
+    follower.group.watch_for_elections();
+    let voters = tokio::net::TcpListener::bind("127.0.0.1:0")
+        .await
+        .expect("a port");
+    let address = voters.local_addr().expect("an address").to_string();
+    let mut members = membership();
+    members
+        .addresses
+        .values_mut()
+        .for_each(|at| at.clone_from(&address));
+    let first = proto::Entry {
+        log_id: Some(codec::log_id_to(&id(1, 0))),
+        payload: Some(proto::entry::Payload::Membership(members)),
+    };
+    let request = AppendEntriesRequest {
+        vote: Vote::new_committed(2, LEADER),
+        prev_log_id: None,
+        entries: vec![codec::entry_from(first).expect("an entry")],
+        leader_commit: Some(id(1, 0)),
+    };
+    let told = follower.call(method::HEARTBEAT, append_to(request, FOLLOWER));
+    told.await.expect("the replica lives");
+    follower.group.watch_for_elections();
+    // The lease and the time-out are over after two of them.
+    let asked = tokio::time::timeout(Duration::from_millis(3 * TIMEOUT_MS), voters.accept());
+    assert!(asked.await.is_err(), "its timer runs");
+    // A leader that was replaced puts nothing off.
+    let stale = follower.append(1, Some(id(1, 0)), &[], id(1, 0)).await;
+    assert!(stale.is_err());
+    follower.group.watch_for_elections();
+    let asked = tokio::time::timeout(PATIENCE, voters.accept()).await;
+    asked.expect("it asks for votes").expect("a connection");
     follower.stop().await;
 }
 

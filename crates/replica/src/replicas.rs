@@ -14,7 +14,7 @@ use levada_storage::checkpoint::CheckpointStore;
 use levada_storage::log::LogStore;
 use levada_types::{NodeId, PartitionId, Timestamp, boxed};
 use openraft::Raft;
-use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
 use prost::Message as _;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
@@ -367,6 +367,9 @@ impl Replicas {
                     rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
                 );
                 let reply = group.raft().append_entries(rpc).await.map_err(stopped)?;
+                if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+                    group.note_heartbeat();
+                }
                 Ok(network::append_reply_to(
                     reply.into_stream_result(prev, last),
                 ))
@@ -524,7 +527,7 @@ impl Replicas {
 
     /// Sends the heartbeats of every group that is led here, for as long as it is polled. All groups send at the same
     /// time, so that those to one peer share a packet: an idle node of 24 groups is woken a few times a second and not
-    /// hundreds of times. Frees the memory of settled entries at the same time.
+    /// hundreds of times. At the same time it starts and stops the timers of elections, and frees the memory of settled entries.
     #[boxed]
     pub async fn beat(&self) {
         let mut beat = tokio::time::interval(Duration::from_millis(self.options.heartbeat_ms));
@@ -532,6 +535,7 @@ impl Replicas {
         loop {
             beat.tick().await;
             for group in self.groups().iter() {
+                group.watch_for_elections();
                 if group.is_leader() {
                     group.send_heartbeat().await;
                 }

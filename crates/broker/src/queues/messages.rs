@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -22,9 +21,6 @@ use crate::Broker;
 
 /// When a partition has had no live leader for this long, a receive goes on to the queue's other parts.
 const RECEIVE_FAILOVER: Duration = Duration::from_millis(120);
-/// Every so many receives ask another part first, so that a part whose messages nobody receives near its leader is not
-/// starved by a busier one.
-const RECEIVE_TURN: u64 = 4;
 
 /// What messages are received from: a queue, a part of one, or a queue on a stream.
 pub(crate) trait Source: Sync {
@@ -280,20 +276,14 @@ impl Broker {
         })
     }
 
-    /// The parts in rotation, those that this node leads first; every [`RECEIVE_TURN`] receives in plain rotation.
+    /// The parts in the order in which they are asked: mostly those first that this node leads.
     fn parts_for_receive(&self, queue: &Parts) -> Vec<PartitionId> {
         let mut parts = queue.partitions.clone();
-        if parts.len() > 1 {
-            let turn = self.state.queues.turn.fetch_add(1, Ordering::Relaxed);
-            let by = turn as usize % parts.len();
-            parts.rotate_left(by);
-            if !turn.is_multiple_of(RECEIVE_TURN) {
-                parts.sort_by_key(|p| match self.router.route(*p) {
-                    Some(route) => u8::from(!self.leads(&route)),
-                    None => 2,
-                });
-            }
-        }
+        let distance = |partition| match self.router.route(partition) {
+            Some(route) => u8::from(!self.leads(&route)),
+            None => 2,
+        };
+        self.state.queues.turns.order(&mut parts, distance);
         parts
     }
 

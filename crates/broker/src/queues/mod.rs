@@ -13,9 +13,9 @@ mod peek;
 mod queue;
 mod ready_parts;
 mod remote_polls;
+mod turns;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use levada_replica::Group;
 use levada_router::{CatalogCopy, Duties, method};
@@ -42,8 +42,8 @@ pub(crate) struct State {
     failures: failures::Failures,
     /// Long polls at leaders on other nodes, on behalf of the polls that are parked here.
     remote: remote_polls::RemotePolls,
-    /// Counts receives, to rotate the part that is asked first.
-    turn: AtomicU64,
+    /// Which part a receive asks first.
+    turns: turns::Turns,
 }
 
 impl State {

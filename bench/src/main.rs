@@ -91,6 +91,8 @@ enum Mode {
     Put,
     /// Send, receive and delete at once; the latency is from send to receipt
     Steady,
+    /// Receive and delete what waits, by --receivers connections
+    Consume,
     /// One client that sends, receives and deletes in turn
     Cycle,
     /// GetRecords of the stream's shards, all at once, from their beginnings to their ends
@@ -115,7 +117,7 @@ struct LoadArguments {
     /// Sending connections, or parked polls
     #[arg(long, default_value_t = 64)]
     connections: usize,
-    /// Receiving connections (steady)
+    /// Receiving connections (steady, consume)
     #[arg(long, default_value_t = 12)]
     receivers: usize,
     /// Messages a request, 1 to 10, or records, 1 to 500
@@ -228,6 +230,7 @@ fn load(arguments: &LoadArguments) -> Result<(), String> {
         let line = match arguments.mode {
             Mode::Send | Mode::Publish | Mode::Put => json(&load::send::run(&plan).await),
             Mode::Steady => json(&load::steady::run(&plan).await),
+            Mode::Consume => json(&load::steady::consume(&plan, u64::MAX).await),
             Mode::Cycle => json(
                 &load::cycle::run(&plan)
                     .await
@@ -300,7 +303,7 @@ fn plan(arguments: &LoadArguments) -> Result<Plan, String> {
     let (api, batch_max) = match arguments.mode {
         Mode::Put | Mode::Drain => (Api::Kinesis, 500),
         Mode::Publish => (Api::Sns, 1),
-        Mode::Send | Mode::Steady | Mode::Cycle | Mode::Parked => (Api::Sqs, 10),
+        Mode::Send | Mode::Steady | Mode::Consume | Mode::Cycle | Mode::Parked => (Api::Sqs, 10),
     };
     if !(1..=batch_max).contains(&arguments.batch) {
         return Err(format!("--batch: 1 to {batch_max} a request"));
@@ -324,6 +327,7 @@ fn plan(arguments: &LoadArguments) -> Result<Plan, String> {
         messages_max: arguments.messages,
         pids: arguments.pids.clone(),
         key: None,
+        has_invocation_ids: false,
     })
 }
 

@@ -97,6 +97,20 @@ impl Template {
         }
     }
 
+    /// The same with the headers by which SDKs name each call. It has no fields.
+    pub(crate) fn of_invocation(&self, id: u64) -> Self {
+        let id = id % (1 << 48);
+        let headers = format!(
+            "amz-sdk-invocation-id: 00000000-0000-4000-8000-{id:012x}\r\namz-sdk-request: attempt=1; max=3\r\n"
+        );
+        let line_end = memchr::memchr(b'\n', &self.bytes).map_or(0, |end| end + 1);
+        let (line, rest) = self.bytes.split_at(line_end);
+        Self {
+            bytes: [line, headers.as_bytes(), rest].concat(),
+            fields: Vec::new(),
+        }
+    }
+
     /// Overwrites field number `index`, unless the request is signed.
     pub(crate) fn stamp(&mut self, index: usize, mut value: u64) {
         let Some(at) = self.fields.get(index).copied() else {

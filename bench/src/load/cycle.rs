@@ -27,40 +27,76 @@ pub(crate) struct CycleReport {
 
 /// Runs the plan's warm-up and duration on one connection. The first error ends it.
 pub(crate) async fn run(plan: &Plan) -> Result<CycleReport, CallError> {
-    let endpoint = &plan.endpoints[0];
-    let mut connection = Connection::open(endpoint).await?;
-    let mut template = send::template(plan, endpoint);
-    let receive = Template::receive(endpoint, &plan.queue, 1, WAIT_S);
-    let url = queue_url(endpoint, &plan.queue);
-    let mut histograms = [histogram(), histogram(), histogram()];
-    let from = Instant::now() + plan.warmup;
-    while Instant::now() < from + plan.duration {
-        send::stamp(&mut template, plan);
+    let [report] = run_in_turn([plan]).await?;
+    Ok(report)
+}
+
+/// The same for some plans, a cycle of each in turn, so that the machine's drift is the same in all. The times are the first's.
+pub(crate) async fn run_in_turn<const N: usize>(
+    plans: [&Plan; N],
+) -> Result<[CycleReport; N], CallError> {
+    let mut connection = Connection::open(&plans[0].endpoints[0]).await?;
+    let mut cycles = plans.map(Cycle::of);
+    let from = Instant::now() + plans[0].warmup;
+    while Instant::now() < from + plans[0].duration {
+        for cycle in &mut cycles {
+            cycle.turn(&mut connection, from).await?;
+        }
+    }
+    Ok(cycles.map(|cycle| {
+        let [send, receive, delete] = cycle.histograms.each_ref().map(Latency::of);
+        CycleReport {
+            send,
+            receive,
+            delete,
+        }
+    }))
+}
+
+/// The calls on one queue, and what they took.
+struct Cycle<'a> {
+    plan: &'a Plan,
+    send: Template,
+    receive: Template,
+    url: String,
+    histograms: [Histogram<u64>; 3],
+}
+
+impl<'a> Cycle<'a> {
+    fn of(plan: &'a Plan) -> Self {
+        let endpoint = &plan.endpoints[0];
+        Self {
+            plan,
+            send: send::template(plan, endpoint),
+            receive: Template::receive(endpoint, &plan.queue, 1, WAIT_S),
+            url: queue_url(endpoint, &plan.queue),
+            histograms: [histogram(), histogram(), histogram()],
+        }
+    }
+
+    /// What begins before `from` is not counted.
+    async fn turn(&mut self, connection: &mut Connection, from: Instant) -> Result<(), CallError> {
+        send::stamp(&mut self.send, self.plan);
         let began = Instant::now();
-        connection.call(template.bytes()).await?;
+        connection.call(self.send.bytes()).await?;
         let sent = Instant::now();
-        let answer = connection.call(receive.bytes()).await?;
+        let answer = connection.call(self.receive.bytes()).await?;
         let received = Instant::now();
         let messages = messages(answer);
         if messages.is_empty() {
             // Sent and not there within a second: the next turn sends another, and this one is not counted.
-            continue;
+            return Ok(());
         }
-        let request = delete_batch(endpoint, &url, &messages);
+        let request = delete_batch(&self.plan.endpoints[0], &self.url, &messages);
         let deleting = Instant::now();
         connection.call(&request).await?;
         if began >= from {
-            record(&mut histograms[0], sent - began);
-            record(&mut histograms[1], received - sent);
-            record(&mut histograms[2], deleting.elapsed());
+            record(&mut self.histograms[0], sent - began);
+            record(&mut self.histograms[1], received - sent);
+            record(&mut self.histograms[2], deleting.elapsed());
         }
+        Ok(())
     }
-    let [send, receive, delete] = histograms.map(|histogram| Latency::of(&histogram));
-    Ok(CycleReport {
-        send,
-        receive,
-        delete,
-    })
 }
 
 fn record(histogram: &mut Histogram<u64>, latency: Duration) {

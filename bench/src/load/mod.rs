@@ -70,6 +70,8 @@ pub(crate) struct Plan {
     pub(crate) pids: Vec<u32>,
     /// What signs the requests of the send mode, for servers that ask for it.
     pub(crate) key: Option<Credentials>,
+    /// Whether each of them signs an id of its own, as the SDKs for Java, Go and JavaScript do, and boto3 does not.
+    pub(crate) has_invocation_ids: bool,
 }
 
 impl Plan {

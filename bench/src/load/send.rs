@@ -59,6 +59,8 @@ struct Sender<'a> {
     recorder: &'a Recorder,
     line: Line<'a>,
     template: Template,
+    /// Takes turns with that, where no request is like the one before.
+    other: Option<Template>,
 }
 
 impl<'a> Sender<'a> {
@@ -69,6 +71,7 @@ impl<'a> Sender<'a> {
             recorder,
             line: Line::to(endpoint),
             template: template(plan, endpoint),
+            other: plan.has_invocation_ids.then(|| template(plan, endpoint)),
         }
     }
 
@@ -77,6 +80,9 @@ impl<'a> Sender<'a> {
         let (plan, recorder) = (self.plan, self.recorder);
         if !recorder.take(plan.batch) {
             return false;
+        }
+        if let Some(other) = &mut self.other {
+            std::mem::swap(&mut self.template, other);
         }
         stamp(&mut self.template, plan);
         let began = Instant::now();
@@ -106,6 +112,9 @@ pub(crate) fn template(plan: &Plan, endpoint: &str) -> Template {
         (Api::Kinesis, batch) => Template::put_batch(endpoint, name, bytes, batch),
     };
     match &plan.key {
+        Some(key) if plan.has_invocation_ids => {
+            template.of_invocation(unique()).signed(plan.api, key)
+        }
         Some(key) => template.signed(plan.api, key),
         None => template,
     }

@@ -164,6 +164,7 @@ fn plan(endpoint: String) -> Plan {
         messages_max: None,
         pids: vec![std::process::id()],
         key: None,
+        has_invocation_ids: false,
     }
 }
 

@@ -27,6 +27,9 @@ const RESTART: Duration = Duration::from_secs(20);
 const STANDARD_SLOWER: f64 = 1.20;
 const FIFO_SLOWER: f64 = 1.30;
 
+/// For how many seconds they are compared.
+const COMPARED_S: u64 = 20;
+
 /// Connections that fill a queue, each with batches of ten.
 const FILL_CONNECTIONS: usize = 24;
 
@@ -139,7 +142,7 @@ pub(super) async fn fill(
     }
 }
 
-/// One client's calls on either queue, in turn; of the rounds the median by its receive.
+/// One client's calls on either queue, in turn.
 async fn compare(
     bench: &Bench,
     node: &[Server],
@@ -147,25 +150,15 @@ async fn compare(
     full: &str,
     groups: Option<u64>,
 ) -> Result<(CycleReport, CycleReport), String> {
-    let mut rounds = [Vec::new(), Vec::new()];
-    for _ in 0..(if bench.quick { 1 } else { 3 }) {
-        for (reports, queue) in rounds.iter_mut().zip([empty, full]) {
-            let plan = Plan {
-                groups,
-                ..bench.plan(queue, node, queue)
-            };
-            reports.push(
-                cycle::run(&plan)
-                    .await
-                    .map_err(|error| format!("{queue}: {error}"))?,
-            );
-        }
-    }
-    let [empty, full] = rounds.map(|mut reports| {
-        reports.sort_by_key(|report| report.receive.p50_us);
-        reports[reports.len() / 2]
+    let plans = [empty, full].map(|queue| Plan {
+        groups,
+        duration: bench.seconds(COMPARED_S, 2),
+        ..bench.plan(queue, node, queue)
     });
-    Ok((empty, full))
+    let reports = cycle::run_in_turn(plans.each_ref()).await;
+    Ok(reports
+        .map_err(|error| format!("{empty} and {full}: {error}"))?
+        .into())
 }
 
 /// How many messages the broker says are waiting.

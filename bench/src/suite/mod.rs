@@ -263,6 +263,7 @@ impl Bench {
             messages_max: None,
             pids: servers.iter().map(Server::pid).collect(),
             key: None,
+            has_invocation_ids: false,
         }
     }
 }

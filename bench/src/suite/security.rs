@@ -59,20 +59,23 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
     let without = first.plan(bench, Mode::Open, "bench").await?;
     let with = second.plan(bench, Mode::Enforce, "bench").await?;
     in_turn(bench, Mode::Open.words(), [without, with]).await;
-    let mut more_us = Vec::new();
-    for pair in 0..pair_count(bench) {
-        let one_way = more_cpu_us(bench, [&first, &second], &format!("one-{pair}")).await?;
-        let other = more_cpu_us(bench, [&second, &first], &format!("other-{pair}")).await?;
-        more_us.push(one_way.midpoint(other));
+    for (has_ids, client) in [(false, "boto3"), (true, "the SDK for Go")] {
+        let mut more_us = Vec::new();
+        for pair in 0..pair_count(bench) {
+            let queue = |way| format!("{way}-{has_ids}-{pair}");
+            let one_way = more_cpu_us(bench, [&first, &second], &queue("one"), has_ids).await?;
+            let other = more_cpu_us(bench, [&second, &first], &queue("other"), has_ids).await?;
+            more_us.push(one_way.midpoint(other));
+        }
+        let [low, middle, high] = quartiles(more_us);
+        bench.table.figure(Figure {
+            name: format!("the same, more CPU a request, signed as by {client}"),
+            measured: format!("{middle:.1} µs (half of the pairs: {low:.1} to {high:.1})"),
+            target: format!("at most {CPU_MORE_US_MAX:.1} µs"),
+            met: Some(middle <= CPU_MORE_US_MAX),
+            ratio: None,
+        });
     }
-    let [low, middle, high] = quartiles(more_us);
-    bench.table.figure(Figure {
-        name: "one node, SendMessage by a user's key: more CPU a request".to_owned(),
-        measured: format!("{middle:.1} µs (half of the pairs: {low:.1} to {high:.1})"),
-        target: format!("at most {CPU_MORE_US_MAX:.1} µs"),
-        met: Some(middle <= CPU_MORE_US_MAX),
-        ratio: None,
-    });
     Ok(())
 }
 
@@ -80,9 +83,18 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
 ///
 /// Both are loaded in step, so that the machine's drift and the size of their batches are the same in both. Two processes of one program differ by as much as a
 /// key costs: the caller has them change places.
-async fn more_cpu_us(bench: &Bench, nodes: [&Keyed; 2], queue: &str) -> Result<f64, String> {
+async fn more_cpu_us(
+    bench: &Bench,
+    nodes: [&Keyed; 2],
+    queue: &str,
+    has_invocation_ids: bool,
+) -> Result<f64, String> {
     let without = nodes[0].plan(bench, Mode::Open, queue).await?;
     let with = nodes[1].plan(bench, Mode::Enforce, queue).await?;
+    let [without, with] = [without, with].map(|plan| Plan {
+        has_invocation_ids,
+        ..plan
+    });
     let [without, with] = send::run_in_step([&without, &with]).await;
     // Else a backlog grows, and is written in bursts that fall on some rounds and not on others.
     for node in nodes {

@@ -1,0 +1,97 @@
+//! AWS's test suite of Signature Version 4, as it comes with the crate `aws-sigv4` (Apache-2.0): each signed request is checked.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri};
+use levada_types::calendar::BasicTime;
+use levada_wire::sigv4::{self, Signed, SigningKey};
+use serde_json::Value;
+
+/// The folder of the cases, in Cargo's copy of the crate.
+fn suite() -> PathBuf {
+    let arguments = ["metadata", "--format-version=1", "--locked"];
+    let told = Command::new(env!("CARGO"))
+        .args(arguments)
+        .output()
+        .unwrap();
+    let errors = String::from_utf8_lossy(&told.stderr);
+    let metadata: Value = serde_json::from_slice(&told.stdout).expect(&errors);
+    let mut packages = metadata["packages"].as_array().unwrap().iter();
+    let package = packages.find(|package| package["name"] == "aws-sigv4");
+    let manifest = package.unwrap()["manifest_path"].as_str().unwrap();
+    Path::new(manifest).with_file_name("aws-signing-test-suite/v4")
+}
+
+/// Checks a request as the suite writes it down; an error says why it is refused.
+fn check(request: &str, context: &Value) -> Result<(), String> {
+    let (head, body) = request.split_once("\n\n").unwrap_or((request, ""));
+    // A line that begins with a space goes on with the value before it.
+    let head = head.replace("\n ", " ");
+    let mut lines = head.lines();
+    let (method, target) = lines.next().unwrap().split_once(' ').unwrap();
+    let method: Method = method.parse().unwrap();
+    let uri = target.trim_end_matches(" HTTP/1.1").parse::<Uri>();
+    let uri = uri.map_err(|error| error.to_string())?;
+    let header = |line: &str| {
+        let (name, value) = line.split_once(':').unwrap();
+        let value = HeaderValue::from_str(value.trim()).unwrap();
+        (name.parse::<HeaderName>().unwrap(), value)
+    };
+    let headers: HeaderMap = lines.map(header).collect();
+    let text = |pointer| context.pointer(pointer).unwrap().as_str().unwrap();
+    let now = BasicTime::parse(&text("/timestamp").replace(['-', ':'], "")).unwrap();
+    let checked = sigv4::parse(&uri, &headers).and_then(|signature| {
+        let signature = signature.unwrap();
+        let terms = signature.terms(&uri, &headers, now)?;
+        let secret = text("/credentials/secret_access_key");
+        let key = SigningKey::new(secret, &now.day(), text("/region"), text("/service"));
+        let request = Signed {
+            method: &method,
+            uri: &uri,
+            headers: &headers,
+            body: body.as_bytes(),
+            is_streamed: false,
+        };
+        signature.verify(&request, &terms, &key, [headers["host"].as_bytes()])
+    });
+    checked
+        .map(drop)
+        .map_err(|error| error.query_code.to_owned())
+}
+
+#[test]
+fn what_aws_signs_is_taken() {
+    let (mut taken, mut refused) = (0, Vec::new());
+    for case in fs::read_dir(suite()).unwrap() {
+        let case = case.unwrap().path();
+        // Without one the secret is not known.
+        let Ok(context) = fs::read(case.join("context.json")) else {
+            continue;
+        };
+        let context: Value = serde_json::from_slice(&context).unwrap();
+        // Only S3 signs a path as it is.
+        if context["normalize"] == false {
+            continue;
+        }
+        for place in ["header", "query"] {
+            let file = case.join(format!("{place}-signed-request.txt"));
+            let name = case.file_name().unwrap().to_string_lossy();
+            match check(&fs::read_to_string(file).unwrap(), &context) {
+                Ok(()) => taken += 1,
+                Err(why) => refused.push(format!("{name}, {place}: {why}")),
+            }
+        }
+    }
+    refused.sort();
+    let expected = [
+        // A space in the request line is not HTTP.
+        "get-space-normalized, header: invalid uri character",
+        "get-space-normalized, query: invalid uri character",
+        // The token is added to a URL that is signed already. Here the whole query must be signed.
+        "post-sts-header-after, query: SignatureDoesNotMatch",
+    ];
+    assert_eq!(refused, expected);
+    assert!(taken >= 59, "{taken}");
+}

@@ -65,6 +65,19 @@ def test_each_part_of_a_transaction_takes_its_own_permission(guarded):
     assert hers.transact_get_items(TransactItems=[{"Get": item}])["Responses"] == [{"Item": KEY}]
 
 
+def test_an_index_has_an_arn_of_its_own(guarded):
+    index = {"IndexName": "by-id", "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}], "Projection": {"ProjectionType": "ALL"}}
+    arn = table(client(guarded, "dynamodb"), GlobalSecondaryIndexes=[index])
+    of_table, of_index = (
+        client(guarded, "dynamodb", user(guarded, allow("dynamodb:Scan", resource=resource))[1]) for resource in (arn, f"{arn}/index/*")
+    )
+    assert of_index.scan(TableName=arn, IndexName="by-id")["Items"] == of_table.scan(TableName=arn)["Items"] == []
+    with refused(DENIED, f"dynamodb:Scan on resource: {arn}/index/by-id because"):
+        of_table.scan(TableName=arn, IndexName="by-id")
+    with refused(DENIED, f"dynamodb:Scan on resource: {arn} because"):
+        of_index.scan(TableName=arn)
+
+
 def test_a_tables_policy_allows_and_denies_and_locks_nobody_out_for_good(guarded):
     roots, (ada, key) = client(guarded, "dynamodb"), user(guarded)
     policy = allow("dynamodb:PutItem", Principal={"AWS": ada})

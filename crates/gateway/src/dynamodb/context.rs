@@ -36,6 +36,8 @@ pub(super) struct Context<'a> {
     pub(super) caller: &'a Caller,
     /// The action, as policies name it.
     pub(super) action: &'static str,
+    /// The index that is read. Policies then judge its ARN, and not the table's.
+    pub(super) index: Option<&'a str>,
 }
 
 impl Context<'_> {
@@ -113,9 +115,13 @@ impl Context<'_> {
             return Ok(());
         }
         let partition = region.partition();
+        let mut resource = format!("arn:{partition}:dynamodb:{region}:{owner}:table/{table}");
+        if let Some(index) = self.index {
+            resource.extend(["/index/", index]);
+        }
         let asked = Asked {
             action: &format!("dynamodb:{}", self.action),
-            resource: &format!("arn:{partition}:dynamodb:{region}:{owner}:table/{table}"),
+            resource: &resource,
             owner,
             keys: &[],
             tags,

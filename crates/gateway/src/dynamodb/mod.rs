@@ -55,6 +55,7 @@ pub(crate) async fn call(
         broker: gateway.broker()?,
         caller,
         action: request.action().name(),
+        index: None,
     };
     // Boxed: otherwise every connection's future would be as large as that of the largest action.
     let answered = Box::pin(async move {

@@ -97,6 +97,7 @@ async fn table_of(
     given: Option<&str>,
     index: Option<&str>,
 ) -> Result<Arc<Table>, Failure> {
+    let cx = Context { index, ..*cx };
     let table = cx.table(given).await?;
     match index {
         Some(name) if keys::index(&table, name).is_err() => cx.current(given).await,

@@ -51,6 +51,8 @@ pub const DELETED_NAME_REUSE_MS: u64 = 60_000;
 pub const LIST_RESULTS_MAX: u32 = 1_000;
 /// The highest rate that a move task can be limited to, in messages a second.
 pub const MOVE_TASK_RATE_MAX: u32 = 500;
+/// Queues of one account, in all regions, where callers must prove who they are. AWS has no such limit; here every node holds them all.
+pub const ACCOUNT_QUEUES_MAX: usize = 100_000;
 /// Tags of one queue.
 pub const QUEUE_TAGS_MAX: usize = 50;
 /// Characters in a tag's key.

@@ -43,6 +43,12 @@ impl Broker {
         self.state.queues.numbered(self.router.catalog(), id)
     }
 
+    /// Whether an account has so many queues or more, in this node's copy of the catalog.
+    pub fn has_queues(&self, account: AccountId, count: usize) -> bool {
+        let (catalog, account) = (self.router.catalog(), account.to_string());
+        catalog.read(|catalog| catalog.has_queues(&account, count))
+    }
+
     /// Queues of an account and region whose names begin with `prefix` and follow `after`, by name.
     pub fn queues(
         &self,

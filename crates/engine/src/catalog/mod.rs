@@ -172,6 +172,16 @@ impl Catalog {
             .collect()
     }
 
+    /// Whether an account has so many queues or more, in all regions.
+    pub fn has_queues(&self, account: &str, count: usize) -> bool {
+        if self.by_name.len() < count {
+            return false;
+        }
+        // `0` is the character after `/`.
+        let [first, end] = ['/', '0'].map(|next| Name(format!("{account}{next}").into()));
+        self.by_name.range(first..end).take(count).count() == count
+    }
+
     /// The queues whose redrive policy names this queue, by id.
     pub fn dead_letter_sources(&self, id: QueueId) -> Vec<&proto::QueueRow> {
         let sources = self

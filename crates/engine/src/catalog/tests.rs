@@ -416,3 +416,19 @@ fn members_come_and_go() {
     bench.apply(Kind::RemoveMember(proto::RemoveMember { node: 5 }));
     assert_eq!(bench.catalog.member(NodeId(5)), None);
 }
+
+#[test]
+fn an_accounts_queues_are_counted_over_its_regions() {
+    let mut bench = Bench::default();
+    for (account, region) in [("1", "a"), ("1", "b"), ("10", "a"), ("0", "a"), ("2", "a")] {
+        let command = proto::CreateQueue {
+            account: account.into(),
+            region: region.into(),
+            name: "q".into(),
+            ..Default::default()
+        };
+        bench.row(Kind::CreateQueue(command)).unwrap();
+    }
+    let has = |count| bench.catalog.has_queues("1", count);
+    assert_eq!([has(2), has(3), has(6)], [true, false, false]);
+}

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use levada_broker::Queue;
 use levada_engine::proto::{CatalogRefusal, CreateQueue};
 use levada_types::QueueName;
+use levada_types::limits::ACCOUNT_QUEUES_MAX;
 use levada_wire::sqs::{
     CreateQueueRequest, CreateQueueResponse, QueueAttributeName, QueueAttributes, SqsError,
+    SqsErrorKind,
 };
 
 use super::context::{Context, attributes_of};
@@ -36,6 +38,7 @@ pub(super) async fn create(
     encryption::check_wanted(cx.gateway, &attributes)?;
     policy::check(attributes.policy.as_deref())?;
     redrive::check(cx, &cx.caller.queue_arn(name.clone()), &attributes).await?;
+    check_room(cx, &name)?;
     let mut command = CreateQueue {
         account: cx.caller.account.to_string(),
         region: cx.caller.region.to_string(),
@@ -62,6 +65,23 @@ pub(super) async fn create(
         }
         Err(refusal) => Err(refusal::of_queue(refusal, &name)),
     }
+}
+
+/// Refuses a new queue to an account that has as many as it may. Where callers prove nothing they could name another account.
+fn check_room(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError> {
+    let (caller, account) = (cx.caller, cx.caller.account);
+    let is_known = || {
+        let key = (account, caller.region.clone(), name.clone());
+        cx.broker.known_queue(&key).is_some()
+    };
+    let is_bound = caller.principal().is_some() && !caller.is_reported();
+    if !is_bound || is_known() || !cx.broker.has_queues(account, ACCOUNT_QUEUES_MAX) {
+        return Ok(());
+    }
+    let message = format!(
+        "The account {account} has {ACCOUNT_QUEUES_MAX} queues, as many as it may. Delete some, or use another account."
+    );
+    Err(SqsError::new(SqsErrorKind::OverLimit, message))
 }
 
 /// Says by which attribute the queue that exists differs.

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr;
+use std::sync::{PoisonError, RwLock};
 
 use levada_types::boxed;
 use thiserror::Error;
@@ -131,13 +132,25 @@ pub enum NoAddress {
 }
 
 /// Checks addresses.
-#[derive(Clone, Debug, Default)]
-pub struct Guard(GuardSettings);
+#[derive(Debug, Default)]
+pub struct Guard {
+    settings: GuardSettings,
+    /// Where the cluster's members are now.
+    members: RwLock<BTreeSet<IpAddr>>,
+}
 
 impl Guard {
     /// With these settings.
     pub fn new(settings: GuardSettings) -> Self {
-        Self(settings)
+        Self {
+            settings,
+            members: RwLock::default(),
+        }
+    }
+
+    /// Takes these for addresses of the cluster's nodes, beside those of the settings: members join and move.
+    pub fn set_members(&self, addresses: BTreeSet<IpAddr>) {
+        *self.members.write().unwrap_or_else(PoisonError::into_inner) = addresses;
     }
 
     /// The allowed addresses of a host, at most [`ADDRESSES_MAX`]. The name is looked up only here.
@@ -194,16 +207,20 @@ impl Guard {
             return Ok(());
         }
         let forms = forms(to.ip());
-        if self.0.own_ports.contains(&to.port()) && forms.iter().any(|ip| self.is_own(*ip)) {
+        if self.settings.own_ports.contains(&to.port()) && forms.iter().any(|ip| self.is_own(*ip)) {
             return Err("a port of this cluster");
         }
         let host = host.trim_end_matches('.').to_ascii_lowercase();
-        if self.0.allow.contains(&Allowed::Host(host)) {
+        if self.settings.allow.contains(&Allowed::Host(host)) {
             return Ok(());
         }
         for ip in forms {
-            let is_listed = self.0.allow.iter().any(|allowed| allowed.has_address(ip));
-            let is_laptop = self.0.allow_loopback && ip.is_loopback();
+            let is_listed = self
+                .settings
+                .allow
+                .iter()
+                .any(|allowed| allowed.has_address(ip));
+            let is_laptop = self.settings.allow_loopback && ip.is_loopback();
             if !is_listed && !is_laptop {
                 special(ip).map_or(Ok(()), Err)?;
             }
@@ -216,7 +233,12 @@ impl Guard {
         // Only an address of this machine can be bound to.
         ip.is_loopback()
             || ip.is_unspecified()
-            || self.0.own_addresses.contains(&ip)
+            || self.settings.own_addresses.contains(&ip)
+            || self
+                .members
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .contains(&ip)
             || std::net::UdpSocket::bind((ip, 0)).is_ok()
     }
 }
@@ -427,6 +449,12 @@ mod tests {
         }
         assert_eq!(judge(settings(), "me", "127.0.0.1:4567"), Ok(()));
         assert_eq!(judge(settings(), "me", "203.0.113.8:4566"), Ok(()));
+        let guard = Guard::new(settings());
+        let newcomer: SocketAddr = "203.0.113.8:4566".parse().unwrap();
+        guard.set_members([newcomer.ip()].into());
+        assert!(guard.judge("me", newcomer, Origin::User).is_err());
+        guard.set_members(BTreeSet::new());
+        assert!(guard.judge("me", newcomer, Origin::User).is_ok());
     }
 
     #[tokio::test]

@@ -60,6 +60,13 @@ impl Pages {
         *self.node.write().unwrap_or_else(PoisonError::into_inner) = Some(node);
     }
 
+    /// Where the members' peers reach them.
+    pub(crate) fn peer_addresses(&self) -> Vec<String> {
+        let members = self.with_node(|node| node.status().members);
+        let members = members.into_iter().flatten();
+        members.map(|member| member.peer_address).collect()
+    }
+
     /// It is known who may call.
     pub(crate) fn let_callers_in(&self, mode: AuthMode) {
         let _ = self.settled.set(mode);

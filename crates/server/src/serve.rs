@@ -246,6 +246,7 @@ async fn run(
         never = serving => match never {},
         never = stay_current(gateway) => match never {},
         never = send_events(gateway) => match never {},
+        never = ways.follow(|| pages.peer_addresses()) => match never {},
         never = firehose => match never {},
         never = working => match never {},
         never = applications => match never {},

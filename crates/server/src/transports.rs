@@ -1,9 +1,11 @@
 //! The ways out of the broker as they are configured.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use levada_delivery::{
     BadUrl, Client, ClientSettings, Couriers, Endpoint, Functions, Guard, GuardSettings,
@@ -17,6 +19,9 @@ use rustls::pki_types::pem::PemObject as _;
 use thiserror::Error;
 
 use crate::config::{self, Config};
+
+/// How often the members' names are looked up.
+const MEMBERS_LOOK_EVERY: Duration = Duration::from_secs(10);
 
 /// Why there are no ways out.
 #[derive(Debug, Error)]
@@ -48,17 +53,19 @@ pub enum TransportsError {
 pub(crate) struct Transports {
     couriers: Couriers,
     exit: ExitSettings,
+    guard: Arc<Guard>,
 }
 
 impl Transports {
-    /// As configured. Names of other nodes are looked up, once, so that nothing is delivered to their ports.
+    /// As configured. Names of other nodes are looked up, so that nothing is delivered to their ports.
     pub(crate) async fn open(config: &Config) -> Result<Self, TransportsError> {
         let delivery = &config.delivery;
+        let configured = config.peers.iter().flat_map(|peers| peers.members.clone());
         let guard = Arc::new(Guard::new(GuardSettings {
             allow_loopback: delivery.allow_loopback,
             allow: delivery.allow.clone(),
             own_ports: own_ports(config),
-            own_addresses: own_addresses(config).await,
+            own_addresses: addresses_of(configured.collect()).await,
         }));
         let roots = roots(delivery.trust.clone())?;
         let sockets = Sockets::default();
@@ -66,7 +73,7 @@ impl Transports {
             roots: roots.clone(),
             attempt_time: None,
         };
-        let client = Client::new(&settings, guard, sockets.clone())?;
+        let client = Client::new(&settings, guard.clone(), sockets.clone())?;
         let mail = delivery.mail.as_ref();
         let mailer = mail.map(|mail| Mailer::new(&mail_settings(mail, roots), sockets));
         let sms = delivery.sms.as_ref();
@@ -89,7 +96,19 @@ impl Transports {
             has_platforms: delivery.push != PushAddresses::default(),
             keeps_copies: delivery.keep_copies,
         };
-        Ok(Self { couriers, exit })
+        Ok(Self {
+            couriers,
+            exit,
+            guard,
+        })
+    }
+
+    /// Keeps deliveries from the ports of members that join or move later. `members` gives their addresses for peers.
+    pub(crate) async fn follow(&self, members: impl Fn() -> Vec<String>) -> Infallible {
+        loop {
+            self.guard.set_members(addresses_of(members()).await);
+            tokio::time::sleep(MEMBERS_LOOK_EVERY).await;
+        }
     }
 
     /// A handle on them; all share their bounds.
@@ -123,9 +142,8 @@ fn own_ports(config: &Config) -> BTreeSet<u16> {
         .collect()
 }
 
-async fn own_addresses(config: &Config) -> BTreeSet<IpAddr> {
+async fn addresses_of(members: Vec<String>) -> BTreeSet<IpAddr> {
     let mut addresses = BTreeSet::new();
-    let members = config.peers.iter().flat_map(|peers| &peers.members);
     for member in members {
         // One that has no address now may have one later; private addresses are refused anyway unless they are allowed.
         if let Ok(found) = tokio::net::lookup_host(member.as_str()).await {

@@ -12,8 +12,11 @@ import time
 from collections import namedtuple
 from pathlib import Path
 
+from support.guarded import policy
+from support.keys import client, new_user
 from support.kinesis import kinesis_client
-from support.nodes import Patience
+from support.nodes import Cluster, Patience
+from support.sqs import ACCESS_KEY, ENFORCED, SECRET_KEY
 
 # JVMs and nodes share two cores with whatever else the machine does. At its own pace version 3 looks for an imbalance once a
 # minute, and takes a part of it away.
@@ -22,13 +25,30 @@ WAIT_S = 600 if os.environ.get("LEVADA_LONG") == "1" else 180
 STOP_TIMEOUT_S = 40
 JAVA = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.showDateTime=true"]
 HASH_KEYS = 2**128
+ROOT = (ACCESS_KEY, SECRET_KEY)
 
 Event = namedtuple("Event", "at_ms what shard rest")
 # A worker's time with a shard: since when, from after which checkpoint, and which sequence numbers it was given.
 Tenure = namedtuple("Tenure", "worker shard since_ms after sequences")
 
 
-def java(build, main, *words, stdout, stderr, level="warn"):
+def enforcing(count, **options):
+    """Nodes that have not started, whose callers must prove who they are."""
+    cluster = Cluster(count, **options)
+    for node in cluster.nodes:
+        node.environment |= ENFORCED
+    return cluster
+
+
+def key_that(node, *statements):
+    """The key of a new user with these statements."""
+    iam = client(node, "iam", ROOT)
+    name, key = new_user(iam)
+    iam.put_user_policy(UserName=name, PolicyName="own", PolicyDocument=policy(*statements))
+    return key
+
+
+def java(build, main, *words, stdout, stderr, key, level="warn"):
     """Starts a class of the built project in a process of its own."""
     classpath = f"{build}/classes:{(Path(build) / 'classpath').read_text().strip()}"
     environment = {k: v for k, v in os.environ.items() if not k.startswith("AWS_")}
@@ -37,7 +57,7 @@ def java(build, main, *words, stdout, stderr, level="warn"):
         stdin=subprocess.DEVNULL,
         stdout=stdout,
         stderr=stderr,
-        env=environment | {"AWS_EC2_METADATA_DISABLED": "true"},
+        env=environment | {"AWS_EC2_METADATA_DISABLED": "true", "AWS_ACCESS_KEY_ID": key[0], "AWS_SECRET_ACCESS_KEY": key[1]},
         start_new_session=True,
     )
 
@@ -45,12 +65,12 @@ def java(build, main, *words, stdout, stderr, level="warn"):
 class Worker:
     """One process of an application."""
 
-    def __init__(self, build, directory, endpoint, stream, application, name, mode, pace):
+    def __init__(self, build, directory, endpoint, stream, application, name, mode, pace, key=ROOT):
         self.name, self.directory = name, Path(directory)
         self.events_path, self.errors_path = self.directory / f"{name}.events", self.directory / f"{name}.errors"
         with open(self.events_path, "wb") as out, open(self.errors_path, "wb") as err:
             words = (endpoint, stream, application, name, mode, pace)
-            self.process = java(build, "dev.levada.interop.Worker", *words, stdout=out, stderr=err)
+            self.process = java(build, "dev.levada.interop.Worker", *words, stdout=out, stderr=err, key=key)
         self._read, self._events, self._lock = 0, [], threading.Lock()
 
     @property

@@ -18,6 +18,7 @@ REGION = "us-east-1"
 # Good for a node that is given them as its root key, too.
 ACCESS_KEY = "AKIATESTTESTTESTTEST"
 SECRET_KEY = "test" * 10
+ENFORCED = {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ACCESS_KEY, "LEVADA_ROOT_SECRET_KEY": SECRET_KEY}
 # By service: what its actions are called by, and its version of awsJson.
 SERVICES = {
     "sqs": ("AmazonSQS", "1.0"),

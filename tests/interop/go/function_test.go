@@ -16,7 +16,7 @@ import (
 // invoke says what a function answers, which kind of error it has, and the end of its log.
 func invoke(t *testing.T, function, event string) (map[string]any, string, string) {
 	t.Helper()
-	url := os.Getenv("LEVADA_ENDPOINT") + "/2015-03-31/functions/" + function + "/invocations"
+	url := os.Getenv("LEVADA_OPEN_ENDPOINT") + "/2015-03-31/functions/" + function + "/invocations"
 	request := must[*http.Request](t)(http.NewRequest("POST", url, strings.NewReader(event)))
 	request.Header.Set("X-Amz-Log-Type", "Tail")
 	response := must[*http.Response](t)(http.DefaultClient.Do(request))
@@ -39,7 +39,7 @@ func TestFunctionOfAwsLambdaGo(t *testing.T) {
 	if said, err := exec.Command("go", "build", "-o", function, "./function").CombinedOutput(); err != nil {
 		t.Fatal(err, string(said))
 	}
-	running := exec.Command(levada, "functions", "run", name, "--endpoint", os.Getenv("LEVADA_ENDPOINT"),
+	running := exec.Command(levada, "functions", "run", name, "--endpoint", os.Getenv("LEVADA_OPEN_ENDPOINT"),
 		"--concurrency", "1", "--timeout", "60", "--", function)
 	running.Stdout, running.Stderr = os.Stdout, os.Stderr
 	if err := running.Start(); err != nil {
@@ -70,7 +70,7 @@ func TestFunctionOfAwsLambdaGo(t *testing.T) {
 // awaitFunction returns once the broker knows the function.
 func awaitFunction(t *testing.T, name string) {
 	t.Helper()
-	url := os.Getenv("LEVADA_ENDPOINT") + "/2015-03-31/functions/" + name
+	url := os.Getenv("LEVADA_OPEN_ENDPOINT") + "/2015-03-31/functions/" + name
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		response := must[*http.Response](t)(http.Get(url))
 		response.Body.Close()

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis"
 	"github.com/aws/aws-sdk-go-v2/service/kinesis/types"
 )
@@ -19,7 +18,7 @@ func streams() *kinesis.Client {
 	return kinesis.New(kinesis.Options{
 		BaseEndpoint:     aws.String(os.Getenv("LEVADA_ENDPOINT")),
 		Region:           "us-east-1",
-		Credentials:      credentials.NewStaticCredentialsProvider("test", "test", ""),
+		Credentials:      key(),
 		RetryMaxAttempts: 1,
 	})
 }

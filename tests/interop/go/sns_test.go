@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sns/types"
 	"github.com/aws/aws-sdk-go-v2/service/sqs"
@@ -20,7 +19,7 @@ func topics() *sns.Client {
 	return sns.New(sns.Options{
 		BaseEndpoint:     aws.String(os.Getenv("LEVADA_ENDPOINT")),
 		Region:           "us-east-1",
-		Credentials:      credentials.NewStaticCredentialsProvider("test", "test", ""),
+		Credentials:      key(),
 		RetryMaxAttempts: 1,
 	})
 }

@@ -26,7 +26,7 @@ func client() *sqs.Client {
 	return sqs.New(sqs.Options{
 		BaseEndpoint:     aws.String(os.Getenv("LEVADA_ENDPOINT")),
 		Region:           "us-east-1",
-		Credentials:      credentials.NewStaticCredentialsProvider("test", "test", ""),
+		Credentials:      key(),
 		RetryMaxAttempts: 1,
 	})
 }
@@ -221,4 +221,9 @@ func TestQueuesAreListedInPages(t *testing.T) {
 	if !slices.Equal(sizes, []int{2, 2, 1}) {
 		t.Fatal(sizes)
 	}
+}
+
+// key is the one that the environment names.
+func key() aws.CredentialsProvider {
+	return credentials.NewStaticCredentialsProvider(os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY"), "")
 }

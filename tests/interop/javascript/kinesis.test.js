@@ -22,7 +22,6 @@ import {
 const client = new KinesisClient({
   endpoint: process.env.LEVADA_ENDPOINT,
   region: "us-east-1",
-  credentials: { accessKeyId: "test", secretAccessKey: "test" },
   maxAttempts: 1,
 });
 

@@ -39,13 +39,11 @@ import MessageValidator from "sns-validator";
 const client = new SNSClient({
   endpoint: process.env.LEVADA_ENDPOINT,
   region: "us-east-1",
-  credentials: { accessKeyId: "test", secretAccessKey: "test" },
   maxAttempts: 1,
 });
 const sqs = new SQSClient({
   endpoint: process.env.LEVADA_ENDPOINT,
   region: "us-east-1",
-  credentials: { accessKeyId: "test", secretAccessKey: "test" },
   maxAttempts: 1,
 });
 
@@ -230,7 +228,6 @@ for (const SignatureVersion of ["1", "2"]) {
     const secure = new SNSClient({
       endpoint: overTls,
       region: "us-east-1",
-      credentials: { accessKeyId: "test", secretAccessKey: "test" },
       maxAttempts: 1,
     });
     const server = await hook();

@@ -25,7 +25,6 @@ import {
 const client = new SQSClient({
   endpoint: process.env.LEVADA_ENDPOINT,
   region: "us-east-1",
-  credentials: { accessKeyId: "test", secretAccessKey: "test" },
   maxAttempts: 1,
 });
 

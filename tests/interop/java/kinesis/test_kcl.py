@@ -1,5 +1,5 @@
 """Amazon's client library (KCL), both lines of it, polling and with enhanced fan-out: three workers on six shards go on
-through the death of a worker, a split, a merge, and the death of a node."""
+through the death of a worker, a split, a merge, and the death of a node. They are a user who may no more than AWS's guide asks for."""
 
 import os
 import time
@@ -7,19 +7,21 @@ import uuid
 
 import pytest
 from support.balancer import Balancer
+from support.guarded import ACCOUNT, may
 from support.kcl import (
     Load,
     Worker,
     all_shards,
+    enforcing,
     judge,
     judge_stream,
+    key_that,
     open_shards,
     parents_of,
     read_whole,
     wait_for,
 )
 from support.kinesis import kinesis_client, wait_active
-from support.nodes import Cluster
 
 LONG = os.environ.get("LEVADA_LONG") == "1"
 SHARDS, WORKERS = 6, 3
@@ -31,7 +33,7 @@ QUIET_S = 30 if LONG else 2
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(3) as nodes:
+    with enforcing(3) as nodes:
         yield nodes
 
 
@@ -40,23 +42,41 @@ def application(cluster, tmp_path, request):
     """An application with its load; what it was when the test failed is shown."""
     line, mode = request.param
     with Balancer(cluster.nodes) as balancer:
-        made = Application(balancer.endpoint, tmp_path, line, mode)
+        made = Application(cluster, balancer.endpoint, tmp_path, line, mode)
         try:
             yield made
         finally:
             made.close()
 
 
+def permissions(stream, application):
+    """Source: "IAM permissions required for KCL consumer applications" in the guide of Kinesis Data Streams."""
+    stream = f"arn:aws:kinesis:us-east-1:{ACCOUNT}:stream/{stream}"
+    leases = f"arn:aws:dynamodb:us-east-1:{ACCOUNT}:table/{application}"
+    reads = "DescribeStream DescribeStreamSummary RegisterStreamConsumer GetRecords GetShardIterator ListShards"
+    keeps = "CreateTable DescribeTable Scan GetItem PutItem UpdateItem DeleteItem"
+    tables = [leases, f"{leases}-WorkerMetricStats", f"{leases}-CoordinatorState"]
+    return [
+        may(*(f"kinesis:{action}" for action in reads.split()), on=stream),
+        may("kinesis:SubscribeToShard", "kinesis:DescribeStreamConsumer", on=f"{stream}/consumer/*"),
+        may(*(f"dynamodb:{action}" for action in keeps.split()), on=tables),
+        may("dynamodb:UpdateTable", on=leases),
+        may("dynamodb:Query", on=f"{leases}/index/*"),
+        may("cloudwatch:PutMetricData"),
+    ]
+
+
 class Application:
     """A stream, its load, and workers."""
 
-    def __init__(self, endpoint, directory, line, mode):
+    def __init__(self, cluster, endpoint, directory, line, mode):
         self.endpoint, self.directory, self.mode = endpoint, directory, mode
         self.build = os.environ[f"LEVADA_BUILD_{line.upper()}"]
         self.stream = self.name = f"{line}-{mode}-{uuid.uuid4().hex[:8]}"
         self.kinesis = kinesis_client(endpoint, retries={"total_max_attempts": 8, "mode": "standard"})
         self.kinesis.create_stream(StreamName=self.stream, ShardCount=SHARDS)
         wait_active(self.kinesis, self.stream)
+        self.key = key_that(cluster.nodes[0], *permissions(self.stream, self.name))
         self.load = Load(endpoint, self.stream)
         self.load.start()
         self.workers = []
@@ -66,7 +86,7 @@ class Application:
         name = f"worker-{len(self.workers) + 1}"
         pace = "default" if LONG else "quick"
         words = (self.endpoint, self.stream, self.name, name, self.mode, pace)
-        self.workers.append(Worker(self.build, self.directory, *words))
+        self.workers.append(Worker(self.build, self.directory, *words, key=self.key))
         return self.workers[-1]
 
     def living(self):
@@ -172,6 +192,8 @@ def test_an_application_goes_on(application, cluster):
     for worker in living:
         worker.tell_to_end()
     assert all([worker.ends() for worker in living]), app.workers[-1].errors_tail()
+    said = (line for worker in app.workers for line in worker.errors_path.read_text(errors="replace").splitlines())
+    assert [line for line in said if "not authorized" in line] == []
     figures = judge(contents, shards, app.workers)
     mark("judged")
     print(f"\n{app.name}: {figures}, {app.load.retries} retries of the load; {', '.join(marks)}")

@@ -1,10 +1,13 @@
-//! The SDK's clients as both programs here make them.
-#![allow(dead_code, reason = "one of the programs makes one of them")]
+//! The SDK's clients as the programs and tests here make them.
+#![allow(dead_code, reason = "each user takes some of them")]
 
 use aws_sdk_kinesis::config::{Credentials, Region, SharedHttpClient};
 
-fn credentials() -> Credentials {
-    Credentials::new("test", "test", None, None, "test")
+/// The environment's key; an open node takes any.
+pub(crate) fn credentials() -> Credentials {
+    let read = |name| std::env::var(name).unwrap_or_else(|_| "test".to_owned());
+    let (key, secret) = (read("AWS_ACCESS_KEY_ID"), read("AWS_SECRET_ACCESS_KEY"));
+    Credentials::new(key, secret, None, None, "environment")
 }
 
 /// Plain HTTP; each client has connections of its own.

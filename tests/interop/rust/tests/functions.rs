@@ -35,7 +35,7 @@ fn ask(endpoint: &str, method: &str, path: &str, body: &str) -> (String, Value) 
 
 #[test]
 fn a_function_of_lambda_runtime() {
-    let endpoint = std::env::var("LEVADA_ENDPOINT").expect("LEVADA_ENDPOINT");
+    let endpoint = std::env::var("LEVADA_OPEN_ENDPOINT").expect("LEVADA_OPEN_ENDPOINT");
     let Ok(levada) = std::env::var("LEVADA_BIN") else {
         eprintln!("skipped: LEVADA_BIN names no program to run functions by");
         return;

@@ -1,10 +1,13 @@
 //! The AWS SDK for Rust, unmodified, and its topics against the node at LEVADA_ENDPOINT.
 
+#[path = "../library/clients.rs"]
+mod clients;
+
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use aws_sdk_sns::Client;
 use aws_sdk_sns::config::retry::RetryConfig;
-use aws_sdk_sns::config::{BehaviorVersion, Config, Credentials, Region};
+use aws_sdk_sns::config::{BehaviorVersion, Config, Region};
 use aws_sdk_sns::error::ProvideErrorMetadata;
 use aws_sdk_sns::primitives::Blob;
 use aws_sdk_sns::types::{MessageAttributeValue, PublishBatchRequestEntry, Tag};
@@ -17,7 +20,7 @@ fn clients() -> (Client, aws_sdk_sqs::Client) {
         .behavior_version(BehaviorVersion::latest())
         .endpoint_url(endpoint)
         .region(Region::new("us-east-1"))
-        .credentials_provider(Credentials::new("test", "test", None, None, "test"))
+        .credentials_provider(clients::credentials())
         .retry_config(RetryConfig::disabled())
         .http_client(aws_smithy_http_client::Builder::new().build_http())
         .build();
@@ -25,7 +28,7 @@ fn clients() -> (Client, aws_sdk_sqs::Client) {
         .behavior_version(BehaviorVersion::latest())
         .endpoint_url(endpoint)
         .region(Region::new("us-east-1"))
-        .credentials_provider(Credentials::new("test", "test", None, None, "test"))
+        .credentials_provider(clients::credentials())
         .http_client(aws_smithy_http_client::Builder::new().build_http())
         .build();
     (

@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 /** A function by AWS's runtime interface client for Java, unmodified, run by `levada functions run`. */
 class FunctionTest {
     private static final String CLIENT = "com.amazonaws.services.lambda.runtime.api.client.AWSLambda";
-    private static final String ENDPOINT = System.getenv("LEVADA_ENDPOINT");
+    private static final String ENDPOINT = System.getenv("LEVADA_OPEN_ENDPOINT");
 
     private final HttpClient http = HttpClient.newBuilder().version(HttpClient.Version.HTTP_1_1).build();
 

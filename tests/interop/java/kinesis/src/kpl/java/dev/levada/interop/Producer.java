@@ -10,8 +10,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
-import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
-import software.amazon.awssdk.auth.credentials.StaticCredentialsProvider;
+import software.amazon.awssdk.auth.credentials.EnvironmentVariableCredentialsProvider;
 import software.amazon.awssdk.regions.Region;
 import software.amazon.awssdk.services.kinesis.KinesisAsyncClient;
 import software.amazon.awssdk.services.kinesis.model.Record;
@@ -37,7 +36,7 @@ public final class Producer {
   public static void main(String[] args) throws Exception {
     String stream = args[2];
     int count = Integer.parseInt(args[3]);
-    var credentials = StaticCredentialsProvider.create(AwsBasicCredentials.create("test", "test"));
+    var credentials = EnvironmentVariableCredentialsProvider.create();
     long port = Long.parseLong(args[1]);
     var configuration =
         new KinesisProducerConfiguration()

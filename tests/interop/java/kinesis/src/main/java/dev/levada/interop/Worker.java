@@ -4,8 +4,7 @@ import java.lang.reflect.Method;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.util.concurrent.TimeUnit;
-import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
-import software.amazon.awssdk.auth.credentials.StaticCredentialsProvider;
+import software.amazon.awssdk.auth.credentials.EnvironmentVariableCredentialsProvider;
 import software.amazon.awssdk.regions.Region;
 import software.amazon.awssdk.services.cloudwatch.CloudWatchAsyncClient;
 import software.amazon.awssdk.services.dynamodb.DynamoDbAsyncClient;
@@ -46,7 +45,7 @@ public final class Worker {
     String application = args[2];
     String worker = args[3];
     boolean fanOut = args[4].equals("fanout");
-    var credentials = StaticCredentialsProvider.create(AwsBasicCredentials.create("test", "test"));
+    var credentials = EnvironmentVariableCredentialsProvider.create();
     KinesisAsyncClient kinesis =
         KinesisClientUtil.createKinesisAsyncClient(
             KinesisAsyncClient.builder()

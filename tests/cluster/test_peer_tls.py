@@ -2,9 +2,10 @@
 
 import socket
 import ssl
+import subprocess
 
 import pytest
-from support.aws import receive_all, sqs_client
+from support.aws import eventually, receive_all, sqs_client
 from support.nodes import Cluster
 from support.operate import levada
 
@@ -58,6 +59,46 @@ def test_only_nodes_are_let_in(certificates):
             plain.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0")
             # An alert of TLS at most, and the end.
             assert len(plain.recv(100)) < 9
+
+
+def openssl(directory, words):
+    subprocess.run(["openssl", *words.split()], cwd=directory, check=True, capture_output=True)
+
+
+def issue(directory, name, serial):
+    """A key and a certificate for a node, by the authority in the directory."""
+    (directory / "uses").write_text("subjectAltName=DNS:levada-peers\nextendedKeyUsage=serverAuth,clientAuth\n")
+    openssl(directory, f"req -newkey rsa:2048 -nodes -subj /CN={name} -keyout {name}.key -out asked.csr")
+    openssl(directory, f"x509 -req -in asked.csr -CA ca.pem -CAkey ca.key -set_serial {serial} -days 2 -extfile uses -out {name}.pem")
+
+
+def serial_shown(node, directory):
+    """That of the certificate at the port for nodes."""
+    context = ssl.create_default_context(cafile=directory / "ca.pem")
+    with socket.create_connection(("127.0.0.1", node.peer_port), timeout=10) as plain:
+        with context.wrap_socket(plain, server_hostname="levada-peers") as link:
+            return int(link.getpeercert()["serialNumber"], 16)
+
+
+def test_certificates_of_openssl_are_taken_and_renewed_without_a_restart(tmp_path):
+    uses = "-addext keyUsage=critical,keyCertSign"
+    openssl(tmp_path, f"req -x509 -newkey rsa:2048 -nodes -subj /CN=site -days 2 {uses} -keyout ca.key -out ca.pem")
+    cluster = Cluster(3)
+    for node in cluster.nodes:
+        issue(tmp_path, f"n{node.number}", serial=node.number)
+        speak_tls(node, tmp_path)
+    with cluster:
+        first, second, _ = cluster.nodes
+        assert serial_shown(first, tmp_path) == 1
+        issue(tmp_path, "n1", serial=11)
+        eventually(lambda: serial_shown(first, tmp_path) == 11, timeout_s=90)
+        # Its links are made anew, to the renewed certificate.
+        second.stop()
+        second.start()
+        cluster.wait_whole()
+        url = sqs_client(first.endpoint).create_queue(QueueName="renewed")["QueueUrl"]
+        sqs_client(first.endpoint).send_message(QueueUrl=url, MessageBody="x")
+        receive_all(sqs_client(second.endpoint), url, 1)
 
 
 def test_a_cluster_is_switched_over_while_it_is_in_use(certificates):

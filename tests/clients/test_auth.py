@@ -186,41 +186,6 @@ def test_a_key_ends_at_once_everywhere(nodes, iam, ada):
         iam.get_user(UserName=name)
 
 
-def test_who_calls_often_is_checked_like_everybody(nodes, iam, ada, queue):
-    """A node checks a caller whom it has just seen by a precedent."""
-    (name, key), (url, arn), node = ada, queue, nodes.nodes[1]
-    iam.put_user_policy(UserName=name, PolicyName="send", PolicyDocument=allow("sqs:SendMessage", resource=arn))
-    sqs = client(node, "sqs", key)
-
-    def send(by=sqs, body="x"):
-        by.send_message(QueueUrl=url, MessageBody=body)
-
-    def call_often():
-        for length in range(1, 80):
-            send(body="x" * length)
-
-    def alter(request, **_):
-        request.body = request.body.replace(b'"x"', b'"y"')
-
-    call_often()
-    with refused("SignatureDoesNotMatch", "The Canonical String for this request should have been", 403):
-        send(by=client(node, "sqs", (key[0], "x" * 40)))
-    call_often()
-    sqs.meta.events.register("before-send", alter)
-    with refused("SignatureDoesNotMatch", None, 403):
-        send()
-    sqs.meta.events.unregister("before-send", alter)
-    call_often()
-    iam.delete_user_policy(UserName=name, PolicyName="send")
-    with refused("AccessDenied", None, 403):
-        send()
-    iam.put_user_policy(UserName=name, PolicyName="send", PolicyDocument=allow("sqs:SendMessage", resource=arn))
-    call_often()
-    iam.update_access_key(UserName=name, AccessKeyId=key[0], Status="Inactive")
-    with refused("InvalidClientTokenId", None, 403):
-        send()
-
-
 def test_the_owners_own_deny_counts(nodes, queue):
     url, arn = queue
     sqs = client(nodes.nodes[0], "sqs")

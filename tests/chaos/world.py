@@ -136,7 +136,7 @@ class World(Cluster):
 
     def tidy(self):
         """Deletes the directories that damaged nodes set aside, and gives their paths."""
-        found = [path for node in self.nodes for path in node.disk.glob("data.damaged*")]
+        found = [path for node in self.nodes for path in node.data_dir.glob("damaged-*")]
         for path in found:
             shutil.rmtree(path)
         return found

@@ -22,6 +22,13 @@ PROGRAMS = {
     "rust": ("rust/tests/{}.rs", "endpoint"),
     "java": ("java/src/test/java/dev/levada/interop/{}Test.java", 'System.getenv("LEVADA_ENDPOINT")'),
 }
+# The key that the docs show, which an open node takes, and how the programs get theirs from the environment.
+KEYS = {
+    "js": ('credentials: { accessKeyId: "test", secretAccessKey: "test" },', ""),
+    "go": ('credentials.NewStaticCredentialsProvider("test", "test", "")', "key()"),
+    "rust": ('Credentials::new("test", "test", None, None, "test")', "clients::credentials()"),
+    "java": ('StaticCredentialsProvider.create(AwsBasicCredentials.create("test", "test"))', "EnvironmentVariableCredentialsProvider.create()"),
+}
 # As the README's table calls them, and where the table's line for them runs.
 SDKS = {"JavaScript v3": "js", "Java v2": "java", "Go v2": "go", "Rust": "rust"}
 
@@ -35,7 +42,7 @@ def runs(language, service, shown):
     program, endpoint = PROGRAMS[language]
     named = service.title() if language == "java" else service
     source = " ".join((ROOT / "tests/interop" / program.format(named)).read_text().split())
-    wanted = " ".join(shown.replace(ENDPOINT, endpoint).split())
+    wanted = " ".join(shown.replace(ENDPOINT, endpoint).replace(*KEYS[language]).split())
     assert wanted in source, wanted
 
 

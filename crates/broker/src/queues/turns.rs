@@ -13,7 +13,7 @@ use tokio::time::Instant;
 const TURN: Duration = Duration::from_millis(50);
 /// One in so many turns is a part's; the others are for those that this node leads.
 const ONE_IN: u64 = 4;
-/// 2^32 by the golden ratio. Its multiples spread evenly, whichever of them a consumer meets that polls at a fixed rate.
+/// 2^32 by the golden ratio. Its multiples spread evenly, and in the long run so do those that a consumer meets at a fixed rate of polls.
 const GOLDEN: u32 = 0x9e37_79b9;
 
 pub(super) struct Turns {
@@ -38,7 +38,8 @@ impl Turns {
         }
         let first = self.whose(parts.len()).map(|at| parts[at]);
         parts.rotate_left(self.receives.fetch_add(1, Ordering::Relaxed) % parts.len());
-        parts.sort_by_key(|part| (Some(*part) != first, distance(*part)));
+        // Each distance is asked once: leaders may change meanwhile, and a sort may panic if its order does.
+        parts.sort_by_cached_key(|part| (Some(*part) != first, distance(*part)));
     }
 
     /// Of so many parts the one whose turn it is now, if any.

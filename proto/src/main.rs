@@ -28,6 +28,9 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
     Config::new()
         .bytes(["."])
         .btree_map(["."])
+        // These are several times as large as the others, and every send would be moved about at their size.
+        .boxed(".levada.v1.Command.kind.catalog")
+        .boxed(".levada.v1.Outcome.kind.catalog")
         .out_dir(&engine)
         .compile_fds(read("command")?)?;
     tonic_prost_build::configure()

@@ -1199,7 +1199,7 @@ pub mod command {
         MoveOut(super::MoveOut),
         /// Partition 0 only.
         #[prost(message, tag = "12")]
-        Catalog(super::Catalog),
+        Catalog(::prost::alloc::boxed::Box<super::Catalog>),
         #[prost(message, tag = "13")]
         PutRecords(super::PutRecords),
         #[prost(message, tag = "14")]
@@ -1247,7 +1247,7 @@ pub mod outcome {
         #[prost(message, tag = "6")]
         Misconfigured(super::Misconfigured),
         #[prost(message, tag = "7")]
-        Catalog(super::CatalogOutcome),
+        Catalog(::prost::alloc::boxed::Box<super::CatalogOutcome>),
         #[prost(message, tag = "8")]
         MoveOut(super::MoveOutOutcome),
         #[prost(message, tag = "9")]

@@ -26,7 +26,9 @@ fn resident_bytes() -> usize {
 
 fn apply(partition: &mut Partition, kinds: impl Iterator<Item = catalog::Kind>) {
     let commands = kinds.map(|kind| Command {
-        kind: Some(command::Kind::Catalog(Catalog { kind: Some(kind) })),
+        kind: Some(command::Kind::Catalog(Box::new(Catalog {
+            kind: Some(kind),
+        }))),
     });
     let proposal = Proposal {
         commands: commands.collect(),

@@ -90,7 +90,7 @@ impl World {
     fn apply(&mut self, kind: catalog::Kind) -> Answer {
         self.at_ms += 1;
         let at = Timestamp::from_millis(self.at_ms);
-        let command = command::Kind::Catalog(proto::Catalog { kind: Some(kind) });
+        let command = command::Kind::Catalog(Box::new(proto::Catalog { kind: Some(kind) }));
         let outcome::Kind::Catalog(outcome) = self.node.one(at, command) else {
             panic!("not the catalog");
         };

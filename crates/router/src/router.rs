@@ -6,8 +6,7 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
 use levada_engine::proto::{
-    Catalog, CatalogOutcome, CatalogRefusal, Command, Outcome, catalog, catalog_outcome, command,
-    outcome,
+    Catalog, CatalogRefusal, Command, Outcome, catalog, catalog_outcome, command, outcome,
 };
 use levada_replica::{Group, Replicas};
 use levada_rpc::PeerState;
@@ -329,17 +328,19 @@ impl Router {
     /// Changes the catalog. When it returns, this node's copy has applied the change.
     #[boxed]
     pub async fn change(&self, kind: catalog::Kind) -> Change<catalog_outcome::Kind> {
-        let command = command::Kind::Catalog(Catalog { kind: Some(kind) });
+        let command = command::Kind::Catalog(Box::new(Catalog { kind: Some(kind) }));
         let (outcome, applied) = self.write(PartitionId::CATALOG, command).await?;
         let catalog = self.catalog().group();
         catalog.wait_applied(applied, REQUEST_TIMEOUT).await;
-        match outcome.kind {
-            Some(outcome::Kind::Catalog(CatalogOutcome {
-                kind: Some(catalog_outcome::Kind::Refusal(r)),
-            })) => Ok(Err(CatalogRefusal::try_from(r).unwrap_or_default())),
-            Some(outcome::Kind::Catalog(CatalogOutcome { kind: Some(kind) })) => Ok(Ok(kind)),
-            _ => Err(RouteError::Unavailable),
-        }
+        let Some(outcome::Kind::Catalog(outcome)) = outcome.kind else {
+            return Err(RouteError::Unavailable);
+        };
+        Ok(match outcome.kind.ok_or(RouteError::Unavailable)? {
+            catalog_outcome::Kind::Refusal(r) => {
+                Err(CatalogRefusal::try_from(r).unwrap_or_default())
+            }
+            kind => Ok(kind),
+        })
     }
 
     /// As [`Self::change`], for a change without a result.

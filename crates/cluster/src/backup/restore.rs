@@ -274,7 +274,9 @@ fn make_only_member(state: &mut Partition, fresh: &Fresh) {
         }));
     }
     let commands = changes.into_iter().map(|kind| Command {
-        kind: Some(command::Kind::Catalog(Catalog { kind: Some(kind) })),
+        kind: Some(command::Kind::Catalog(Box::new(Catalog {
+            kind: Some(kind),
+        }))),
     });
     let proposal = Proposal {
         commands: commands.collect(),

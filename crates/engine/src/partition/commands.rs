@@ -36,7 +36,7 @@ impl Partition {
             command::Kind::Deliver(c) => self.deliver(c, fx),
             command::Kind::Delivered(c) => Ok(self.delivered(&c, fx)),
             command::Kind::MoveOut(c) => self.move_out(c, fx),
-            command::Kind::Catalog(c) => self.apply_catalog(c, fx),
+            command::Kind::Catalog(c) => self.apply_catalog(*c, fx),
             command::Kind::PutRecords(c) => self.put_records(c, fx),
             command::Kind::ConfigureShard(c) => self.configure_shard(c.config, fx),
             command::Kind::ConfigureTable(c) => self.configure_table(c.config),
@@ -381,7 +381,8 @@ impl Partition {
         let Some(catalog) = &mut self.catalog else {
             return Err(Misconfigured::default());
         };
-        Ok(outcome::Kind::Catalog(catalog.apply(self.at, c, fx)))
+        let outcome = catalog.apply(self.at, c, fx);
+        Ok(outcome::Kind::Catalog(Box::new(outcome)))
     }
 }
 

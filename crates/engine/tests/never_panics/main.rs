@@ -372,7 +372,7 @@ fn command() -> BoxedStrategy<proto::Command> {
         3 => transfer(),
         3 => on_table(),
         4 => on_topic(),
-        3 => prop::option::of(on_catalog()).prop_map(|kind| command::Kind::Catalog(proto::Catalog { kind })),
+        3 => prop::option::of(on_catalog()).prop_map(|kind| command::Kind::Catalog(Box::new(proto::Catalog { kind }))),
         1 => Just(command::Kind::Tick(proto::Tick {})),
         1 => small().prop_map(|format| command::Kind::RaiseFormat(proto::RaiseFormat { format })),
     ];

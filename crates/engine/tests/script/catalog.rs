@@ -86,11 +86,11 @@ impl Script {
             _ => return self.ask_catalog(words),
         };
         let command = proto::Catalog { kind: Some(kind) };
-        let (outcome, effects) = self.apply(0, command::Kind::Catalog(command));
+        let (outcome, effects) = self.apply(0, command::Kind::Catalog(Box::new(command)));
         let outcome::Kind::Catalog(outcome) = outcome else {
             panic!("{outcome:?}")
         };
-        let mut lines = show(outcome);
+        let mut lines = show(*outcome);
         lines.extend(effects);
         lines
     }

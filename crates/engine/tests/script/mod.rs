@@ -360,7 +360,7 @@ fn show(outcome: outcome::Kind) -> Vec<String> {
                 m.queue, m.have_version
             )]
         }
-        outcome::Kind::Catalog(outcome) => catalog::show(outcome),
+        outcome::Kind::Catalog(outcome) => catalog::show(*outcome),
         outcome::Kind::WriteItems(done) => table::show_write(&done),
         outcome::Kind::Publish(published) => topic::show_published(&published),
         outcome::Kind::Replay(replay) => vec![topic::show_replay(&replay)],

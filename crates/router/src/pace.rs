@@ -4,6 +4,9 @@
 //! Most callers send again as soon as they are answered. Without a wait they fall into two groups that take turns, and
 //! each waits for the other's commit before its own. So a proposal waits for the callers of the last one. Where they
 //! do not come back, that costs the others half a commit at most. A caller who is alone never waits.
+//!
+//! Callers go in step if nobody asked while their proposal was in flight. On a busy machine they come back late and in bursts, and
+//! those that missed the next proposal would wait for its whole commit. So the first of them waits as long for the others.
 
 use std::time::Duration;
 
@@ -13,6 +16,8 @@ use tokio::time::Instant;
 pub(crate) const GATHER: Duration = Duration::from_millis(1);
 /// Callers are waited for half as long as their commit took, but not longer than this: it may have seen an election.
 const GATHER_MAX: Duration = Duration::from_millis(10);
+/// Fewer callers are in step by chance.
+const IN_STEP_CALLERS_MIN: usize = 4;
 /// On a single-node cluster so many proposals overlap: while one is written, the callers of the other are answered and
 /// send again. Where an entry must reach other nodes, two entries cost more than the waiting.
 pub(crate) const OVERLAPPING_MAX: usize = 2;
@@ -30,6 +35,15 @@ pub(crate) struct Wait {
     pub(crate) until: Instant,
 }
 
+/// Callers that were answered while nobody else waited.
+#[derive(Clone, Copy)]
+struct InStep {
+    /// Who asks later is not taken for the first of them.
+    back_by: Instant,
+    /// How long the first waits for the others.
+    patience: Duration,
+}
+
 #[derive(Default)]
 pub(crate) struct Pace {
     /// Commands of the last proposal.
@@ -40,6 +54,7 @@ pub(crate) struct Pace {
     quickest: Duration,
     /// For the callers that were answered last.
     expected: Option<Wait>,
+    in_step: Option<InStep>,
 }
 
 impl Pace {
@@ -59,20 +74,28 @@ impl Pace {
 
     /// Notes that callers were answered just now, while commands of others wait and none is in flight.
     pub(crate) fn answered(&mut self, answered: usize, waiting: usize, took: Duration) {
+        let now = Instant::now();
         self.expected = Some(Wait {
             commands: answered + waiting,
-            until: Instant::now() + (took / 2).clamp(GATHER, GATHER_MAX),
+            until: now + (took / 2).clamp(GATHER, GATHER_MAX),
+        });
+        self.in_step = (waiting == 0 && answered >= IN_STEP_CALLERS_MIN).then(|| InStep {
+            back_by: now + (2 * took).clamp(2 * GATHER, GATHER_MAX),
+            patience: took.min(GATHER_MAX),
         });
     }
 
     /// What the next proposal waits for, now that it has its first command.
     pub(crate) fn wait(&self, overlap: bool) -> Wait {
-        let commands = match self.expected {
-            _ if overlap => self.callers.div_ceil(OVERLAPPING_MAX),
-            Some(expected) => return expected,
-            None => self.last_count,
+        let now = Instant::now();
+        let (commands, until) = match self.expected {
+            _ if overlap => (self.callers.div_ceil(OVERLAPPING_MAX), now + GATHER),
+            Some(Wait { commands, until }) => match self.in_step {
+                Some(step) if now < step.back_by => (commands, until.max(now + step.patience)),
+                _ => (commands, until),
+            },
+            None => (self.last_count, now + GATHER),
         };
-        let until = Instant::now() + GATHER;
         Wait { commands, until }
     }
 
@@ -112,8 +135,22 @@ mod tests {
     async fn nobody_waits_for_callers_that_were_answered_long_ago() {
         let mut pace = Pace::default();
         pace.answered(10, 0, COMMIT);
-        tokio::time::advance(COMMIT).await;
+        tokio::time::advance(GATHER_MAX).await;
         assert_eq!(waits(&pace).1, Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_of_callers_in_step_waits_one_commit_for_the_others() {
+        for (answered, waiting, wait) in [
+            (IN_STEP_CALLERS_MIN, 0, COMMIT),
+            (IN_STEP_CALLERS_MIN - 1, 0, Duration::ZERO),
+            (20, 1, Duration::ZERO),
+        ] {
+            let mut pace = Pace::default();
+            pace.answered(answered, waiting, COMMIT);
+            tokio::time::advance(COMMIT).await;
+            assert_eq!(waits(&pace), (answered + waiting, wait));
+        }
     }
 
     #[test]

@@ -18,6 +18,8 @@ const NODES: usize = 3;
 const QUEUE: &str = "bench";
 /// A cluster that takes longer than this to be one is not waited for.
 const READY_MAX: Duration = Duration::from_secs(90);
+/// NATS may never answer a request that came while it elected.
+const ATTEMPT_MAX: Duration = Duration::from_secs(15);
 const COOKIE: &str = "levada-bench";
 
 /// A broker that is no Levada, and how it is spoken to.
@@ -106,7 +108,8 @@ fn beside(bench: &mut Bench, ours: &Report, theirs: Report, target: Option<f64>)
 async fn ready(peer: &Peer, plan: &Plan) -> Result<(), String> {
     let begun = Instant::now();
     loop {
-        match peers::create(peer.protocol, plan).await {
+        let attempt = tokio::time::timeout(ATTEMPT_MAX, peers::create(peer.protocol, plan)).await;
+        match attempt.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())) {
             Ok(()) => return Ok(()),
             Err(error) if begun.elapsed() > READY_MAX => {
                 return Err(format!("{}: {error}", peer.name));

@@ -10,6 +10,7 @@ mod bench;
 mod certs;
 mod client;
 mod cluster;
+mod cores;
 mod doctor;
 mod functions;
 mod iam;
@@ -29,11 +30,11 @@ mod words;
 mod xml;
 
 use std::io::Write as _;
-use std::num::NonZeroUsize;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
+use tokio::runtime::Builder;
 
 /// The buffers of log and blocks live for seconds and are allocated again and again: jemalloc keeps their pages. A Mac, where
 /// people develop, has its own allocator.
@@ -178,18 +179,14 @@ fn main() -> ExitCode {
 
 /// Runs a command on a runtime of its own.
 fn run<T, E: From<std::io::Error>>(command: impl Future<Output = Result<T, E>>) -> Result<T, E> {
-    run_with(None, command)
+    run_with(Builder::new_multi_thread(), command)
 }
 
-/// The same with so many worker threads, instead of one for each core.
+/// The same on a runtime that the caller has set up.
 fn run_with<T, E: From<std::io::Error>>(
-    threads: Option<NonZeroUsize>,
+    mut builder: Builder,
     command: impl Future<Output = Result<T, E>>,
 ) -> Result<T, E> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if let Some(threads) = threads {
-        builder.worker_threads(threads.get());
-    }
     let runtime = builder.enable_all().build()?;
     let outcome = runtime.block_on(command);
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_MAX);

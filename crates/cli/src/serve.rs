@@ -1,16 +1,13 @@
 //! `levada serve`: its options, and the node's process.
 
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::thread::available_parallelism;
 
 use clap::Args;
-use levada_server::doctor::is_this_machine;
 use levada_server::{Config, Ending, Spoken};
 
 use crate::master_keys::master_keys;
-use crate::{failed, run_with};
+use crate::{cores, failed, run_with};
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -102,48 +99,11 @@ pub(crate) fn run(options: Options) -> ExitCode {
         Ok(keys) => keys,
         Err(e) => return failed(e),
     };
-    let members = config
-        .peers
-        .as_ref()
-        .map_or(&[][..], |peers| &peers.members);
-    // tokio reads that variable itself.
-    let threads = available_parallelism()
-        .ok()
-        .filter(|_| variable("TOKIO_WORKER_THREADS").is_none())
-        .map(|cores| share_of(cores, members));
-    match run_with(threads, levada_server::serve(config, keys)) {
+    let runtime = cores::runtime(config.peers.as_ref());
+    match run_with(runtime, levada_server::serve(config, keys)) {
         Ok(Ending::Graceful) => ExitCode::SUCCESS,
         // Ends without waiting for tasks: everything acknowledged is on disk.
         Ok(Ending::Forced) => std::process::exit(1),
         Err(e) => failed(e),
-    }
-}
-
-/// This node's share of the cores. Members on the loopback run on this machine, and more threads than cores only wake
-/// and displace each other.
-fn share_of(cores: NonZeroUsize, members: &[String]) -> NonZeroUsize {
-    let here = members.iter().filter(|member| is_this_machine(member));
-    let here = NonZeroUsize::new(here.count());
-    here.map_or(cores, |here| cores.div_ceil(here))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nodes_on_one_machine_share_its_cores() {
-        let here = ["127.0.0.1:1", "[::1]:2", "localhost:3"];
-        let apart = ["10.0.0.1:1", "levada-1.levada:1", "localhost.example:1"];
-        for (cores, members, share) in [
-            (2, &here[..], 1),
-            (8, &here, 3),
-            (8, &apart, 8),
-            (8, &[], 8),
-        ] {
-            let members: Vec<String> = members.iter().map(|&member| member.into()).collect();
-            let cores = NonZeroUsize::new(cores).unwrap();
-            assert_eq!(share_of(cores, &members).get(), share, "{members:?}");
-        }
     }
 }

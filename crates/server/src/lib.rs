@@ -34,7 +34,7 @@ mod transports;
 mod views;
 
 pub use certs::{CertsError, create as create_certificates};
-pub use config::{Config, ConfigError, PEER_NAME_DEFAULT, Spoken};
+pub use config::{Config, ConfigError, PEER_NAME_DEFAULT, Peers, Spoken};
 pub use logs::{start_logs, warn_of_unknown_variables};
 pub use peer_tls::PeerTlsError;
 pub use serve::{Ending, ListenError, ServeError, serve};

@@ -1,6 +1,6 @@
 //! The cores of a node: how many workers its runtime has, and where they run (ADR 51).
 //!
-//! On a busy machine with few cores Linux wakes a thread where its waker runs, without looking for an idle core. Workers that wake each
+//! On a busy machine with few cores Linux wakes a thread where its waker runs, even while another core is idle. Workers that wake each
 //! other then queue on one core while another waits for the disk. So a busy worker keeps to a core of its own. One with little to do,
 //! or whose core is never idle, runs wherever the kernel puts it.
 

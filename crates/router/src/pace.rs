@@ -3,10 +3,10 @@
 //!
 //! Most callers send again as soon as they are answered. Without a wait they fall into two groups that take turns, and
 //! each waits for the other's commit before its own. So a proposal waits for the callers of the last one. Where they
-//! do not come back, that costs the others half a commit at most. A caller who is alone never waits.
+//! do not come back, that costs the others half a commit. A caller who is alone never waits.
 //!
 //! Callers go in step if nobody asked while their proposal was in flight. On a busy machine they come back late and in bursts, and
-//! those that missed the next proposal would wait for its whole commit. So the first of them waits as long for the others.
+//! those that missed the next proposal would wait for its whole commit. So the first of them waits a whole commit for the others.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 /// The shortest wait: the runtime's timers count in milliseconds.
 pub(crate) const GATHER: Duration = Duration::from_millis(1);
-/// Callers are waited for half as long as their commit took, but not longer than this: it may have seen an election.
+/// The longest wait, however long the last commit took: it may have seen an election.
 const GATHER_MAX: Duration = Duration::from_millis(10);
 /// Fewer callers are in step by chance.
 const IN_STEP_CALLERS_MIN: usize = 4;
@@ -35,13 +35,28 @@ pub(crate) struct Wait {
     pub(crate) until: Instant,
 }
 
-/// Callers that were answered while nobody else waited.
+/// The callers of the last proposal, who are expected back.
 #[derive(Clone, Copy)]
-struct InStep {
-    /// Who asks later is not taken for the first of them.
-    back_by: Instant,
-    /// How long the first waits for the others.
-    patience: Duration,
+struct Expected {
+    /// Theirs, and those that waited when they were answered.
+    commands: usize,
+    answered_at: Instant,
+    took: Duration,
+    is_in_step: bool,
+}
+
+impl Expected {
+    /// What a proposal waits for that gets its first command `now`.
+    fn wait(self, now: Instant) -> Wait {
+        let mut until = self.answered_at + (self.took / 2).clamp(GATHER, GATHER_MAX);
+        // Who asks later is not taken for the first of them.
+        let back_by = self.answered_at + (2 * self.took).clamp(2 * GATHER, GATHER_MAX);
+        if self.is_in_step && now < back_by {
+            until = until.max(now + self.took.min(GATHER_MAX));
+        }
+        let commands = self.commands;
+        Wait { commands, until }
+    }
 }
 
 #[derive(Default)]
@@ -52,9 +67,7 @@ pub(crate) struct Pace {
     callers: usize,
     /// Estimate of the quickest commit.
     quickest: Duration,
-    /// For the callers that were answered last.
-    expected: Option<Wait>,
-    in_step: Option<InStep>,
+    expected: Option<Expected>,
 }
 
 impl Pace {
@@ -74,28 +87,23 @@ impl Pace {
 
     /// Notes that callers were answered just now, while commands of others wait and none is in flight.
     pub(crate) fn answered(&mut self, answered: usize, waiting: usize, took: Duration) {
-        let now = Instant::now();
-        self.expected = Some(Wait {
+        self.expected = Some(Expected {
             commands: answered + waiting,
-            until: now + (took / 2).clamp(GATHER, GATHER_MAX),
-        });
-        self.in_step = (waiting == 0 && answered >= IN_STEP_CALLERS_MIN).then(|| InStep {
-            back_by: now + (2 * took).clamp(2 * GATHER, GATHER_MAX),
-            patience: took.min(GATHER_MAX),
+            answered_at: Instant::now(),
+            took,
+            is_in_step: waiting == 0 && answered >= IN_STEP_CALLERS_MIN,
         });
     }
 
     /// What the next proposal waits for, now that it has its first command.
     pub(crate) fn wait(&self, overlap: bool) -> Wait {
         let now = Instant::now();
-        let (commands, until) = match self.expected {
-            _ if overlap => (self.callers.div_ceil(OVERLAPPING_MAX), now + GATHER),
-            Some(Wait { commands, until }) => match self.in_step {
-                Some(step) if now < step.back_by => (commands, until.max(now + step.patience)),
-                _ => (commands, until),
-            },
-            None => (self.last_count, now + GATHER),
+        let commands = match self.expected {
+            _ if overlap => self.callers.div_ceil(OVERLAPPING_MAX),
+            Some(expected) => return expected.wait(now),
+            None => self.last_count,
         };
+        let until = now + GATHER;
         Wait { commands, until }
     }
 

@@ -220,14 +220,16 @@ async fn what_strangers_have_sent_is_text() {
 
 #[tokio::test]
 async fn what_nobody_answers_is_shown_as_it_was() {
+    // With its commas: every page has the time, in which any bare digits come up.
+    const WAITING: &str = "7,654,321";
     let (console, documents) = (Console::new(false), Fixed::new());
     documents.put(
         "queues/show",
-        json!({ "name": "orders", "waiting": 77, "in_flight": 0, "delayed": 0 }),
+        json!({ "name": "orders", "waiting": 7_654_321, "in_flight": 0, "delayed": 0 }),
     );
     documents.put("queues/peek", json!({ "messages": [] }));
     let (_, before) = page(&console, &documents, "/queues/orders").await;
-    assert!(before.contains("77") && !before.contains("Not everything here is new"));
+    assert!(before.contains(WAITING) && !before.contains("Not everything here is new"));
     documents.refuse("queues/show", 503, "no leader answers");
     let (status, after) = page(&console, &documents, "/queues/orders").await;
     assert_eq!(status, 200);
@@ -237,13 +239,13 @@ async fn what_nobody_answers_is_shown_as_it_was() {
             "Not everything here is new",
             "UTC",
             "no leader answers",
-            "77",
+            WAITING,
         ],
     );
     // Who may not look is not shown what was seen before.
     documents.refuse("queues/show", 403, "not allowed");
     let (status, refused) = page(&console, &documents, "/queues/orders").await;
-    assert!(status == 403 && !refused.contains("77"), "{refused}");
+    assert!(status == 403 && !refused.contains(WAITING), "{refused}");
 }
 
 #[tokio::test]

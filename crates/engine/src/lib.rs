@@ -10,10 +10,10 @@
 
 pub mod catalog;
 mod command_context;
-mod command_size;
 mod compatibility;
 pub mod config;
 mod effects;
+mod encoded_command;
 mod fifo;
 mod format;
 mod log;
@@ -30,10 +30,10 @@ mod view;
 mod wanted;
 
 pub use catalog::{Catalog, Subscription, SubscriptionCounts, Value};
-pub use command_size::size_of;
 pub use compatibility::{NotKnown, read_proposal};
 pub use config::{config_of, replaced_shards, shard_config_of, table_config_of, topic_config_of};
 pub use effects::{BlockRef, Effects, SealedBlock};
+pub use encoded_command::EncodedCommand;
 pub use format::FORMAT;
 pub use partition::Partition;
 pub use snapshot::RestoreError;

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _};
-use levada_engine::proto::{self, Command, Outcome};
-use prost::Message as _;
+use levada_engine::EncodedCommand;
+use levada_engine::proto::{self, Outcome};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -34,10 +34,9 @@ const BULK_IN_FLIGHT_MAX: usize = 3;
 
 /// A command and where its outcome goes.
 struct Job {
-    command: Command,
+    command: EncodedCommand,
     /// Not zero: the command only claims from this queue.
     claims_from: u64,
-    bytes: usize,
     deadline: Instant,
     reply: oneshot::Sender<Result<(Outcome, u64), RouteError>>,
 }
@@ -61,16 +60,14 @@ impl Lane {
     /// to see its effect.
     pub(crate) async fn submit(
         &self,
-        command: Command,
+        command: EncodedCommand,
         claims_from: u64,
         timeout: Duration,
     ) -> Result<(Outcome, u64), RouteError> {
         let (reply, answer) = oneshot::channel();
-        let bytes = levada_engine::size_of(&command);
         let job = Job {
             command,
             claims_from,
-            bytes,
             deadline: Instant::now() + timeout,
             reply,
         };
@@ -92,7 +89,7 @@ impl Flight {
     fn of(jobs: &[Job]) -> Self {
         Self {
             commands: jobs.len(),
-            bytes: jobs.iter().map(|job| job.bytes).sum(),
+            bytes: jobs.iter().map(|job| job.command.size()).sum(),
             sent: Instant::now(),
         }
     }
@@ -210,11 +207,11 @@ fn split(jobs: Vec<Job>) -> Vec<Vec<Job>> {
     let mut part = Vec::with_capacity(jobs.len());
     let mut bytes = 0;
     for job in jobs {
-        if bytes + job.bytes > PROPOSAL_BYTES_MAX && !part.is_empty() {
+        if bytes + job.command.size() > PROPOSAL_BYTES_MAX && !part.is_empty() {
             parts.push(std::mem::take(&mut part));
             bytes = 0;
         }
-        bytes += job.bytes;
+        bytes += job.command.size();
         part.push(job);
     }
     parts.push(part);
@@ -247,10 +244,10 @@ fn propose(
         origin: numbers.origin,
         sequence,
         answered_through,
-        commands,
+        commands: Vec::new(),
     };
     let encoded = EncodedProposal {
-        proposal: proposal.encode_to_vec().into(),
+        proposal: EncodedCommand::join(&commands, &proposal),
         claims_from: if only_claims {
             claims_from.into_iter().collect()
         } else {
@@ -302,12 +299,20 @@ mod tests {
     use super::*;
     use crate::pace::GATHER;
 
+    /// One with a payload of so many bytes.
     fn job(bytes: usize) -> Job {
         let (reply, _) = oneshot::channel();
+        let message = proto::NewMessage {
+            payload: vec![0; bytes].into(),
+            ..proto::NewMessage::default()
+        };
+        let send = proto::Send {
+            messages: vec![message],
+            ..proto::Send::default()
+        };
         Job {
-            command: Command::default(),
+            command: proto::command::Kind::Send(send).into(),
             claims_from: 0,
-            bytes,
             deadline: Instant::now(),
             reply,
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use levada_engine::EncodedCommand;
 use levada_engine::proto::{Command, Outcome, Proposal, Tick, command};
 use levada_replica::Group;
 use levada_types::{NodeId, PartitionId, QueueId, boxed};
@@ -147,7 +148,7 @@ impl Route {
     #[boxed]
     pub async fn claim(
         &self,
-        command: Command,
+        command: EncodedCommand,
         queue: u64,
         timeout: Duration,
     ) -> Result<(Outcome, u64), RouteError> {
@@ -207,9 +208,7 @@ impl Route {
 
     /// Has the partition apply what is due by now, such as visibility timeouts, if its leader answers in time.
     pub(crate) async fn tick(&self) {
-        let tick = Command {
-            kind: Some(command::Kind::Tick(Tick {})),
-        };
+        let tick = command::Kind::Tick(Tick {}).into();
         // What is due stays due, and the next tick does it.
         let _ = self.writes.submit(tick, 0, TICK_TIMEOUT).await;
     }

@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    Catalog, CatalogRefusal, Command, Outcome, catalog, catalog_outcome, command, outcome,
+    Catalog, CatalogRefusal, Outcome, catalog, catalog_outcome, command, outcome,
 };
 use levada_replica::{Group, Replicas};
 use levada_rpc::PeerState;
@@ -312,17 +314,22 @@ impl Router {
     }
 
     /// Has a command applied by a partition.
-    #[boxed]
-    pub async fn write(
+    pub fn write(
         &self,
         partition: PartitionId,
-        kind: command::Kind,
+        command: impl Into<EncodedCommand>,
+    ) -> BoxFuture<'_, Result<(Outcome, u64), RouteError>> {
+        self.write_encoded(partition, command.into())
+    }
+
+    #[boxed]
+    async fn write_encoded(
+        &self,
+        partition: PartitionId,
+        command: EncodedCommand,
     ) -> Result<(Outcome, u64), RouteError> {
         let route = self.route(partition).ok_or(RouteError::Unavailable)?;
-        route
-            .writes
-            .submit(Command { kind: Some(kind) }, 0, REQUEST_TIMEOUT)
-            .await
+        route.writes.submit(command, 0, REQUEST_TIMEOUT).await
     }
 
     /// Changes the catalog. When it returns, this node's copy has applied the change.

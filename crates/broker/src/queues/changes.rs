@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use levada_engine::EncodedCommand;
 use levada_engine::proto::{
     self, CatalogRefusal, CreateQueue, DeleteQueue, MoveTaskRow, NotePurge, QueueRow,
     SetQueueAttributes, StartMoveTask, TagQueue, UntagQueue, UpdateMoveTask, catalog,
@@ -248,8 +249,9 @@ impl Broker {
         partition: PartitionId,
         kind: command::Kind,
     ) -> Result<outcome::Kind, RouteError> {
+        let command = EncodedCommand::from(kind);
         for _ in 0..3 {
-            let (answer, _) = self.router.write(partition, kind.clone()).await?;
+            let (answer, _) = self.router.write(partition, command.clone()).await?;
             match answer.kind {
                 Some(outcome::Kind::Misconfigured(_)) => queue.bring_up(self, partition).await?,
                 Some(kind) => return Ok(kind),

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    self, Command, DeleteResult, NewMessage, ReceiptRef, Receive, ReceiveOutcome, Record, Send,
-    Sent, VisibilityResult, command, outcome,
+    self, DeleteResult, NewMessage, ReceiptRef, Receive, ReceiveOutcome, Record, Send, Sent,
+    VisibilityResult, command, outcome,
 };
 use levada_router::{REQUEST_TIMEOUT, Route, RouteError};
 use levada_types::{PartitionId, QueueId, Receipt, Timestamp, boxed};
@@ -238,9 +239,7 @@ impl Broker {
                 .map(|a| Bytes::copy_from_slice(&a))
                 .unwrap_or_default(),
         };
-        let command = Command {
-            kind: Some(command::Kind::Receive(receive)),
-        };
+        let command = EncodedCommand::from(command::Kind::Receive(receive));
         // A repeated attempt is answered with messages in flight, so it is proposed even when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
             0

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use levada_engine::EncodedCommand;
 use levada_engine::proto::{WriteItems, WriteItemsOutcome, command, item_write, outcome};
 use levada_router::RouteError;
 use levada_types::boxed;
@@ -28,9 +29,9 @@ impl Broker {
         if writes.writes.iter().any(|write| puts(&write.action)) {
             self.router.refuse_when_full()?;
         }
+        let command = EncodedCommand::from(command::Kind::WriteItems(writes));
         for _ in 0..ATTEMPTS_MAX {
-            let kind = command::Kind::WriteItems(writes.clone());
-            let (answer, _) = self.router.write(partition, kind).await?;
+            let (answer, _) = self.router.write(partition, command.clone()).await?;
             match answer.kind {
                 Some(outcome::Kind::WriteItems(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(m)) => {

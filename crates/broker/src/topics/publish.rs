@@ -8,7 +8,7 @@ use levada_engine::proto::{
     self, Misconfigured, Publish, PublishOutcome, PublishStatus, Published, PublishedMessage,
     command, outcome,
 };
-use levada_engine::topic_config_of;
+use levada_engine::{EncodedCommand, topic_config_of};
 use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{NodeId, PartitionId, boxed};
 use thiserror::Error;
@@ -149,13 +149,14 @@ impl Broker {
         part: PartitionId,
         publish: Publish,
     ) -> Result<PublishOutcome, RouteError> {
+        let topic = publish.topic;
+        let command = EncodedCommand::from(command::Kind::Publish(publish));
         for _ in 0..ATTEMPTS_MAX {
-            let kind = command::Kind::Publish(publish.clone());
-            let (answer, _) = self.router.write(part, kind).await?;
+            let (answer, _) = self.router.write(part, command.clone()).await?;
             match answer.kind {
                 Some(outcome::Kind::Publish(done)) => return Ok(done),
                 Some(outcome::Kind::Misconfigured(Misconfigured { dropped: false, .. })) => {
-                    self.bring_up_topic(publish.topic, part).await?;
+                    self.bring_up_topic(topic, part).await?;
                 }
                 Some(outcome::Kind::Misconfigured(_)) => return Err(RouteError::NoSuchTopic),
                 _ => break,

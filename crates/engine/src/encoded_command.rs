@@ -1,0 +1,72 @@
+//! A command in the form that it has in a proposal.
+//!
+//! Whoever makes a command encodes it, while its payloads are in that core's cache. A lane only joins the bytes, and a caller
+//! that may have to send it again keeps them and no copy of the command.
+
+use bytes::Bytes;
+use prost::Message as _;
+
+use crate::proto::{Command, Proposal, command};
+
+/// The number of `commands` in [`Proposal`], where it is the last field.
+const COMMANDS_FIELD: u32 = 4;
+
+/// One command, encoded. Clones share the bytes.
+#[derive(Clone, Debug)]
+pub struct EncodedCommand(Bytes);
+
+impl From<command::Kind> for EncodedCommand {
+    fn from(kind: command::Kind) -> Self {
+        let command = Command { kind: Some(kind) };
+        let size = prost::encoding::message::encoded_len(COMMANDS_FIELD, &command);
+        let mut bytes = Vec::with_capacity(size);
+        prost::encoding::message::encode(COMMANDS_FIELD, &command, &mut bytes);
+        Self(bytes.into())
+    }
+}
+
+impl EncodedCommand {
+    /// The bytes that it takes in a proposal.
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Encodes `proposal` with `commands` behind those that it has.
+    pub fn join(commands: &[Self], proposal: &Proposal) -> Bytes {
+        let size = proposal.encoded_len() + commands.iter().map(Self::size).sum::<usize>();
+        let mut bytes = Vec::with_capacity(size);
+        proposal.encode_raw(&mut bytes);
+        for command in commands {
+            bytes.extend_from_slice(&command.0);
+        }
+        bytes.into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::{NewMessage, Send, Tick};
+
+    #[test]
+    fn joined_commands_are_the_bytes_of_a_proposal_that_has_them() {
+        let messages = [0, 100, 20_000].map(|bytes| NewMessage {
+            payload: vec![7; bytes].into(),
+            ..NewMessage::default()
+        });
+        let send = Send {
+            messages: messages.into(),
+            ..Send::default()
+        };
+        let kinds = [command::Kind::Tick(Tick {}), command::Kind::Send(send)];
+        let mut proposal = Proposal {
+            origin: u64::MAX,
+            sequence: 300,
+            answered_through: 299,
+            commands: Vec::new(),
+        };
+        let joined = EncodedCommand::join(&kinds.clone().map(Into::into), &proposal);
+        proposal.commands = kinds.map(|kind| Command { kind: Some(kind) }).into();
+        assert_eq!(joined, proposal.encode_to_vec());
+    }
+}

@@ -78,14 +78,20 @@ impl Broker {
 
     /// Counts a sample of a queue, a topic or a stream, by its number.
     pub fn count(&self, counted: Counted, of: u64, value: usize) {
+        self.count_each(counted, of, [value]);
+    }
+
+    /// As [`Self::count`], for several samples.
+    pub fn count_each(&self, counted: Counted, of: u64, values: impl IntoIterator<Item = usize>) {
+        let values = values.into_iter().map(|value| value as u64);
         let counts = &self.state.counts;
-        counts.add(counted, CountedOf::Number(of), value as u64);
+        counts.add(counted, CountedOf::Number(of), values);
     }
 
     /// Counts a sample of something that has no number.
     pub fn count_at(&self, counted: Counted, place: &impl ToString, value: u64) {
         let counts = &self.state.counts;
-        counts.add(counted, CountedOf::Place(place.to_string()), value);
+        counts.add(counted, CountedOf::Place(place.to_string()), [value]);
     }
 
     /// Takes out what was counted since it was last taken.

@@ -92,6 +92,26 @@ pub struct Samples {
     pub greatest: u64,
 }
 
+impl Samples {
+    const fn of(value: u64) -> Self {
+        Self {
+            count: 1,
+            sum: value,
+            least: value,
+            greatest: value,
+        }
+    }
+
+    fn and(self, more: Self) -> Self {
+        Self {
+            count: self.count + more.count,
+            sum: self.sum.saturating_add(more.sum),
+            least: self.least.min(more.least),
+            greatest: self.greatest.max(more.greatest),
+        }
+    }
+}
+
 type Table = HashMap<(Counted, CountedOf), Samples>;
 
 /// What a node has counted.
@@ -99,7 +119,15 @@ type Table = HashMap<(Counted, CountedOf), Samples>;
 pub(crate) struct Counts([Mutex<Table>; TABLES]);
 
 impl Counts {
-    pub(crate) fn add(&self, counted: Counted, of: CountedOf, value: u64) {
+    pub(crate) fn add(
+        &self,
+        counted: Counted,
+        of: CountedOf,
+        values: impl IntoIterator<Item = u64>,
+    ) {
+        let Some(more) = values.into_iter().map(Samples::of).reduce(Samples::and) else {
+            return;
+        };
         let place = match &of {
             CountedOf::Number(number) => usize::try_from(*number).unwrap_or(0),
             CountedOf::Place(place) => place.len(),
@@ -107,17 +135,10 @@ impl Counts {
         let mut table = self.0[place % TABLES]
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        let first = Samples {
-            count: 0,
-            sum: 0,
-            least: value,
-            greatest: value,
-        };
-        let samples = table.entry((counted, of)).or_insert(first);
-        samples.count += 1;
-        samples.sum = samples.sum.saturating_add(value);
-        samples.least = samples.least.min(value);
-        samples.greatest = samples.greatest.max(value);
+        table
+            .entry((counted, of))
+            .and_modify(|samples| *samples = samples.and(more))
+            .or_insert(more);
     }
 
     pub(crate) fn take(&self) -> Vec<((Counted, CountedOf), Samples)> {
@@ -136,10 +157,11 @@ mod tests {
     #[test]
     fn samples_are_summed_up_until_they_are_taken() {
         let counts = Counts::default();
-        for value in [5, 2, 9] {
-            counts.add(Counted::SentBytes, CountedOf::Number(7), value);
+        for values in [vec![5, 2], vec![], vec![9]] {
+            counts.add(Counted::SentBytes, CountedOf::Number(7), values);
         }
-        counts.add(Counted::SentBytes, CountedOf::Number(23), 1);
+        counts.add(Counted::SentBytes, CountedOf::Number(23), [1]);
+        counts.add(Counted::SentBytes, CountedOf::Number(24), []);
         let mut taken = counts.take();
         taken.sort_by_key(|(_, samples)| samples.sum);
         let expected = Samples {

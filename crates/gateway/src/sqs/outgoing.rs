@@ -63,7 +63,10 @@ pub(super) fn response(queue: &Queue, sent: &Sent, digests: Digests) -> SendMess
         md5_of_message_body: digests.body,
         md5_of_message_attributes: digests.attributes,
         md5_of_message_system_attributes: digests.system_attributes,
-        message_id: Uuid::from_stored(&sent.message_id).text().to_string(),
+        message_id: Uuid::from_stored(&sent.message_id)
+            .text()
+            .as_str()
+            .to_owned(),
         sequence_number: queue.settings.fifo.then(|| sequence_number(sent.position)),
     }
 }

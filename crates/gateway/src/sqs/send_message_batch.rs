@@ -43,12 +43,11 @@ pub(super) async fn call(
     if sent.len() != accepted.len() {
         return Err(AwsError::internal_failure().into());
     }
-    let entry = |((id, digests, bytes), sent)| {
-        cx.broker.count(Counted::SentBytes, queue.id.0, bytes);
-        SendMessageBatchResultEntry {
-            id,
-            sent: outgoing::response(&queue, sent, digests),
-        }
+    let sizes = accepted.iter().map(|(_, _, bytes)| *bytes);
+    cx.broker.count_each(Counted::SentBytes, queue.id.0, sizes);
+    let entry = |((id, digests, _), sent)| SendMessageBatchResultEntry {
+        id,
+        sent: outgoing::response(&queue, sent, digests),
     };
     answer.successful = accepted.into_iter().zip(&sent).map(entry).collect();
     Ok(answer)

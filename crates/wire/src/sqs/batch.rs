@@ -78,19 +78,18 @@ pub(super) fn check_ids<'a>(
 /// Parts the entries that pass a check from those that fail it. `check` is told which entry it is,
 /// from 1, as AWS counts them in its wording.
 pub(super) fn triage<T>(
-    entries: Vec<T>,
+    mut entries: Vec<T>,
     id: impl Fn(&T) -> String,
     check: impl Fn(&T, usize) -> Result<(), SqsError>,
 ) -> (Vec<T>, Vec<BatchResultErrorEntry>) {
-    let mut passed = Vec::with_capacity(entries.len());
-    let mut failed = Vec::new();
-    for (index, entry) in entries.into_iter().enumerate() {
-        match check(&entry, index + 1) {
-            Ok(()) => passed.push(entry),
-            Err(e) => failed.push(BatchResultErrorEntry::refused(id(&entry), &e)),
-        }
-    }
-    (passed, failed)
+    let (mut failed, mut nth) = (Vec::new(), 0);
+    entries.retain(|entry| {
+        nth += 1;
+        check(entry, nth)
+            .map_err(|e| failed.push(BatchResultErrorEntry::refused(id(entry), &e)))
+            .is_ok()
+    });
+    (entries, failed)
 }
 
 impl BatchResultErrorEntry {

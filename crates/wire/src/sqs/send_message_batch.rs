@@ -74,7 +74,10 @@ impl SendMessageBatchRequestEntry {
 
     /// Everything that can be said against this message, the `nth` from 1.
     fn check_against(&self, queue: &QueueFacts, nth: usize) -> Result<(), SqsError> {
-        validate::required(&self.message_body, &format!("{ENTRY}.{nth}.MessageBody"))?;
+        validate::required(
+            &self.message_body,
+            format_args!("{ENTRY}.{nth}.MessageBody"),
+        )?;
         let outgoing = self.outgoing();
         outgoing.check()?;
         outgoing.check_against(queue)

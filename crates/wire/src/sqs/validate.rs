@@ -1,5 +1,7 @@
 //! Checks that several actions share, in AWS's wording.
 
+use std::fmt::Display;
+
 use levada_types::limits::{
     GROUP_ID_LEN_MAX, LIST_RESULTS_MAX, TAG_KEY_LEN_MAX, TAG_VALUE_LEN_MAX,
     VISIBILITY_TIMEOUT_SECS_MAX,
@@ -17,9 +19,9 @@ pub(super) fn queue_url(url: &str) -> Result<(), SqsError> {
 }
 
 /// A parameter that must not be missing. AWS treats an empty text as missing.
-pub(super) fn required(value: &str, name: &str) -> Result<(), SqsError> {
+pub(super) fn required(value: &str, name: impl Display) -> Result<(), SqsError> {
     if value.is_empty() {
-        Err(SqsError::missing_parameter(name))
+        Err(SqsError::missing_parameter(&name.to_string()))
     } else {
         Ok(())
     }

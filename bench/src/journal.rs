@@ -1,5 +1,5 @@
-//! The least that a server does which answers only what is on the disks of a majority. It shows how much of the distance between
-//! the reference and Levada is the machine's.
+//! The least that the reference must add to answer only what is on the disks of a majority. It shows how much of the distance between
+//! the reference and Levada is due to syncs and copies.
 //!
 //! Requests are appended to a file as they came, all that have gathered with one sync. Followers are threads that get them over the
 //! loopback and do the same. There are no elections, checksums or queues, and nothing is ever read back.

@@ -11,7 +11,6 @@ use std::marker::PhantomData;
 use base64::Engine as _;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
-use levada_types::limits::BATCH_ENTRIES_MAX;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
@@ -308,10 +307,6 @@ impl<'de, T: Member<'de>> Visitor<'de> for ListVisitor<T> {
         while let Some(element) = T::read(&mut seq)? {
             if list.len() == self.elements_max {
                 return Err(A::Error::custom("A list of the request is too long."));
-            }
-            if list.is_empty() {
-                // A full batch would be moved twice while it grows.
-                list.reserve(BATCH_ENTRIES_MAX);
             }
             list.extend(element);
         }

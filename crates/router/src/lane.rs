@@ -299,19 +299,24 @@ mod tests {
     use super::*;
     use crate::pace::GATHER;
 
-    /// One with a payload of so many bytes.
-    fn job(bytes: usize) -> Job {
-        let (reply, _) = oneshot::channel();
+    fn send(payload_bytes: usize) -> EncodedCommand {
         let message = proto::NewMessage {
-            payload: vec![0; bytes].into(),
+            payload: vec![0; payload_bytes].into(),
             ..proto::NewMessage::default()
         };
         let send = proto::Send {
             messages: vec![message],
             ..proto::Send::default()
         };
+        proto::command::Kind::Send(send).into()
+    }
+
+    /// One that takes so many bytes in a proposal, or as few as a send can.
+    fn job(bytes: usize) -> Job {
+        let (reply, _) = oneshot::channel();
+        let framing = send(bytes).size() - bytes;
         Job {
-            command: proto::command::Kind::Send(send).into(),
+            command: send(bytes.saturating_sub(framing)),
             claims_from: 0,
             deadline: Instant::now(),
             reply,

@@ -1,10 +1,12 @@
 /* Loaded into a node before libc (LD_PRELOAD): shifts its wall clock and delays its syncs, as two numbers in a
- * shared file say. The monotonic clock is left alone. Built and driven by shim.py. */
+ * shared file say. The monotonic clock is left alone. Processes that name the same file in CHAOS_DISK share a disk that
+ * does one sync at a time. Built and driven by shim.py, and by the benchmark `slow-disk`. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/time.h>
 #include <time.h>
@@ -66,7 +68,11 @@ static void delay(void) {
     int64_t ns = control->sync_delay_ns;
     if (ns <= 0) return;
     struct timespec left = {ns / NS, ns % NS};
+    const char *path = getenv("CHAOS_DISK");
+    int disk = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
+    if (disk >= 0) flock(disk, LOCK_EX);
     while (nanosleep(&left, &left)) {}
+    if (disk >= 0) close(disk);
 }
 
 int fsync(int fd) {

@@ -16,6 +16,7 @@ mod outage;
 mod peers;
 mod security;
 mod server;
+mod slow_disk;
 pub(crate) mod streams;
 mod table;
 mod throughput;
@@ -56,6 +57,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "floor",
         "one node and three: sends, against a reference that does no more than keep them in as many journals",
+    ),
+    (
+        "slow-disk",
+        "three nodes: SendMessage where each sync takes milliseconds longer",
     ),
     (
         "keys",
@@ -315,6 +320,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "latency" => throughput::latency(bench).await,
         "three" => throughput::three(bench).await,
         "floor" => floor::floor(bench).await,
+        "slow-disk" => slow_disk::slow_disk(bench).await,
         "keys" => security::keys(bench).await,
         "users" => users::users(bench).await,
         "encryption" => security::encryption(bench).await,

@@ -129,7 +129,7 @@ impl Replicas {
             blocking,
             events: events.clone(),
             parts_taken: parts_taken.clone(),
-            seat: Seat::default(),
+            seat: Seat::new(self.log.slowness()),
         };
         let raft = Raft::<TypeConfig, Machine>::new(
             self.node.0,

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use levada_storage::log::Slowness;
 use openraft::EntryPayload;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
@@ -40,11 +41,30 @@ const TRAIL_FOR: Duration = Duration::from_secs(1);
 
 /// A group's one place for a follower that trails. Two would make the majority wait for their pauses.
 #[derive(Clone)]
-pub(crate) struct Seat(Arc<Semaphore>);
+pub(crate) struct Seat {
+    place: Arc<Semaphore>,
+    disk: Slowness,
+}
+
+impl Seat {
+    /// That of a group whose leader writes to this disk.
+    pub(crate) fn new(disk: Slowness) -> Self {
+        let place = Arc::new(Semaphore::new(1));
+        Self { place, disk }
+    }
+
+    /// Nobody trails on slow disks: there a commit gains more from the quickest two of three syncs than from saved work.
+    fn take(&self) -> Option<OwnedSemaphorePermit> {
+        if self.disk.is_slow() {
+            return None;
+        }
+        self.place.clone().try_acquire_owned().ok()
+    }
+}
 
 impl Default for Seat {
     fn default() -> Self {
-        Self(Arc::new(Semaphore::new(1)))
+        Self::new(Slowness::default())
     }
 }
 
@@ -139,7 +159,7 @@ impl Pace {
         self.crowded = (self.crowded + 1).min(CROWD_REQUESTS);
         if self.is_crowded()
             && self.overtaken >= OVERTAKEN_SCORE
-            && let Ok(seat) = self.seat.0.clone().try_acquire_owned()
+            && let Some(seat) = self.seat.take()
         {
             tracing::debug!(interval = ?self.usual, "a follower trails");
             self.trail = Some(Trail {
@@ -232,6 +252,20 @@ mod tests {
         assert_eq!(second.sent(&entry, now + 3 * MS), None);
         assert_eq!(first.sent(&request(1, 0), now + 5 * MS), None);
         assert_eq!(second.sent(&entry, now + 6 * MS), Some(12 * MS));
+    }
+
+    #[test]
+    fn no_follower_trails_while_the_disk_is_slow() {
+        let (mut pace, now) = after(3 * MS, CROWD);
+        let disk = Slowness::default();
+        pace.seat = Seat::new(disk.clone());
+        pace.answered(true);
+        pace.answered(true);
+        let entry = request_of(0, 1..2, CROWD);
+        disk.set(true);
+        assert_eq!(pace.sent(&entry, now + 3 * MS), None);
+        disk.set(false);
+        assert_eq!(pace.sent(&entry, now + 6 * MS), Some(12 * MS));
     }
 
     #[test]

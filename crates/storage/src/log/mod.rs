@@ -19,6 +19,7 @@ mod entry;
 mod files;
 mod memory;
 mod open;
+mod pace;
 mod stats;
 mod tail;
 mod threads;
@@ -30,12 +31,14 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use bytes::Bytes;
 use levada_types::PartitionId;
 use raft_engine::Engine;
 
 pub use open::LogOpenError;
+pub use pace::Slowness;
 pub use stats::{LogStats, SYNC_BUCKETS_US};
 
 use crate::Work;
@@ -162,6 +165,7 @@ struct Shared {
     /// There is room in the queue.
     room: Condvar,
     stats: LogStats,
+    slowness: Slowness,
     fatal: FatalHook,
     seal: Option<Arc<Seal>>,
     /// Set after the fatal hook was called: every later request fails.
@@ -181,6 +185,7 @@ struct Front {
 struct Operation {
     partition: PartitionId,
     seq: u64,
+    queued_at: Instant,
     bytes: usize,
     what: What,
     done: Option<Done>,
@@ -371,6 +376,11 @@ impl LogStore {
         &self.shared.stats
     }
 
+    /// Whether the disk is slow. With [`Work::OnCall`] it never is: a simulation must not depend on the real clock.
+    pub fn slowness(&self) -> Slowness {
+        self.shared.slowness.clone()
+    }
+
     /// The partitions whose old entries keep log files from being recycled: a checkpoint and a purge of
     /// each would free space. Every call returns those that were found since the last.
     pub fn take_purge_wishes(&self) -> Vec<PartitionId> {
@@ -404,6 +414,7 @@ impl LogStore {
                     front.queue.push_back(Operation {
                         partition,
                         seq,
+                        queued_at: Instant::now(),
                         bytes,
                         what,
                         done,

@@ -17,8 +17,8 @@ use super::memory::{Memory, PartitionLog};
 use crate::fatal::panic_text;
 
 use super::{
-    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_OWN, Shared, files, tail,
-    writer,
+    Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_OWN, Shared, Slowness,
+    files, tail, writer,
 };
 
 /// Threads that read the log back at start. The log is short and the machine has other work.
@@ -118,6 +118,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         work: Condvar::new(),
         room: Condvar::new(),
         stats,
+        slowness: Slowness::default(),
         fatal: options.fatal,
         seal: options.seal,
         dead: AtomicBool::new(false),

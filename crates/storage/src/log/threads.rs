@@ -98,7 +98,7 @@ impl Threads {
         };
         let on_call = &mut *on_call.lock().unwrap_or_else(PoisonError::into_inner);
         let (purge, purged) = (&on_call.purge, &on_call.purged);
-        on_call.writer.write_queued(shared, &|| {
+        on_call.writer.write_queued(shared, None, &|| {
             // A purger that has ended has called the fatal hook with the reason.
             if purge.send(()).is_ok() {
                 let _ended = purged.recv();

@@ -1,18 +1,20 @@
 //! The writer: writes all queued operations as one batch, with one sync.
 //!
-//! While it waits for the disk, callers fill the queue, so the slower the disk, the larger the batches.
+//! While it waits for the disk, callers fill the queue, so the slower the disk, the larger the batches. On a slow
+//! disk it also waits for partitions that it expects (`pace`).
 //! Nothing else writes to raft-engine's append queue. Started and ended by `threads`.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::PoisonError;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use raft_engine::{Command, LogBatch};
 
 use super::entry::Records;
 use super::memory::Purged;
+use super::pace::Pace;
 use super::{KEY_END, KEY_FLOOR, NO_END, Operation, QUEUE_BYTES_MAX, Shared, What, region};
 use crate::fatal::panic_text;
 
@@ -32,12 +34,18 @@ pub(super) struct Writer {
 impl Writer {
     /// Writes until the store is closed and the queue is empty.
     pub(super) fn run(&mut self, shared: &Shared, purge: &dyn Fn()) {
-        while wait(shared) && self.write_queued(shared, purge) {}
+        let mut pace = Pace::new(shared.slowness.clone());
+        while wait(shared, &mut pace) && self.write_queued(shared, Some(&mut pace), purge) {}
     }
 
     /// Writes what is queued, up to [`BATCH_BYTES_MAX`]. Calls `purge` after a batch that purged or that began a
     /// new file. False if there was nothing, or if the log has failed.
-    pub(super) fn write_queued(&mut self, shared: &Shared, purge: &dyn Fn()) -> bool {
+    pub(super) fn write_queued(
+        &mut self,
+        shared: &Shared,
+        pace: Option<&mut Pace>,
+        purge: &dyn Fn(),
+    ) -> bool {
         let operations = &mut self.operations;
         take(shared, operations);
         if operations.is_empty() {
@@ -50,9 +58,17 @@ impl Writer {
         let purged = operations
             .iter()
             .any(|op| matches!(op.what, What::Purge(_)));
-        if let Err(reason) = write(shared, &mut self.batch, operations) {
-            fail(shared, std::mem::take(operations), &reason);
-            return false;
+        let took = match write(shared, &mut self.batch, operations) {
+            Ok(took) => took,
+            Err(reason) => {
+                fail(shared, std::mem::take(operations), &reason);
+                return false;
+            }
+        };
+        if let Some((pace, took)) = pace.zip(took) {
+            let queued = operations.iter().map(|op| (op.partition, op.queued_at));
+            let bytes = operations.iter().map(|op| op.bytes).sum();
+            pace.written(queued, bytes, took, Instant::now());
         }
         finish(shared, operations);
         let used = shared.engine.get_used_size();
@@ -65,8 +81,8 @@ impl Writer {
     }
 }
 
-/// Waits for an operation. False if the store is closed and the queue is empty.
-fn wait(shared: &Shared) -> bool {
+/// Waits for an operation, and for those that `pace` expects with it. False if the store is closed and the queue is empty.
+fn wait(shared: &Shared, pace: &mut Pace) -> bool {
     let mut front = shared.front();
     while front.queue.is_empty() {
         if front.closed {
@@ -75,6 +91,20 @@ fn wait(shared: &Shared) -> bool {
         front = shared
             .work
             .wait(front)
+            .unwrap_or_else(PoisonError::into_inner);
+    }
+    let mut seen = 0;
+    while !front.closed {
+        for op in front.queue.iter().skip(seen) {
+            pace.arrived(op.partition);
+        }
+        seen = front.queue.len();
+        let Some(left) = pace.wait(front.queue_bytes, Instant::now()) else {
+            break;
+        };
+        (front, _) = shared
+            .work
+            .wait_timeout(front, left)
             .unwrap_or_else(PoisonError::into_inner);
     }
     true
@@ -92,16 +122,17 @@ fn take(shared: &Shared, operations: &mut Vec<Operation>) {
     }
 }
 
+/// Returns how long the disk took, if there was something to write.
 fn write(
     shared: &Shared,
     batch: &mut LogBatch,
     operations: &mut [Operation],
-) -> Result<(), String> {
+) -> Result<Option<Duration>, String> {
     for op in operations.iter_mut() {
         add(shared, batch, op).map_err(|e| format!("the log can't take a batch: {e}"))?;
     }
     if batch.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     let overwrites = operations.iter().any(|op| {
         matches!(
@@ -123,8 +154,9 @@ fn write(
     let bytes = catch_unwind(AssertUnwindSafe(|| shared.engine.write(batch, SYNC)))
         .map_err(|panic| format!("writing the log failed: {}", panic_text(&*panic)))?
         .map_err(|e| format!("writing the log failed: {e}"))?;
-    shared.stats.count_write(begun.elapsed(), bytes);
-    Ok(())
+    let took = begun.elapsed();
+    shared.stats.count_write(took, bytes);
+    Ok(Some(took))
 }
 
 fn add(shared: &Shared, batch: &mut LogBatch, op: &mut Operation) -> raft_engine::Result<()> {
@@ -223,5 +255,53 @@ impl Shared {
             let _front = self.front();
             self.dead.store(true, Release);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc::channel;
+
+    use levada_types::PartitionId;
+
+    use super::super::tests::{entry, options};
+    use super::super::{LogOptions, LogStore};
+    use super::*;
+    use crate::Work;
+
+    /// Has the writer wait with partition 0 in its queue and partition 1 expected, until `end` is called.
+    fn waits_until(end: impl FnOnce(&LogStore)) {
+        let dir = tempfile::tempdir().unwrap();
+        let options = LogOptions {
+            work: Work::OnCall,
+            ..options()
+        };
+        let log = LogStore::open(&dir.path().join("log"), options).unwrap();
+        // So far ahead that its time does not run out.
+        let mut pace = Pace::expecting(PartitionId(1), Instant::now() + Duration::from_secs(3_600));
+        append(&log, 0);
+        let (shared, (ended, has_ended)) = (log.shared.clone(), channel());
+        std::thread::spawn(move || ended.send(wait(&shared, &mut pace)));
+        append(&log, 2);
+        assert!(has_ended.recv_timeout(Duration::from_millis(100)).is_err());
+        end(&log);
+        assert_eq!(has_ended.recv_timeout(Duration::from_secs(30)), Ok(true));
+    }
+
+    fn append(log: &LogStore, partition: u32) {
+        log.append(PartitionId(partition), vec![entry(1, 10)], Box::new(drop));
+    }
+
+    #[test]
+    fn the_writer_waits_for_a_partition_that_it_expects() {
+        waits_until(|log| append(log, 1));
+    }
+
+    #[test]
+    fn a_log_that_is_closed_writes_what_it_has() {
+        waits_until(|log| {
+            log.shared.front().closed = true;
+            log.shared.work.notify_all();
+        });
     }
 }

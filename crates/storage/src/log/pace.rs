@@ -1,0 +1,248 @@
+//! Decides what the writer's next batch waits for, on a disk that is slow (ADR 52).
+//!
+//! A busy partition writes again soon after it is answered. If the writer has begun the next sync by then, the
+//! partitions take turns, and each entry waits for two syncs. So a batch waits for those partitions of the last one
+//! that usually come back in less time than a sync takes. A partition that is alone never waits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use levada_types::PartitionId;
+
+/// A disk whose syncs take so long is slow. On a quicker one, partitions that take turns keep the processors busier.
+const SLOW_SYNC: Duration = Duration::from_millis(2);
+/// One sync counts for at most twice the estimate and this, so that a stall makes no disk slow.
+const SYNC_STEP: Duration = Duration::from_micros(100);
+/// A batch of more bytes may be slow by its size, and does not raise the estimate.
+const SMALL_BYTES_MAX: usize = 128 * 1024;
+/// A batch of more bytes pays for its sync, and a wait would limit the throughput.
+const WAITING_BYTES_MAX: usize = 512 * 1024;
+/// The longest wait, however slow the disk is: votes and heartbeats may be behind it.
+const WAIT_MAX: Duration = Duration::from_millis(20);
+/// A partition that has written nothing for the time of so many syncs is forgotten.
+const FORGET_SYNCS: u32 = 8;
+
+/// Whether a log's disk is slow at present. Clones share it, and do not keep the log open.
+#[derive(Clone, Debug, Default)]
+pub struct Slowness(Arc<AtomicBool>);
+
+impl Slowness {
+    /// Whether callers wait for syncs rather than for processors.
+    pub fn is_slow(&self) -> bool {
+        self.0.load(Relaxed)
+    }
+
+    /// Says so to all clones.
+    pub fn set(&self, is_slow: bool) {
+        self.0.store(is_slow, Relaxed);
+    }
+}
+
+/// How a partition has been writing.
+struct Habit {
+    answered_at: Instant,
+    /// Moving average of the time from an answer to the partition's next operation.
+    pause: Duration,
+}
+
+/// What the writer has seen of its disk and its partitions.
+#[derive(Default)]
+pub(super) struct Pace {
+    /// Moving average of the time of a sync.
+    sync: Duration,
+    slowness: Slowness,
+    habits: BTreeMap<PartitionId, Habit>,
+    /// Partitions of the last batch that the next one waits for.
+    expected: BTreeSet<PartitionId>,
+    until: Option<Instant>,
+}
+
+impl Pace {
+    pub(super) fn new(slowness: Slowness) -> Self {
+        Self {
+            slowness,
+            ..Self::default()
+        }
+    }
+
+    /// Notes a batch of so many bytes that is on the disk `now`, and when each of its operations was queued.
+    pub(super) fn written(
+        &mut self,
+        queued: impl IntoIterator<Item = (PartitionId, Instant)>,
+        bytes: usize,
+        took: Duration,
+        now: Instant,
+    ) {
+        let most = match bytes {
+            ..=SMALL_BYTES_MAX => 2 * self.sync + SYNC_STEP,
+            _ => self.sync,
+        };
+        let sync = (7 * self.sync + took.min(most)) / 8;
+        self.sync = sync;
+        self.slowness.set(sync >= SLOW_SYNC);
+        self.expected.clear();
+        if sync < SLOW_SYNC {
+            return self.habits.clear();
+        }
+        let pause_max = 2 * sync;
+        for (partition, queued_at) in queued {
+            let habit = self.habits.entry(partition).or_insert(Habit {
+                answered_at: now,
+                pause: pause_max,
+            });
+            // Only a partition's first operation in a batch ends a pause.
+            if habit.answered_at < now {
+                let pause = queued_at.saturating_duration_since(habit.answered_at);
+                habit.pause = (3 * habit.pause + pause.min(pause_max)) / 4;
+                habit.answered_at = now;
+                // Waiting longer would cost the others as much as it saves this one.
+                if habit.pause < (sync * 4 / 5).min(WAIT_MAX) {
+                    self.expected.insert(partition);
+                }
+            }
+        }
+        self.habits
+            .retain(|_, habit| now - habit.answered_at < FORGET_SYNCS * sync);
+        self.until = Some(now + sync.min(WAIT_MAX));
+    }
+
+    /// Notes an operation that is queued for the next batch.
+    pub(super) fn arrived(&mut self, partition: PartitionId) {
+        self.expected.remove(&partition);
+    }
+
+    /// How much longer a batch of so many bytes waits for partitions that have not arrived, if at all.
+    pub(super) fn wait(&self, bytes: usize, now: Instant) -> Option<Duration> {
+        let until = self.until.filter(|until| now < *until)?;
+        (!self.expected.is_empty() && bytes <= WAITING_BYTES_MAX).then(|| until - now)
+    }
+}
+
+#[cfg(test)]
+impl Pace {
+    /// One that waits for a partition until then.
+    pub(super) fn expecting(partition: PartitionId, until: Instant) -> Self {
+        Self {
+            expected: [partition].into(),
+            until: Some(until),
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: Duration = Duration::from_millis(1);
+    const SYNC: Duration = Duration::from_millis(8);
+    /// Enough for every average to settle.
+    const ROUNDS: usize = 200;
+
+    /// Lets each partition write again after its pause, on a disk that takes `sync`, and returns the time of the end
+    /// and how long an entry of the last round waited on average.
+    fn run(
+        pace: &mut Pace,
+        sync: Duration,
+        pauses: &[Duration],
+        mut now: Instant,
+    ) -> (Instant, Duration) {
+        // They begin out of step.
+        let mut due: Vec<_> = (0..).zip(pauses).map(|(n, _)| now + n * sync / 2).collect();
+        let mut waited = vec![Duration::ZERO; pauses.len()];
+        for _ in 0..ROUNDS {
+            let mut queue: Vec<_> = (0..).map(PartitionId).zip(due.iter().copied()).collect();
+            queue.sort_by_key(|(_, at)| *at);
+            let mut batch = Vec::new();
+            for (partition, at) in queue {
+                let begins = now + pace.wait(0, now).unwrap_or_default();
+                if at > begins && !batch.is_empty() {
+                    break;
+                }
+                now = now.max(at);
+                pace.arrived(partition);
+                batch.push((partition, at));
+            }
+            now += pace.wait(0, now).unwrap_or_default() + sync;
+            for (partition, at) in &batch {
+                let n = partition.0 as usize;
+                (waited[n], due[n]) = (now - *at, now + pauses[n]);
+            }
+            pace.written(batch, 0, sync, now);
+        }
+        (now, waited.iter().sum::<Duration>() / waited.len() as u32)
+    }
+
+    /// A pace that has just answered partitions 0 and 1 and expects them, no earlier than `now`.
+    fn expecting_two(now: Instant) -> (Pace, Instant) {
+        let mut pace = Pace::default();
+        let (now, _) = run(&mut pace, SYNC, &[MS; 2], now);
+        assert_eq!(pace.expected.len(), 2);
+        (pace, now)
+    }
+
+    #[test]
+    fn an_entry_waits_for_one_sync_where_partitions_come_back_soon() {
+        for count in [1, 2, 3, 8] {
+            for sync in [3 * MS, SYNC, 100 * MS] {
+                let (_, waited) = run(&mut Pace::default(), sync, &vec![MS; count], Instant::now());
+                assert_eq!(waited, sync, "{count} partitions");
+            }
+        }
+    }
+
+    #[test]
+    fn nobody_is_expected_on_a_quick_disk_or_after_long_pauses() {
+        for (sync, pause) in [(MS, MS / 10), (SYNC, SYNC), (100 * MS, WAIT_MAX)] {
+            let mut pace = Pace::default();
+            let (now, _) = run(&mut pace, sync, &[pause; 3], Instant::now());
+            assert_eq!(pace.wait(0, now), None, "{sync:?}, {pause:?}");
+            assert_eq!(pace.slowness.is_slow(), sync > MS);
+        }
+    }
+
+    #[test]
+    fn a_wait_ends_with_the_last_partition_with_enough_bytes_or_after_the_time_of_a_sync() {
+        let (mut pace, now) = expecting_two(Instant::now());
+        let left = pace.wait(WAITING_BYTES_MAX, now).unwrap();
+        assert!(SYNC - left < MS / 100, "{left:?}");
+        assert_eq!(pace.wait(WAITING_BYTES_MAX + 1, now), None);
+        assert_eq!(pace.wait(0, now + left), None);
+        pace.arrived(PartitionId(1));
+        assert_eq!(pace.wait(0, now + MS), Some(left - MS));
+        pace.arrived(PartitionId(0));
+        assert_eq!(pace.wait(0, now), None);
+        let (now, _) = run(&mut pace, 100 * MS, &[MS; 2], now);
+        assert_eq!(pace.wait(0, now), Some(WAIT_MAX));
+    }
+
+    #[test]
+    fn a_partition_that_stops_is_waited_for_once_and_then_forgotten() {
+        let (mut pace, mut now) = expecting_two(Instant::now());
+        for _ in 0..FORGET_SYNCS {
+            pace.written([(PartitionId(0), now + MS)], 0, SYNC, now + MS + SYNC);
+            now += MS + SYNC;
+            pace.arrived(PartitionId(0));
+            assert_eq!(pace.wait(0, now), None);
+        }
+        assert_eq!(pace.habits.len(), 1);
+    }
+
+    #[test]
+    fn neither_a_stall_nor_large_batches_make_a_disk_slow() {
+        let mut pace = Pace::default();
+        let (now, _) = run(&mut pace, MS, &[MS], Instant::now());
+        pace.written([], 0, 5_000 * MS, now);
+        (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, SYNC, now));
+        assert!(!pace.slowness.is_slow());
+        (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX, SYNC, now));
+        assert!(pace.slowness.is_slow());
+        (0..ROUNDS).for_each(|_| pace.written([], SMALL_BYTES_MAX + 1, MS, now));
+        assert!(
+            !pace.slowness.is_slow(),
+            "a large batch that is quick proves the disk quick"
+        );
+    }
+}

@@ -262,6 +262,17 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
+        // A program that is built to be profiled (`scripts/guide`) writes its profile when it ends by itself.
+        let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
+        if std::env::var_os("LLVM_PROFILE_FILE").is_some()
+            && is_running(&mut self.child)
+            && self.signal("TERM").is_ok()
+        {
+            let asked = Instant::now();
+            while is_running(&mut self.child) && asked.elapsed() < STOP_TIMEOUT {
+                std::thread::sleep(READY_POLL);
+            }
+        }
         self.kill();
     }
 }

@@ -67,11 +67,13 @@ async fn three(bench: &mut Bench) -> Result<(), String> {
         let queue = format!("{QUEUE}-{round}");
         create(&levada[0], &queue).await?;
         let plan = bench.plan("Levada, three nodes", &levada, &queue);
+        flush();
         ours.push(send::run(&plan).await);
         delete(&levada[0], &queue).await?;
         for (peer, reports) in started.iter().zip(&mut theirs) {
             let name = format!("{}, three nodes", peer.name);
             let plan = bench.plan(&name, &peer.nodes, QUEUE);
+            flush();
             reports.push(peers::run(peer.protocol, &plan).await);
         }
     }
@@ -86,6 +88,11 @@ async fn three(bench: &mut Bench) -> Result<(), String> {
     }
     bench.table.load(ours);
     Ok(())
+}
+
+/// A broker that does not sync leaves hundreds of megabytes, which the kernel would write in another one's round.
+fn flush() {
+    rustix::fs::sync();
 }
 
 /// A figure of Levada's rate beside another's.

@@ -82,6 +82,11 @@ class Disk:
         """Mounts what was synced. Nobody may have files open there."""
         self._unmount()
         self._mount()
+        try:
+            self._sync_root()
+        except OSError as error:
+            cause = "another mount namespace still holds it, as the tests of Kubernetes do; run under `unshare --mount`"
+            raise OSError(f"{self.path} came back shut down: probably {cause}") from error
 
     def _unmount(self):
         deadline = time.monotonic() + UNMOUNT_TIMEOUT_S
@@ -128,6 +133,9 @@ class Disk:
         if not ballast.exists():
             return
         ballast.unlink()
+        self._sync_root()
+
+    def _sync_root(self):
         root = os.open(self.path, os.O_RDONLY)
         try:
             os.fsync(root)

@@ -66,6 +66,19 @@ def test_power_that_is_cut_takes_what_was_not_synced(tmp_path):
         assert not lost.exists()
 
 
+def test_a_disk_that_another_mount_namespace_holds_is_not_blamed_on_a_node(tmp_path):
+    skip_without_root(tmp_path)
+    holder = ["unshare", "--mount", "--propagation", "private", "sh", "-c", "echo; exec cat"]
+    with (
+        disks.Disk(tmp_path / "disk", 64 << 20) as disk,
+        subprocess.Popen(holder, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as held,
+    ):
+        assert held.stdout.readline() == b"\n"
+        disk.cut_power()
+        with pytest.raises(OSError, match="another mount namespace"):
+            disk.restore_power()
+
+
 def test_a_cut_is_silent_and_one_way_and_a_delay_delays(tmp_path):
     skip_without_root(tmp_path)
     serve = "import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', 9)); print(1, flush=True)\n"

@@ -230,7 +230,10 @@ fn load(arguments: &LoadArguments) -> Result<(), String> {
         let line = match arguments.mode {
             Mode::Send | Mode::Publish | Mode::Put => json(&load::send::run(&plan).await),
             Mode::Steady => json(&load::steady::run(&plan).await),
-            Mode::Consume => json(&load::steady::consume(&plan, u64::MAX).await),
+            Mode::Consume => {
+                let messages = plan.messages_max.unwrap_or(u64::MAX);
+                json(&load::steady::consume(&plan, messages).await)
+            }
             Mode::Cycle => json(
                 &load::cycle::run(&plan)
                     .await

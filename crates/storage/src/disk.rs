@@ -23,6 +23,8 @@ pub trait DiskFile: Send + Sync {
     fn size(&self) -> io::Result<u64>;
     /// Makes everything written so far durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
+    /// Advises the system to drop what is synced of the file from its page cache.
+    fn uncache(&self) {}
 }
 
 /// A file system.
@@ -127,6 +129,12 @@ impl DiskFile for RealFile {
 
     fn sync(&self) -> io::Result<()> {
         self.0.sync_data()
+    }
+
+    #[cfg(target_os = "linux")]
+    fn uncache(&self) {
+        // Advice that is refused costs memory and nothing else.
+        let _refused = rustix::fs::fadvise(&self.0, 0, None, rustix::fs::Advice::DontNeed);
     }
 }
 

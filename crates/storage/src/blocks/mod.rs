@@ -13,6 +13,7 @@
 
 mod format;
 mod index;
+mod readers;
 mod scan;
 mod stats;
 mod verify;
@@ -384,6 +385,8 @@ impl Drop for PinGuard {
     }
 }
 
+#[cfg(test)]
+mod cache_tests;
 #[cfg(test)]
 mod fault_tests;
 #[cfg(test)]

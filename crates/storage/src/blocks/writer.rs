@@ -3,7 +3,7 @@
 //!
 //! It serves, in this order: callers that wait for a sync, empty segments, blocks beyond the budget, sparse
 //! segments. A write or a sync that fails calls the fatal hook. A file is deleted only after the blocks that
-//! were copied out of it are synced.
+//! were copied out of it are synced, and what is synced leaves the page cache unless somebody reads (`readers`).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,6 +12,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use super::format::encode;
 use super::index::{Place, Segment, SegmentFile, SyncRequest, ToWrite};
+use super::readers::Readers;
 use super::{Index, Shared, scan};
 use crate::disk::sync_dir;
 
@@ -33,6 +34,7 @@ pub(super) struct Writer {
     /// Segments with bytes that are not synced.
     dirty: BTreeMap<u64, Arc<SegmentFile>>,
     unsynced_bytes: u64,
+    readers: Readers,
     next_segment: u64,
     buffer: Vec<u8>,
 }
@@ -113,6 +115,7 @@ impl Writer {
             .map_or(1, |last| last + 1);
         let segment_bytes = usize::try_from(shared.options.segment_bytes).unwrap_or(WRITE_BYTES);
         Self {
+            readers: Readers::new(shared.options.segment_bytes),
             shared,
             write_bytes: WRITE_BYTES.min(segment_bytes),
             waiting: Vec::new(),
@@ -291,8 +294,13 @@ impl Writer {
     }
 
     fn sync_dirty(&mut self) -> io::Result<()> {
+        let reads = self.shared.stats.misses.load(Relaxed);
+        let is_read = self.readers.are_behind(self.unsynced_bytes, reads);
         for (_, file) in std::mem::take(&mut self.dirty) {
             file.file.sync()?;
+            if !is_read {
+                file.file.uncache();
+            }
             self.shared.stats.syncs.fetch_add(1, Relaxed);
         }
         self.unsynced_bytes = 0;

@@ -235,7 +235,9 @@ async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [O
             if is_of_stream && bytes >= ATTACHED_BYTES_MAX {
                 continue;
             }
-            let record = records.record(group, QueueId(log), claimed.position).await;
+            let record = records
+                .next_record(group, QueueId(log), claimed.position)
+                .await;
             if is_of_stream {
                 bytes += record.as_ref().map_or(0, |record| record.payload.len());
             }

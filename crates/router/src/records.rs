@@ -43,7 +43,31 @@ impl Records {
     /// One message's record; None if it is gone, or no replica can read it now.
     #[boxed]
     pub async fn record(&self, group: &Group, queue: QueueId, position: u64) -> Option<Record> {
-        let block = match group.read(|partition| partition.locate(queue, position))? {
+        let location = group.read(|partition| partition.locate(queue, position))?;
+        self.record_at(group, location, position).await
+    }
+
+    /// As [`Self::record`], for those who go through a log from front to back: the first record of a block has the next
+    /// block read, so that it is in memory when its turn comes.
+    #[boxed]
+    pub async fn next_record(
+        &self,
+        group: &Group,
+        queue: QueueId,
+        position: u64,
+    ) -> Option<Record> {
+        let location = group.read(|partition| partition.locate(queue, position))?;
+        if let Location::Block(block) = location
+            && position == block.first
+            && let Some(behind) = group.read(|partition| partition.block_behind(block))
+        {
+            self.begin(block_id(group.id(), behind));
+        }
+        self.record_at(group, location, position).await
+    }
+
+    async fn record_at(&self, group: &Group, location: Location, position: u64) -> Option<Record> {
+        let block = match location {
             Location::Tail(record) => return Some(record),
             Location::Block(block) => block,
         };

@@ -121,7 +121,9 @@ async fn load(
         let mut record = None;
         if !shipment.has(&item) {
             let records = router.records();
-            record = records.record(group, item.from_queue, item.position).await;
+            record = records
+                .next_record(group, item.from_queue, item.position)
+                .await;
             if record.is_none() {
                 // It was dropped with its queue or topic, or cannot be read.
                 if group.read(|p| p.locate(item.from_queue, item.position).is_some()) {

@@ -140,7 +140,7 @@ async fn step(broker: &Broker, group: &Group, task: &MoveTaskRow, max: usize) ->
         let Some(record) = broker
             .router
             .records()
-            .record(group, source, position)
+            .next_record(group, source, position)
             .await
         else {
             return Step::Wait;

@@ -76,6 +76,11 @@ impl Partition {
         shard.or_else(|| Some(&self.topics.get(&log)?.log))
     }
 
+    fn any_log(&self, log: LogId) -> Option<&Log> {
+        let queue = self.queues.get(&log).map(|queue| &queue.log);
+        queue.or_else(|| self.log_to_read(log))
+    }
+
     /// Records of a shard or an archive from `position` on, which must not be before its horizon: those in memory, at
     /// most `max` and at most `bytes_max` bytes unless the first alone has more; or the block in which they begin.
     pub fn shard_slice(
@@ -88,9 +93,9 @@ impl Partition {
         Some(self.log_to_read(log)?.slice(position, max, bytes_max))
     }
 
-    /// The block behind this one in its shard or archive.
+    /// The block behind this one in its queue, shard or archive.
     pub fn block_behind(&self, block: BlockRef) -> Option<BlockRef> {
-        self.log_to_read(block.queue)?.block_behind(block.first)
+        self.any_log(block.queue)?.block_behind(block.first)
     }
 
     /// Bounds for the position of the first record of a shard or an archive that arrived at `at` or later; see
@@ -112,10 +117,7 @@ impl Partition {
 
     /// Where a message's payload is; `None` if it is certainly gone.
     pub fn locate(&self, queue: QueueId, position: u64) -> Option<Location> {
-        match self.queues.get(&queue) {
-            Some(queue) => queue.log.locate(position),
-            None => self.log_to_read(queue)?.locate(position),
-        }
+        self.any_log(queue)?.locate(position)
     }
 
     /// Positions of up to `max` ready messages, in the order in which they should be moved.

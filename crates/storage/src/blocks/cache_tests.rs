@@ -138,3 +138,15 @@ fn a_consumer_that_keeps_up_needs_no_page_cache() {
     rig.store.read_block(newest).unwrap();
     assert!(!rig.write());
 }
+
+#[test]
+fn those_who_want_a_block_at_once_share_one_read() {
+    let rig = Rig::new();
+    rig.watch.is_slow.store(true, SeqCst);
+    std::thread::scope(|threads| {
+        for _ in 0..8 {
+            threads.spawn(|| rig.read_first());
+        }
+    });
+    assert_eq!(rig.watch.reads.load(SeqCst), 1);
+}

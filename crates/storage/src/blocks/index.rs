@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SyncSender;
+use std::sync::{Arc, Mutex, Weak};
 
 use levada_types::PartitionId;
 
@@ -80,6 +80,8 @@ struct Block {
     older: Vec<Place>,
     /// When it was last used, as a number from `Index::uses`, if it is in the cache.
     last_use: u64,
+    /// The turn of those who want it from the disk, while there are any.
+    turn: Weak<Mutex<()>>,
     pins: u32,
     dropped: bool,
 }
@@ -88,7 +90,12 @@ struct Block {
 pub(super) enum Found {
     Missing,
     Resident(BlockRecords),
-    OnDisk { put: u64, place: Place },
+    OnDisk {
+        put: u64,
+        place: Place,
+        /// Held while the block is read: who waits for it finds the block in the cache.
+        turn: Arc<Mutex<()>>,
+    },
 }
 
 /// A block that is to be written.
@@ -308,16 +315,21 @@ impl Index {
         if let Some(records) = self.resident(id) {
             return Found::Resident(records);
         }
-        match self.blocks.get(&id) {
-            Some(Block {
-                put,
-                place: Some(place),
-                ..
-            }) => Found::OnDisk {
-                put: *put,
-                place: place.clone(),
-            },
-            _ => Found::Missing,
+        let Some(Block {
+            put,
+            place: Some(place),
+            turn: shared,
+            ..
+        }) = self.blocks.get_mut(&id)
+        else {
+            return Found::Missing;
+        };
+        let turn = shared.upgrade().unwrap_or_default();
+        *shared = Arc::downgrade(&turn);
+        Found::OnDisk {
+            put: *put,
+            place: place.clone(),
+            turn,
         }
     }
 

@@ -276,17 +276,22 @@ impl BlockStore {
         find(&records, position).ok_or(BlockError::NoRecord { id, position })
     }
 
-    /// All records of a block. Blocks the thread while it is read, if it is not in memory.
+    /// All records of a block. Blocks the thread while it is read, if it is not in memory; callers who ask meanwhile
+    /// share that read.
     pub fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         let found = self.shared.index().find(id);
-        let (put, place) = match found {
+        let (put, place, turn) = match found {
             Found::Missing => return Err(BlockError::Missing(id)),
             Found::Resident(records) => {
                 self.shared.stats.count_hit();
                 return Ok(records);
             }
-            Found::OnDisk { put, place } => (put, place),
+            Found::OnDisk { put, place, turn } => (put, place, turn),
         };
+        let _turn = turn.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(records) = self.resident_block(id) {
+            return Ok(records);
+        }
         let records = scan::read_block(id, &place, self.shared.options.seal.as_deref())
             .inspect_err(|e| {
                 if matches!(e, BlockError::Corrupt { .. }) {

@@ -532,6 +532,8 @@ fn open_stores(
         unwritten_bytes: BLOCK_UNWRITTEN_BYTES,
         cache_bytes: BLOCK_CACHE_BYTES,
         segment_bytes: SEGMENT_BYTES,
+        // It is measured by the machine's clock, which no seed replays.
+        copy_delay: std::time::Duration::ZERO,
         fatal,
         disk: disk.clone(),
         work: Work::OnCall,

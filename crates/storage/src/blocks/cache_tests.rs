@@ -1,7 +1,6 @@
 //! What the block store asks of the disk and of its page cache.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
-use std::time::Duration;
 
 use super::tests::{id, options, records};
 use super::*;

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Instant;
 
 use levada_types::PartitionId;
 
@@ -54,6 +55,8 @@ pub(super) struct Segment {
     pub(super) sealed: bool,
     /// Set after its live blocks were copied. If some could not be read, the segment stays, and is not copied again.
     pub(super) stuck: bool,
+    /// When it was first found to be sparse.
+    sparse_since: Option<Instant>,
 }
 
 impl Segment {
@@ -65,6 +68,7 @@ impl Segment {
             live: BTreeMap::new(),
             sealed,
             stuck: false,
+            sparse_since: None,
         }
     }
 }
@@ -486,14 +490,22 @@ impl Index {
     }
 
     /// The segment that is most worth copying, if any is.
-    pub(super) fn sparse(&self, segment_bytes: u64) -> Option<u64> {
+    pub(super) fn sparse(&mut self, options: &BlockOptions) -> Option<u64> {
+        let now = Instant::now();
+        for segment in self.segments.values_mut() {
+            if segment.sealed && segment.live_bytes.saturating_mul(SPARSE_DIVISOR) < segment.bytes {
+                segment.sparse_since.get_or_insert(now);
+            }
+        }
+        let is_due = |since| now.duration_since(since) >= options.copy_delay;
         let movable = || self.segments.iter().filter(|(_, s)| s.sealed && !s.stuck);
         let sparse = movable()
-            .filter(|(_, s)| s.live_bytes.saturating_mul(SPARSE_DIVISOR) < s.bytes)
+            .filter(|(_, s)| s.sparse_since.is_some_and(is_due))
             .min_by_key(|(_, s)| s.live_bytes);
         if let Some((number, _)) = sparse {
             return Some(*number);
         }
+        let segment_bytes = options.segment_bytes;
         let small =
             || movable().filter(|(_, s)| s.bytes.saturating_mul(SPARSE_DIVISOR) < segment_bytes);
         if small().count() <= SMALL_SEGMENTS_MAX {
@@ -526,7 +538,7 @@ impl Index {
         if self.failed {
             return false;
         }
-        self.look = self.look && (self.has_empty() || self.sparse(options.segment_bytes).is_some());
+        self.look = self.look && (self.has_empty() || self.sparse(options).is_some());
         self.look || self.over_budget(options) || !self.syncs.is_empty()
     }
 

@@ -25,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use bytes::Bytes;
 use levada_types::PartitionId;
@@ -98,6 +99,9 @@ pub struct BlockOptions {
     pub cache_bytes: usize,
     /// Size of a segment file, in bytes. A block may make it a little longer.
     pub segment_bytes: u64,
+    /// How long a segment is sparse before its last blocks are copied out of it. Every segment of a backlog that is
+    /// consumed, or that expires, is sparse shortly before it is empty.
+    pub copy_delay: Duration,
     /// What to do when a write or a sync has failed.
     pub fatal: FatalHook,
     /// The disk that holds the files.
@@ -124,6 +128,7 @@ impl Default for BlockOptions {
             unwritten_bytes: 64 << 20,
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
+            copy_delay: Duration::from_secs(30),
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
             work: Work::OnThreads,

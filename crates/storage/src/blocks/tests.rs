@@ -1,6 +1,8 @@
 //! The block store on a real disk: what callers see, before and after closing.
 
 use std::path::Path;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
 
 use super::*;
 
@@ -12,6 +14,7 @@ pub(super) fn options() -> BlockOptions {
         unwritten_bytes: 64 << 10,
         cache_bytes: 32 << 10,
         segment_bytes: 64 << 10,
+        copy_delay: Duration::ZERO,
         ..BlockOptions::default()
     }
 }
@@ -89,20 +92,8 @@ fn beyond_the_budgets_blocks_are_written_and_leave_memory() {
     }
     store.sync_all().unwrap();
     assert_eq!(store.unwritten_bytes(), 0);
-    assert!(
-        store
-            .stats()
-            .cached_bytes
-            .load(std::sync::atomic::Ordering::Relaxed)
-            <= 32 << 10
-    );
-    assert!(
-        store
-            .stats()
-            .segments
-            .load(std::sync::atomic::Ordering::Relaxed)
-            > 4
-    );
+    assert!(store.stats().cached_bytes.load(Relaxed) <= 32 << 10);
+    assert!(store.stats().segments.load(Relaxed) > 4);
     for first in 0..100 {
         assert_eq!(
             *store.read_block(id(P1, first * 100)).unwrap(),
@@ -131,33 +122,19 @@ fn empty_segments_go_and_sparse_ones_are_copied() {
         store.put(id(P1, first), records(first, 500));
     }
     store.sync_all().unwrap();
-    let full = store
-        .stats()
-        .disk_bytes
-        .load(std::sync::atomic::Ordering::Relaxed);
+    let full = store.stats().disk_bytes.load(Relaxed);
     for first in (0..200).filter(|first| first % 10 != 0) {
         store.drop_block(id(P1, first));
     }
     // Each sync waits for the writer, which then looks for the next segment to copy.
     for _ in 0..1_000 {
         store.sync_all().unwrap();
-        if store
-            .stats()
-            .disk_bytes
-            .load(std::sync::atomic::Ordering::Relaxed)
-            < full / 3
-        {
+        if store.stats().disk_bytes.load(Relaxed) < full / 3 {
             break;
         }
         std::thread::yield_now();
     }
-    assert!(
-        store
-            .stats()
-            .disk_bytes
-            .load(std::sync::atomic::Ordering::Relaxed)
-            < full / 3
-    );
+    assert!(store.stats().disk_bytes.load(Relaxed) < full / 3);
     drop(store);
     let store = open(dir.path());
     let left: Vec<_> = (0..200).step_by(10).map(|first| id(P1, first)).collect();
@@ -169,6 +146,52 @@ fn empty_segments_go_and_sparse_ones_are_copied() {
             *store.read_block(id(P1, first)).unwrap(),
             records(first, 500)
         );
+    }
+}
+
+/// Two hundred blocks in more than a dozen segments.
+fn backlog(dir: &Path, copy_delay: Duration, work: Work) -> BlockStore {
+    let options = BlockOptions {
+        copy_delay,
+        work,
+        ..options()
+    };
+    let store = BlockStore::open(dir, options).unwrap();
+    for first in 0..200 {
+        store.put(id(P1, first), records(first, 500));
+    }
+    store.sync_all().unwrap();
+    store
+}
+
+#[test]
+fn a_backlog_that_is_consumed_within_the_delay_is_not_copied() {
+    let copied = |copy_delay| {
+        let dir = tempfile::tempdir().unwrap();
+        let store = backlog(dir.path(), copy_delay, Work::OnCall);
+        for first in 0..200 {
+            store.drop_block(id(P1, first));
+            while store.work() {}
+        }
+        assert!(store.stats().segments.load(Relaxed) <= 1);
+        store.stats().copied_blocks.load(Relaxed)
+    };
+    assert_eq!(copied(Duration::from_secs(3_600)), 0);
+    assert!(copied(Duration::ZERO) > 30);
+}
+
+#[test]
+fn a_store_at_rest_copies_once_the_delay_is_over() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = backlog(dir.path(), Duration::from_millis(200), Work::OnThreads);
+    for first in (0..200).filter(|first| first % 10 != 0) {
+        store.drop_block(id(P1, first));
+    }
+    // Nothing announces the writer's work, and a call of the store might wake it.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while std::fs::read_dir(dir.path()).unwrap().count() > 5 {
+        assert!(Instant::now() < deadline, "sparse segments are left");
+        std::thread::sleep(Duration::from_millis(20));
     }
 }
 

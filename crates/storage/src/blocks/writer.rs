@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use super::format::encode;
 use super::index::{Place, Segment, SegmentFile, SyncRequest, ToWrite};
@@ -23,6 +24,8 @@ const WRITE_BYTES: usize = 1 << 20;
 const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
 /// When unwritten blocks exceed their budget, they are written until they take only the budget divided by this.
 const BUDGET_LEFT_DIVISOR: usize = 2;
+/// How often a writer at rest looks for a sparse segment whose delay is over.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Writer {
     shared: Arc<Shared>,
@@ -69,7 +72,7 @@ fn next_job(index: &mut MutexGuard<'_, Index>, shared: &Shared) -> Option<Job> {
     if index.over_budget(&shared.options) {
         return Some(Job::WriteBehind);
     }
-    (index.sparse(shared.options.segment_bytes)).map(Job::Copy)
+    index.sparse(&shared.options).map(Job::Copy)
 }
 
 fn wait(shared: &Shared) -> Job {
@@ -78,9 +81,9 @@ fn wait(shared: &Shared) -> Job {
         if let Some(job) = next_job(&mut index, shared) {
             return job;
         }
-        index = shared
+        (index, _) = shared
             .work
-            .wait(index)
+            .wait_timeout(index, LOOK_INTERVAL)
             .unwrap_or_else(PoisonError::into_inner);
     }
 }

@@ -65,6 +65,9 @@ struct SuiteArguments {
     /// The broker's binary
     #[arg(long, default_value = "target/release/levada")]
     binary: PathBuf,
+    /// Another build of it, for the scenario `builds`
+    #[arg(long, env = "LEVADA_BIN_OLD")]
+    old_binary: Option<PathBuf>,
     /// Ferrokinesis's binary, for the figures of streams
     #[arg(long, env = "FERROKINESIS_BIN")]
     ferrokinesis: Option<PathBuf>,
@@ -199,6 +202,7 @@ fn suite(arguments: SuiteArguments) -> Result<(), String> {
     }
     let options = suite::Options {
         binary: arguments.binary,
+        old_binary: arguments.old_binary,
         ferrokinesis: arguments.ferrokinesis,
         directory: arguments.directory,
         quick: arguments.quick,

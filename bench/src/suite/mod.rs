@@ -5,6 +5,7 @@
 //! a Ctrl-C. One that cannot be run is reported and the others go on.
 
 mod backlog;
+mod builds;
 mod console;
 mod delivery;
 mod failover;
@@ -40,8 +41,8 @@ const CONNECTIONS: usize = 64;
 /// The message of all figures.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only by their names: one needs programs of others, one an hour.
-const BY_NAME: [&str; 2] = ["peers", "delivery-outage"];
+/// These run only by their names: two need other programs, one an hour.
+const BY_NAME: [&str; 3] = ["builds", "peers", "delivery-outage"];
 
 /// Every scenario by its name, in the order in which they run.
 pub(crate) const SCENARIOS: &[(&str, &str)] = &[
@@ -57,6 +58,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "floor",
         "one node and three: sends, against a reference that does no more than keep them in as many journals",
+    ),
+    (
+        "builds",
+        "one node and three: sends, batches and receives, against the build that LEVADA_BIN_OLD names",
     ),
     (
         "slow-disk",
@@ -163,6 +168,8 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
 pub(crate) struct Options {
     /// The broker.
     pub(crate) binary: PathBuf,
+    /// Another build of it, to compare with.
+    pub(crate) old_binary: Option<PathBuf>,
     /// Ferrokinesis, to compare with.
     pub(crate) ferrokinesis: Option<PathBuf>,
     /// Where the suite makes its directory.
@@ -176,6 +183,7 @@ pub(crate) struct Options {
 /// What the scenarios share.
 struct Bench {
     binary: PathBuf,
+    old_binary: Option<PathBuf>,
     ferrokinesis: Option<PathBuf>,
     directory: PathBuf,
     quick: bool,
@@ -210,12 +218,17 @@ impl Bench {
         settings: &[(&str, &str)],
     ) -> Result<Vec<Server>, String> {
         let mut nodes = Server::cluster(&self.binary, &self.home(name), settings)?;
-        for node in &mut nodes {
+        self.settle(&mut nodes).await?;
+        Ok(nodes)
+    }
+
+    async fn settle(&self, nodes: &mut [Server]) -> Result<(), String> {
+        for node in nodes {
             node.ready().await?;
         }
         // Leaders spread over the nodes after the first elections; the figures are those of a settled cluster.
         tokio::time::sleep(Duration::from_secs(if self.quick { 1 } else { 3 })).await;
-        Ok(nodes)
+        Ok(())
     }
 
     async fn reference(&self) -> Result<Server, String> {
@@ -283,6 +296,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
         directory.map_err(|error| format!("{}: {error}", options.directory.display()))?;
     let mut bench = Bench {
         binary: options.binary,
+        old_binary: options.old_binary,
         ferrokinesis: options.ferrokinesis,
         directory: directory.path().to_path_buf(),
         quick: options.quick,
@@ -320,6 +334,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "latency" => throughput::latency(bench).await,
         "three" => throughput::three(bench).await,
         "floor" => floor::floor(bench).await,
+        "builds" => builds::builds(bench).await,
         "slow-disk" => slow_disk::slow_disk(bench).await,
         "keys" => security::keys(bench).await,
         "users" => users::users(bench).await,

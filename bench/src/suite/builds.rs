@@ -1,0 +1,141 @@
+//! What a change gains: two builds under the same loads, in turn. One run of each differs by more than most changes do.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::server::Server;
+use super::table::Figure;
+use super::throughput::median;
+use super::{Bench, CONNECTIONS, create};
+use crate::load::{Plan, Report, send, steady};
+
+const PAIRS: usize = 8;
+const PAIRS_QUICK: usize = 2;
+
+/// What a round measures, one after the other.
+const LOADS: [&str; 3] = [
+    "SendMessage",
+    "SendMessageBatch of 10",
+    "receive + delete of 10",
+];
+
+pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
+    let old = bench.old_binary.clone();
+    let old = old.ok_or("LEVADA_BIN_OLD must name the build to compare with")?;
+    let binaries = [old, bench.binary.clone()];
+    for (who, is_cluster) in [("one node", false), ("three nodes", true)] {
+        let mut rounds = [Vec::new(), Vec::new()];
+        for pair in 0..(if bench.quick { PAIRS_QUICK } else { PAIRS }) {
+            // Each is first as often as second: a round also pays for what the one before has left to the disk.
+            for side in [pair % 2, 1 - pair % 2] {
+                rounds[side].push(round(bench, &binaries[side], is_cluster).await?);
+            }
+            eprintln!("   {who}: pair {} is measured", pair + 1);
+        }
+        for (nth, load) in LOADS.iter().enumerate() {
+            let of_load =
+                |rounds: &Vec<[Report; 3]>| rounds.iter().map(|round| round[nth].clone()).collect();
+            report(
+                bench,
+                &format!("{who}, {load}"),
+                rounds.each_ref().map(of_load),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Each round has nodes of its own: two starts of one program can differ by a twentieth for as long as they run.
+async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report; 3], String> {
+    let home = bench.home("builds");
+    let mut nodes = if is_cluster {
+        Server::cluster(binary, &home, &[])?
+    } else {
+        vec![Server::node(binary, &home, &[])?]
+    };
+    bench.settle(&mut nodes).await?;
+    create(&nodes[0], "bench").await?;
+    // Long enough for a backlog that is larger than a node's caches.
+    let plan = Plan {
+        duration: bench.seconds(4, 1),
+        ..bench.plan("", &nodes, "bench")
+    };
+    let singles = send::run(&plan).await;
+    let plan = Plan { batch: 10, ..plan };
+    let batches = send::run(&plan).await;
+    let plan = Plan {
+        receivers: CONNECTIONS,
+        warmup: Duration::ZERO,
+        ..plan
+    };
+    let received = steady::consume(&plan, batches.messages).await;
+    drop(nodes);
+    std::fs::remove_dir_all(&home).map_err(|error| format!("{}: {error}", home.display()))?;
+    let reports = [singles, batches, received];
+    let error = reports.iter().find_map(|report| report.first_error.clone());
+    error.map_or(Ok(reports), Err)
+}
+
+fn report(bench: &mut Bench, name: &str, [old, new]: [Vec<Report>; 2]) {
+    let compared = |of: fn(&Report) -> f64| {
+        let pairs = new.iter().zip(&old);
+        Ratio::of(
+            &pairs
+                .map(|(new, old)| of(new) / of(old))
+                .collect::<Vec<_>>(),
+        )
+    };
+    let rate = compared(|report| report.messages_per_s);
+    let cpu = compared(|report| report.cpu_s_per_100k.unwrap_or(f64::NAN));
+    bench.table.figure(Figure {
+        name: format!("{name}, against the old build"),
+        measured: format!("{rate} of its messages/s, {cpu} of its CPU a message"),
+        target: "no slower, by two standard errors".to_owned(),
+        met: Some(rate.mean + 2.0 * rate.error >= 1.0),
+        ratio: None,
+    });
+    for (build, rounds) in [("old", old), ("new", new)] {
+        bench.table.load(Report {
+            name: format!("{name}, {build}"),
+            ..median(rounds)
+        });
+    }
+}
+
+/// The geometric mean of some ratios, in which twice and half cancel out, and its standard error.
+struct Ratio {
+    mean: f64,
+    error: f64,
+}
+
+impl Ratio {
+    fn of(ratios: &[f64]) -> Self {
+        let count = ratios.len() as f64;
+        let logarithms = || ratios.iter().map(|ratio| ratio.ln());
+        let middle = logarithms().sum::<f64>() / count;
+        let squares: f64 = logarithms().map(|ln| (ln - middle).powi(2)).sum();
+        let mean = middle.exp();
+        Self {
+            mean,
+            error: mean * (squares / (count - 1.0) / count).sqrt(),
+        }
+    }
+}
+
+impl std::fmt::Display for Ratio {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:.0} ± {:.0} %", 100.0 * self.mean, 100.0 * self.error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn twice_and_half_cancel_out_and_leave_doubt() {
+        assert_eq!(Ratio::of(&[2.0, 0.5]).to_string(), "100 ± 69 %");
+        assert_eq!(Ratio::of(&[2.0, 0.5, 2.0, 0.5]).to_string(), "100 ± 40 %");
+        assert_eq!(Ratio::of(&[1.2; 8]).to_string(), "120 ± 0 %");
+    }
+}

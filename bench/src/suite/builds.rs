@@ -45,7 +45,7 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
     Ok(())
 }
 
-/// Each round has nodes of its own: two starts of one program can differ by a twentieth for as long as they run.
+/// Each round has nodes of its own: two starts of one program can differ for as long as they run.
 async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report; 3], String> {
     let home = bench.home("builds");
     let mut nodes = if is_cluster {

@@ -33,16 +33,7 @@ struct Rig(
 impl Rig {
     async fn start() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let options = NodeOptions {
-            data_dir: dir.path().to_owned(),
-            peers_listen: None,
-            members: Vec::new(),
-            peers_address: String::new(),
-            http_address: String::new(),
-            zone: String::new(),
-            partitions: 2,
-            on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-        };
+        let options = NodeOptions::alone(dir.path(), 2);
         let node = Node::start(options).await.unwrap();
         node.wait_ready().await;
         Self(node, dir)

@@ -9,19 +9,10 @@ use levada_broker::{PEEKED_MAX, Queue};
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_types::AccountId;
 
-use crate::{Node, NodeOptions, ON_DEMAND_WINDOW_DEFAULT};
+use crate::{Node, NodeOptions};
 
 async fn alone(dir: &Path) -> (Node, Arc<Queue>) {
-    let options = NodeOptions {
-        data_dir: dir.join("data"),
-        peers_listen: None,
-        members: Vec::new(),
-        peers_address: String::new(),
-        http_address: String::new(),
-        zone: String::new(),
-        partitions: 1,
-        on_demand_window: ON_DEMAND_WINDOW_DEFAULT,
-    };
+    let options = NodeOptions::alone(dir.join("data"), 1);
     let node = Node::start(options).await.unwrap();
     node.wait_ready().await;
     let create = CreateQueue {

@@ -25,5 +25,21 @@ pub struct NodeOptions {
     pub on_demand_window: Duration,
 }
 
+impl NodeOptions {
+    /// Those of a node without peers, zone or HTTP address.
+    pub fn alone(data_dir: impl Into<PathBuf>, partitions: u32) -> Self {
+        Self {
+            data_dir: data_dir.into(),
+            peers_listen: None,
+            members: Vec::new(),
+            peers_address: String::new(),
+            http_address: String::new(),
+            zone: String::new(),
+            partitions,
+            on_demand_window: ON_DEMAND_WINDOW_DEFAULT,
+        }
+    }
+}
+
 /// The default of [`NodeOptions::on_demand_window`].
 pub const ON_DEMAND_WINDOW_DEFAULT: Duration = Duration::from_secs(60);

@@ -36,16 +36,7 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<BlockStore>) {
         ..Environment::default()
     };
     environment.host.blocking = Blocking::InPlace;
-    let options = NodeOptions {
-        data_dir: dir.path().to_owned(),
-        peers_listen: None,
-        members: Vec::new(),
-        peers_address: String::new(),
-        http_address: "127.0.0.1:4566".into(),
-        zone: String::new(),
-        partitions: 1,
-        on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-    };
+    let options = NodeOptions::alone(dir.path(), 1);
     let node = Node::start_in(environment, options).await;
     let node = node.expect("the node starts");
     let ready = tokio::time::timeout(Duration::from_secs(60), node.wait_ready());

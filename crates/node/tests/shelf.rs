@@ -14,16 +14,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[tokio::test(flavor = "multi_thread")]
 async fn things_are_kept_by_kind_and_name() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = Node::start(NodeOptions {
-        data_dir: dir.path().to_owned(),
-        peers_listen: None,
-        members: Vec::new(),
-        peers_address: String::new(),
-        http_address: "127.0.0.1:4566".into(),
-        zone: String::new(),
-        partitions: 2,
-        on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-    });
+    let node = Node::start(NodeOptions::alone(dir.path(), 2));
     let node = node.await.expect("the node starts");
     let ready = tokio::time::timeout(PATIENCE, node.wait_ready());
     ready.await.expect("ready in time");

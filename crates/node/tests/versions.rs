@@ -23,16 +23,7 @@ async fn a_node_that_meets_a_newer_command() {
         .with_writer(std::io::stderr)
         .try_init();
     let is_new = !Path::new(&dir).exists();
-    let options = NodeOptions {
-        data_dir: dir.into(),
-        peers_listen: None,
-        members: Vec::new(),
-        peers_address: String::new(),
-        http_address: String::new(),
-        partitions: 1,
-        on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-        zone: String::new(),
-    };
+    let options = NodeOptions::alone(dir, 1);
     let node = Node::start(options).await.expect("the node starts");
     if is_new {
         node.wait_ready().await;

@@ -65,14 +65,8 @@ impl Front {
         let (listening, metrics, gateway) = open().await;
         let dir = tempfile::tempdir().unwrap();
         let options = NodeOptions {
-            data_dir: dir.path().into(),
-            peers_listen: None,
-            members: Vec::new(),
-            peers_address: String::new(),
             http_address: listening.local_address().to_string(),
-            zone: String::new(),
-            partitions: 2,
-            on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
+            ..NodeOptions::alone(dir.path(), 2)
         };
         let node = Node::start(options).await.unwrap();
         node.wait_ready().await;

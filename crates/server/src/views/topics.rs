@@ -177,8 +177,6 @@ fn summary(scope: &Scope, topic: &Topic) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use levada_broker::QueuePart;
     use levada_engine::proto::{NewMessage, SubscriptionRow, TopicRow};
     use levada_node::{Node, NodeOptions};
@@ -221,16 +219,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_topic_is_shown_with_who_subscribed_and_what_waits_for_whom() {
         let dir = tempfile::tempdir().unwrap();
-        let options = NodeOptions {
-            data_dir: dir.path().join("data"),
-            peers_listen: None,
-            members: Vec::new(),
-            peers_address: String::new(),
-            http_address: String::new(),
-            zone: String::new(),
-            partitions: 2,
-            on_demand_window: Duration::from_secs(60),
-        };
+        let options = NodeOptions::alone(dir.path().join("data"), 2);
         let node = Node::start(options).await.unwrap();
         node.wait_ready().await;
         let broker = node.broker();

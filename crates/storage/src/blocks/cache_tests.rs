@@ -1,5 +1,6 @@
 //! What the block store asks of the disk and of its page cache.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
 use super::tests::{id, options, records};
@@ -14,6 +15,8 @@ struct Watch {
     reads: AtomicU64,
     uncached: AtomicU64,
     is_slow: AtomicBool,
+    /// Called before each write.
+    meanwhile: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 struct Watched<T>(T, Arc<Watch>);
@@ -51,6 +54,9 @@ impl DiskFile for Watched<Arc<dyn DiskFile>> {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        if let Some(meanwhile) = self.1.meanwhile.get() {
+            meanwhile();
+        }
         self.0.write_at(bytes, offset)
     }
 
@@ -148,4 +154,68 @@ fn those_who_want_a_block_at_once_share_one_read() {
         }
     });
     assert_eq!(rig.watch.reads.load(SeqCst), 1);
+}
+
+/// Syncs the blocks at 0 and 100, and during the `n`th write puts the one at `first(n)`. Returns the blocks that a restart finds.
+fn synced_beside_puts(first: fn(u64) -> Option<u64>) -> Vec<BlockId> {
+    // More than half a segment, so that each is written alone.
+    const RECORD_BYTES: usize = 4_000;
+    let dir = tempfile::tempdir().unwrap();
+    let watch = Arc::new(Watch::default());
+    let watched = BlockOptions {
+        disk: Arc::new(Watched(RealDisk, watch.clone())),
+        unwritten_bytes: 64 << 20,
+        work: Work::OnCall,
+        ..options()
+    };
+    let store = Arc::new(BlockStore::open(dir.path(), watched).unwrap());
+    let put =
+        |store: &BlockStore, first| store.put(id(PARTITION, first), records(first, RECORD_BYTES));
+    put(&store, 0);
+    put(&store, 100);
+    let (beside, writes) = (Arc::downgrade(&store), AtomicU64::new(0));
+    watch.meanwhile.get_or_init(|| {
+        Box::new(move || {
+            if let Some(first) = first(writes.fetch_add(1, SeqCst)) {
+                put(&beside.upgrade().unwrap(), first);
+            }
+        })
+    });
+    store.sync_partition(PARTITION).unwrap();
+    drop(store);
+    BlockStore::open(dir.path(), options())
+        .unwrap()
+        .ids(PARTITION)
+}
+
+#[test]
+fn a_sync_ends_although_blocks_come_as_fast_as_they_are_written() {
+    let found = synced_beside_puts(|write| (write < 50).then_some(200 + 100 * write));
+    assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
+}
+
+#[test]
+fn a_sync_writes_what_has_replaced_one_of_its_blocks() {
+    let found = synced_beside_puts(|write| (write == 0).then_some(100));
+    assert_eq!(found, [id(PARTITION, 0), id(PARTITION, 100)]);
+}
+
+#[test]
+fn syncs_are_small_unless_the_writer_is_behind() {
+    const MIB: usize = 1 << 20;
+    // With the small budget it is behind until four blocks are left: it syncs after 8, 16 and 20 blocks, and then after each.
+    for (budget, syncs) in [(64 * MIB, 24), (4 * MIB, 3 + 4)] {
+        let dir = tempfile::tempdir().unwrap();
+        let options = BlockOptions {
+            unwritten_bytes: budget,
+            work: Work::OnCall,
+            ..BlockOptions::default()
+        };
+        let store = BlockStore::open(dir.path(), options).unwrap();
+        for first in 0..24 {
+            store.put(id(PARTITION, first), vec![(first, vec![0; MIB].into())]);
+        }
+        store.sync_all().unwrap();
+        assert_eq!(store.stats().syncs.load(SeqCst), syncs, "{budget}");
+    }
 }

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::RangeBounds;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SyncSender;
@@ -112,6 +113,8 @@ pub(super) struct ToWrite {
 /// A caller that waits for blocks to be on disk.
 pub(super) struct SyncRequest {
     pub(super) partition: Option<PartitionId>,
+    /// The number of the first put after the request.
+    asked_at: u64,
     pub(super) done: SyncSender<io::Result<()>>,
 }
 
@@ -133,6 +136,8 @@ pub(super) struct Index {
     /// Whether a segment may have become empty or sparse since the last check.
     look: bool,
     next_put: u64,
+    /// No put from this number on has replaced a block.
+    replaced_before: u64,
     /// How often blocks of the cache were used.
     uses: u64,
     /// The sequence of the next block to be written.
@@ -158,6 +163,7 @@ impl Index {
             older = std::mem::take(&mut old.older);
             older.extend(old.place);
             pins = old.pins;
+            self.replaced_before = self.next_put + 1;
         }
         if !older.is_empty() {
             self.replacing.insert(id);
@@ -397,7 +403,11 @@ impl Index {
             // The caller still has the receiver, and will wait on it.
             let _waiting = done.send(Err(io::Error::other("the block writer has failed")));
         } else {
-            self.syncs.push(SyncRequest { partition, done });
+            self.syncs.push(SyncRequest {
+                partition,
+                asked_at: self.next_put,
+                done,
+            });
         }
     }
 
@@ -409,18 +419,23 @@ impl Index {
         self.closed = true;
     }
 
-    /// Blocks that wait to be written, oldest first, up to `max_bytes` but at least one; of one partition
+    /// The number of the first put that a request does not wait for. It would never end if it waited for all, while blocks come as
+    /// fast as the disk takes them. But a later put may have replaced a block that it does wait for.
+    pub(super) fn owed_before(&self, request: &SyncRequest) -> u64 {
+        request.asked_at.max(self.replaced_before)
+    }
+
+    /// Blocks of these puts that wait to be written, oldest first, up to `max_bytes` but at least one; of one partition
     /// or of all.
     pub(super) fn take_unwritten(
         &self,
-        after: Option<u64>,
+        puts: impl RangeBounds<u64>,
         partition: Option<PartitionId>,
         max_bytes: usize,
     ) -> Vec<ToWrite> {
-        let from = after.map_or(0, |put| put + 1);
         let mut bytes = 0;
         self.unwritten
-            .range(from..)
+            .range(puts)
             .filter(|(_, id)| partition.is_none_or(|p| p == id.partition))
             .map_while(|(put, id)| {
                 let block = self.blocks.get(id)?;

@@ -19,9 +19,12 @@ use crate::disk::sync_dir;
 
 /// Bytes of one write.
 const WRITE_BYTES: usize = 1 << 20;
-/// Bytes that may be written without a sync. More would make a sync of the log, which shares the disk, wait
-/// behind them.
-const UNSYNCED_BYTES_MAX: u64 = 8 << 20;
+/// Written bytes are synced from so many on. The log shares the disk, and its next sync waits behind them (ADR 55).
+const SYNC_BYTES: u64 = 1 << 20;
+/// The same while the writer falls behind: a disk whose syncs are slow takes more bytes in fewer of them.
+const SYNC_BYTES_BEHIND: u64 = 8 << 20;
+/// The writer is behind when unwritten blocks exceed their budget by the budget divided by this.
+const BEHIND_DIVISOR: usize = 4;
 /// When unwritten blocks exceed their budget, they are written until they take only the budget divided by this.
 const BUDGET_LEFT_DIVISOR: usize = 2;
 /// How often a writer at rest looks for a sparse segment whose delay is over.
@@ -177,18 +180,19 @@ impl Writer {
         result
     }
 
-    /// Writes every block that a request names and that was there when this began.
+    /// Writes every block that a request names and that was there when it was made.
     fn write_all(&mut self, request: &SyncRequest) -> io::Result<()> {
-        let mut after = None;
+        let mut from = 0;
         loop {
-            let chunk =
-                self.shared
-                    .index()
-                    .take_unwritten(after, request.partition, self.write_bytes);
+            let chunk = {
+                let index = self.shared.index();
+                let puts = from..index.owed_before(request);
+                index.take_unwritten(puts, request.partition, self.write_bytes)
+            };
             let Some(last) = chunk.last() else {
                 return Ok(());
             };
-            after = Some(last.put);
+            from = last.put + 1;
             self.write(&chunk)?;
         }
     }
@@ -202,7 +206,7 @@ impl Writer {
                 if index.unwritten_bytes() <= left || !index.syncs.is_empty() || index.closed {
                     return Ok(());
                 }
-                index.take_unwritten(None, None, self.write_bytes)
+                index.take_unwritten(.., None, self.write_bytes)
             };
             self.write(&chunk)?;
         }
@@ -252,10 +256,22 @@ impl Writer {
             Some(current) if !full => current.offset = end,
             _ => self.current = None,
         }
-        if self.unsynced_bytes >= UNSYNCED_BYTES_MAX {
+        if self.is_sync_due() {
             self.sync_dirty()?;
         }
         Ok(())
+    }
+
+    fn is_sync_due(&self) -> bool {
+        let budget = self.shared.options.unwritten_bytes;
+        let beyond = self.shared.index().unwritten_bytes().saturating_sub(budget);
+        let is_behind = beyond > budget / BEHIND_DIVISOR;
+        self.unsynced_bytes
+            >= if is_behind {
+                SYNC_BYTES_BEHIND
+            } else {
+                SYNC_BYTES
+            }
     }
 
     fn note(&self, blocks: &[ToWrite], places: Vec<Place>, number: u64, end: u64, full: bool) {

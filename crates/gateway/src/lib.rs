@@ -45,6 +45,7 @@ mod places;
 mod policies;
 mod random;
 mod recent_callers;
+mod repoll;
 mod reports;
 mod seal;
 mod services;

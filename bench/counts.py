@@ -28,7 +28,8 @@ PROBED_MESSAGES = 20_000
 PROBES = Path("/sys/kernel/tracing/uprobe_events")
 KERNEL = {
     "system calls": "raw_syscalls:sys_enter",
-    "of them, writes to sockets": "syscalls:sys_enter_writev",
+    "of them, answers": "syscalls:sys_enter_sendto",
+    "of them, writes to other nodes": "syscalls:sys_enter_writev",
     "of them, syncs": "syscalls:sys_enter_fdatasync",
     "of them, futex calls (hand-overs between threads)": "syscalls:sys_enter_futex",
     "context switches": "context-switches",

@@ -11,6 +11,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connection::Connection;
 
+/// Pieces of up to so many bytes are joined before they are written: `send` takes a shorter way through the kernel than `writev`.
+const JOINED_BYTES_MAX: usize = 2_048;
+
 /// The socket.
 pub(crate) struct WatchedIo<S> {
     io: TokioIo<S>,
@@ -65,7 +68,11 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let outcome = Pin::new(&mut self.io).poll_write_vectored(cx, bufs);
+        let io = Pin::new(&mut self.io);
+        let outcome = match join(bufs, &mut [0; JOINED_BYTES_MAX]) {
+            Some(joined) => io.poll_write(cx, joined),
+            None => io.poll_write_vectored(cx, bufs),
+        };
         self.note(outcome)
     }
 
@@ -81,5 +88,29 @@ impl<S: AsyncWrite + Unpin> Write for WatchedIo<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+}
+
+/// The pieces one after the other, if they fit into `room`.
+fn join<'a>(pieces: &[io::IoSlice<'_>], room: &'a mut [u8]) -> Option<&'a [u8]> {
+    let mut end = 0;
+    for piece in pieces {
+        room.get_mut(end..end + piece.len())?.copy_from_slice(piece);
+        end += piece.len();
+    }
+    Some(&room[..end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pieces_are_joined_whole_or_not_at_all() {
+        let pieces = [&b"head"[..], b"", b"body"].map(io::IoSlice::new);
+        for room in [8, 9] {
+            assert_eq!(join(&pieces, &mut vec![0; room]), Some(&b"headbody"[..]));
+        }
+        assert_eq!(join(&pieces, &mut [0; 7]), None);
     }
 }

@@ -3,7 +3,7 @@
 //! All services answer on one URL; `X-Amz-Target`, `Action` and the signature's scope tell them apart.
 
 use bytes::Bytes;
-use http::{HeaderMap, Method, Uri, header};
+use http::{HeaderMap, HeaderName, Method, Uri, header};
 
 use crate::error::AwsError;
 use crate::protocol::form::Form;
@@ -181,12 +181,15 @@ pub fn addressee(headers: &HeaderMap) -> (Protocol, Service) {
 
 /// `X-Amz-Target`, unless the body is a form: some clients of the Query protocol send one too.
 fn target(headers: &HeaderMap) -> Option<&str> {
-    let target = headers.get("x-amz-target")?;
+    let target = headers.get(&TARGET)?;
     let is_form = content_type(headers)
         .get(..FORM.len())
         .is_some_and(|begin| begin.eq_ignore_ascii_case(FORM));
     (!is_form).then(|| target.to_str().unwrap_or(""))
 }
+
+/// A name that is given as text is parsed at each lookup.
+static TARGET: HeaderName = HeaderName::from_static("x-amz-target");
 
 /// The content type of a form.
 const FORM: &str = "application/x-www-form-urlencoded";

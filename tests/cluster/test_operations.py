@@ -7,6 +7,7 @@ comes after its delete was acknowledged, FIFO order holds.
 import subprocess
 import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from support.nodes import Cluster, binary
@@ -215,6 +216,25 @@ def test_what_makes_no_sense_is_refused_with_the_safe_way(cluster):
         connection.request("POST", "/_levada/cluster/cancel", b"{}", headers)
         assert connection.getresponse().status == expected
         connection.close()
+
+
+def test_the_doctor_finds_no_problem_while_leaders_move(cluster):
+    first, second, _ = cluster.nodes
+    eventually(lambda: balanced(first))
+
+    def move():
+        for _ in range(3):
+            levada("cluster", "drain", name(second), endpoint=first.endpoint)
+            levada("cluster", "undrain", name(second), endpoint=first.endpoint)
+            levada("cluster", "rebalance", endpoint=first.endpoint)
+
+    with ThreadPoolExecutor() as pool:
+        moving, said = pool.submit(move), []
+        while not moving.done():
+            said.append(levada("doctor", endpoint=first.endpoint, check=False).stdout)
+        moving.result()
+    assert any("not led as preferred" in words for words in said)
+    assert [words for words in said if "PROBLEM" in words] == []
 
 
 def test_the_doctor_says_what_is_wrong_and_what_to_do(cluster):

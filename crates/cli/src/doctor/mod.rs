@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use levada_server::config::{Encryption, unknown_variables, variables};
@@ -12,11 +13,16 @@ use levada_server::doctor::{
 use serde_json::{Value, json};
 
 use crate::client::{self, Client, Error};
+use crate::cluster::list;
 use crate::master_keys::{encryption, master_keys};
 use crate::words::print;
 
 /// The exit code when there are warnings and no problems. 1 is for problems, 2 for a wrong command line.
 const WARNINGS: u8 = 3;
+/// For how long a partition may be without a leader before that is a problem, and how often it is looked at meanwhile. A healthy
+/// cluster moves leaders too, and each has no successor for a moment.
+const LEADERLESS_MAX: Duration = Duration::from_secs(3);
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// What is looked at; without any of it the node at the default endpoint.
 #[derive(Args)]
@@ -106,7 +112,7 @@ async fn check_data_dir(
 }
 
 async fn ask_cluster(endpoint: &str) -> Vec<Finding> {
-    let documents = async {
+    let documents = async || {
         let status = client::status(endpoint).await?;
         let mut client = Client::connect(endpoint).await?;
         let report = client.operate("/_levada/report", &json!({})).await;
@@ -114,7 +120,18 @@ async fn ask_cluster(endpoint: &str) -> Vec<Finding> {
         let outbox = client.operate("/_levada/outbox/list", &json!({})).await;
         Ok::<_, Error>((status, report, outbox.unwrap_or_default()))
     };
-    match documents.await {
+    let began = Instant::now();
+    let answers = loop {
+        match documents().await {
+            Ok((status, Ok(report), _))
+                if !is_led(&status, &report) && began.elapsed() < LEADERLESS_MAX =>
+            {
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+            answers => break answers,
+        }
+    };
+    match answers {
         Ok((status, Ok(report), outbox)) => {
             let mut findings = check_cluster(&status, &report);
             findings.extend(check_outbox(&outbox));
@@ -129,6 +146,11 @@ async fn ask_cluster(endpoint: &str) -> Vec<Finding> {
         }
         Err(error) => vec![Finding::problem(error.to_string())],
     }
+}
+
+/// Whether every partition has a leader, both as the node sees it and as the members report it.
+fn is_led(status: &Value, report: &Value) -> bool {
+    status["ready"] == true && report["partition_count"] == list(&report["partitions"]).count()
 }
 
 fn words(areas: &[(&str, Vec<Finding>)]) -> String {

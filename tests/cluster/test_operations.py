@@ -237,6 +237,18 @@ def test_the_doctor_finds_no_problem_while_leaders_move(cluster):
     assert [words for words in said if "PROBLEM" in words] == []
 
 
+def test_a_node_that_leads_everything_is_not_ready_without_a_majority(cluster):
+    first, *others = cluster.nodes
+    for node in others:
+        levada("cluster", "drain", name(node), endpoint=first.endpoint)
+    eventually(lambda: all(p["leader"] == name(first) for p in status(first)["partitions"]))
+    for node in others:
+        node.kill()
+    eventually(lambda: first.status("/health/ready") != 200)
+    ill = levada("doctor", endpoint=first.endpoint, check=False)
+    assert ill.returncode == 1 and "is not ready" in ill.stdout, ill.stdout
+
+
 def test_the_doctor_says_what_is_wrong_and_what_to_do(cluster):
     first, second, third = cluster.nodes
     eventually(lambda: balanced(first))

@@ -74,12 +74,24 @@ impl Node {
         self.cluster.removed()
     }
 
+    /// Whether this node leads a partition of whose voters no majority is alive. It stays the leader then, but commits
+    /// nothing.
+    fn leads_a_minority(&self, route: &Route) -> bool {
+        route.led_group().is_some_and(|group| {
+            let voters = group.status().voters;
+            let alive = voters.iter().filter(|v| self.router.is_healthy(Some(**v)));
+            2 * alive.count() <= voters.len()
+        })
+    }
+
     /// Whether clients can be served, and another node could be lost together with its disk: every partition has a live
     /// leader; this node has caught up since its start, and votes in each partition by a committed change; and no
     /// partition counts a voter that was replaced or is no member. Else why not.
     pub fn ready(&self) -> Result<(), String> {
         let routes = self.router.routes();
-        let leaderless = routes.iter().filter(|r| !r.is_healthy());
+        let leaderless = routes
+            .iter()
+            .filter(|r| !r.is_healthy() || self.leads_a_minority(r));
         let leaderless: Vec<PartitionId> = leaderless.map(|r| r.partition()).collect();
         if self.router.is_leaving() {
             return Err("this node is going down".into());

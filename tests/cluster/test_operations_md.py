@@ -11,6 +11,8 @@ from support.store import Store
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 WALK_TIMEOUT_S = 300
+# The end of a failed walk names the cause. It is shown first, as reports cut what is long.
+END_CHARS = 1_500
 # Far from the defaults and from the README's test.
 PORT_OFFSET = 11_000
 BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -65,6 +67,6 @@ def run_the_document(tmp_path, store):
             subprocess.run(["scripts/cluster", "down"], capture_output=True, timeout=60, **shell)
     said = log.read_text()
     # A doctor that warns, as it does of an empty disk's neighbour, is no failure of the walk.
-    assert code in (0, 3), said
+    assert code in (0, 3), f"it ended with\n{said[-END_CHARS:]}\nand said in all\n{said}"
     for words in ("is led by", "as preferred", "leads nothing", "is out", "is replaced", "is a whole backup", "new cluster"):
         assert words in said, f"{words!r} is missing in\n{said}"

@@ -103,8 +103,7 @@ fn leaves_majority(router: &Router, voters: &BTreeSet<NodeId>, step: &Step) -> b
     if let Some(goes) = step.goes {
         after.remove(&goes);
     }
-    let is_alive = |node: &&NodeId| router.is_healthy(Some(**node));
-    after == *voters || 2 * after.iter().filter(is_alive).count() > after.len()
+    after == *voters || router.has_majority(&after)
 }
 
 /// One change of a group's members. Any part may be missing.

@@ -77,11 +77,8 @@ impl Node {
     /// Whether this node leads a partition of whose voters no majority is alive. It stays the leader then, but commits
     /// nothing.
     fn leads_a_minority(&self, route: &Route) -> bool {
-        route.led_group().is_some_and(|group| {
-            let voters = group.status().voters;
-            let alive = voters.iter().filter(|v| self.router.is_healthy(Some(**v)));
-            2 * alive.count() <= voters.len()
-        })
+        let led = route.led_group();
+        led.is_some_and(|group| !self.router.has_majority(&group.status().voters))
     }
 
     /// Whether clients can be served, and another node could be lost together with its disk: every partition has a live

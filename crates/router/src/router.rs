@@ -1,6 +1,6 @@
 //! One handle on every partition: where it is, how to write to it, and this node's copy of the catalog.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 use std::time::Duration;
@@ -220,6 +220,12 @@ impl Router {
             Some(leader) if leader == self.node() => true,
             Some(leader) => self.members().state(leader) == Some(PeerState::Up),
         }
+    }
+
+    /// Whether a majority of these voters is alive, as far as this node sees.
+    pub fn has_majority(&self, voters: &BTreeSet<NodeId>) -> bool {
+        let alive = voters.iter().filter(|node| self.is_healthy(Some(**node)));
+        2 * alive.count() > voters.len()
     }
 
     /// Checks every partition's health again: a member was added, was removed, or changed its state.

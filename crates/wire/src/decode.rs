@@ -7,7 +7,7 @@ use http::{HeaderMap, HeaderName, Method, Uri, header};
 
 use crate::error::AwsError;
 use crate::protocol::form::Form;
-use crate::protocol::{Protocol, Service, gzip};
+use crate::protocol::{self, Protocol, Service, gzip};
 use crate::sigv4::Signature;
 use crate::{
     absent, cloudtrail, cloudwatch, dynamodb, firehose, glue, iam, kinesis, kinesisanalytics, kms,
@@ -189,7 +189,7 @@ fn target(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// A name that is given as text is parsed at each lookup.
-static TARGET: HeaderName = HeaderName::from_static("x-amz-target");
+static TARGET: HeaderName = HeaderName::from_static(protocol::TARGET);
 
 /// The content type of a form.
 const FORM: &str = "application/x-www-form-urlencoded";

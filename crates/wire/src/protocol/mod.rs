@@ -19,6 +19,9 @@ pub(crate) use json_text::write_text;
 pub use request::NamedRequest;
 pub(crate) use request::{Rule, Rules, Wording};
 
+/// The header that names service and action in the protocols of JSON and CBOR.
+pub(crate) const TARGET: &str = "x-amz-target";
+
 /// A wire protocol of AWS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protocol {

@@ -8,10 +8,10 @@ use proptest::test_runner::RngSeed;
 use super::verify::{BODY_HASH, TIME, TOKEN, Verified, digits, hash_digits};
 use super::{Precedent, Signature, Signed, SigningKey, client_hint, parse};
 use crate::error::AwsError;
+use crate::protocol::TARGET;
 
 const NOW: &str = "20150830T235900Z";
 const ID: &str = "amz-sdk-invocation-id";
-const TARGET: &str = "x-amz-target";
 const AUTHORIZATION: &str = "authorization";
 
 #[derive(Clone, Debug)]

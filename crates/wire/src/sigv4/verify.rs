@@ -14,6 +14,7 @@ use subtle::ConstantTimeEq as _;
 use super::canonical::names;
 use super::{ALGORITHM, Signature, Signed};
 use crate::error::AwsError;
+use crate::protocol::TARGET;
 
 /// By how much the time of a signature may be off, either way. AWS's streams and tables take 5 minutes only.
 const SKEW_SECS_MAX: i64 = 900;
@@ -28,8 +29,6 @@ pub(super) const DIGITS: usize = 64;
 pub(super) const TIME: &str = "x-amz-date";
 pub(super) const TOKEN: &str = "x-amz-security-token";
 pub(super) const BODY_HASH: &str = "x-amz-content-sha256";
-/// What a header changes that nobody has signed: whom the request is for.
-const TARGET: &str = "x-amz-target";
 /// What clients sign in the place of a body that they do not know yet.
 const UNKNOWN_BODIES: [&str; 2] = ["UNSIGNED-PAYLOAD", "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"];
 
@@ -107,6 +106,7 @@ impl Signature {
                 "'Host' or ':authority' must be a 'SignedHeader' in the AWS Authorization.",
             ));
         }
+        // Or anybody on the way could change what the request does.
         if said.target.is_some() && !signs_target {
             return Err(AwsError::wrong_signature(
                 "'X-Amz-Target' must be a 'SignedHeader' in the AWS Authorization.",

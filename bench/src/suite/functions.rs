@@ -43,7 +43,7 @@ pub(super) async fn functions(bench: &mut Bench) -> Result<(), String> {
     throughput(bench, &node, 1, invocations, PER_S_MIN).await?;
     throughput(bench, &node, 100, messages, MESSAGES_PER_S_MIN).await?;
     mappings_at_rest(bench, &node).await?;
-    node[0].stop().await?;
+    node[0].stop()?;
     let cluster = bench.cluster("functions/three").await?;
     latency(bench, &cluster, "three nodes", THREE_US_MAX).await
 }

@@ -220,14 +220,14 @@ impl Server {
     }
 
     /// Asks it to end, and waits until it has.
-    pub(crate) async fn stop(&mut self) -> Result<(), String> {
+    pub(crate) fn stop(&mut self) -> Result<(), String> {
         self.signal("TERM")?;
         let asked = Instant::now();
         while asked.elapsed() < STOP_TIMEOUT {
             if let Ok(Some(_)) = self.child.try_wait() {
                 return Ok(());
             }
-            tokio::time::sleep(READY_POLL).await;
+            std::thread::sleep(READY_POLL);
         }
         Err(format!(
             "{} did not end in {STOP_TIMEOUT:?}",
@@ -263,15 +263,10 @@ impl Server {
 impl Drop for Server {
     fn drop(&mut self) {
         // A program that is built to be profiled (`scripts/guide`) writes its profile when it ends by itself.
-        let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
         if std::env::var_os("LLVM_PROFILE_FILE").is_some()
-            && is_running(&mut self.child)
-            && self.signal("TERM").is_ok()
+            && matches!(self.child.try_wait(), Ok(None))
         {
-            let asked = Instant::now();
-            while is_running(&mut self.child) && asked.elapsed() < STOP_TIMEOUT {
-                std::thread::sleep(READY_POLL);
-            }
+            self.stop().ok();
         }
         self.kill();
     }

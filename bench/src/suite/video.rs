@@ -40,7 +40,7 @@ pub(super) async fn video(bench: &mut Bench) -> Result<(), String> {
     let mut node = bench.node("video").await?;
     cameras(bench, &node).await?;
     seeks(bench, &node).await?;
-    node.stop().await
+    node.stop()
 }
 
 /// An element of Matroska.

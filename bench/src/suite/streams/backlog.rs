@@ -44,7 +44,7 @@ pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
     let shards = create(&node[0].http, "backlog", SHARDS).await?;
     let records = fill(bench, &node, bytes / super::super::MESSAGE_BYTES as u64).await?;
     for (encoding, name) in [(Encoding::Json, "JSON"), (Encoding::Cbor, "CBOR")] {
-        node[0].stop().await?;
+        node[0].stop()?;
         let files = cold(&blocks)?;
         let plain = off_the_runtime(move || read(&files)).await?;
         node[0].restart()?;

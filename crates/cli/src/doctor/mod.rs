@@ -19,9 +19,9 @@ use crate::words::print;
 
 /// The exit code when there are warnings and no problems. 1 is for problems, 2 for a wrong command line.
 const WARNINGS: u8 = 3;
-/// For how long a partition may be without a leader before that is a problem, and how often it is looked at meanwhile. A healthy
-/// cluster moves leaders too, and each has no successor for a moment.
-const LEADERLESS_MAX: Duration = Duration::from_secs(3);
+/// For how long a cluster may be unsettled before that is a problem, and how often it is looked at meanwhile. A healthy cluster
+/// moves leaders too, and each has no successor for a moment.
+const UNSETTLED_MAX: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// What is looked at; without any of it the node at the default endpoint.
@@ -124,7 +124,7 @@ async fn ask_cluster(endpoint: &str) -> Vec<Finding> {
     let answers = loop {
         match documents().await {
             Ok((status, Ok(report), _))
-                if !is_led(&status, &report) && began.elapsed() < LEADERLESS_MAX =>
+                if !is_settled(&status, &report) && began.elapsed() < UNSETTLED_MAX =>
             {
                 tokio::time::sleep(LOOK_EVERY).await;
             }
@@ -148,8 +148,8 @@ async fn ask_cluster(endpoint: &str) -> Vec<Finding> {
     }
 }
 
-/// Whether every partition has a leader, both as the node sees it and as the members report it.
-fn is_led(status: &Value, report: &Value) -> bool {
+/// Whether the node is ready, and the members report a leader for every partition.
+fn is_settled(status: &Value, report: &Value) -> bool {
     status["ready"] == true && report["partition_count"] == list(&report["partitions"]).count()
 }
 

@@ -52,7 +52,7 @@ def run_the_document(tmp_path, store):
     (tmp_path / "scripts").mkdir()
     (tmp_path / "scripts/cluster").write_text(f'#!/bin/sh\nexec "{ROOT}/scripts/cluster" "$@"\n')
     (tmp_path / "scripts/cluster").chmod(0o755)
-    script = "\n".join(["set -x", "scripts/cluster up", *blocks, "wait %2 || true"])
+    script = "\n".join(["set -x", "scripts/cluster up", *blocks])
     shell = {"cwd": tmp_path, "env": env, "text": True, "stdin": subprocess.DEVNULL}
     log = tmp_path / "walk.log"
     with open(log, "wb") as out:

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::RangeBounds;
-use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, Weak};
@@ -16,9 +15,8 @@ use std::time::Instant;
 
 use levada_types::PartitionId;
 
-use super::format::Header;
+use super::segment::{Place, Segment};
 use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
-use crate::disk::DiskFile;
 
 /// What a record costs in memory beyond its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 48;
@@ -26,53 +24,6 @@ const RECORD_OVERHEAD_BYTES: usize = 48;
 const SPARSE_DIVISOR: u64 = 4;
 /// Segments that are small but not sparse are left alone up to this many: each restart begins a new one.
 const SMALL_SEGMENTS_MAX: usize = 32;
-
-/// A block on disk.
-#[derive(Clone)]
-pub(super) struct Place {
-    pub(super) segment: u64,
-    pub(super) file: Arc<SegmentFile>,
-    pub(super) offset: u64,
-    pub(super) header: Header,
-}
-
-/// An open segment file. It stays readable after it was deleted.
-pub(super) struct SegmentFile {
-    pub(super) path: PathBuf,
-    pub(super) salt: u64,
-    pub(super) file: Arc<dyn DiskFile>,
-}
-
-/// A segment, as the index sees it.
-pub(super) struct Segment {
-    pub(super) file: Arc<SegmentFile>,
-    /// Bytes of the file.
-    pub(super) bytes: u64,
-    /// Bytes of the blocks that can still be read.
-    live_bytes: u64,
-    /// By offset: an old and a new copy of one block may be in one segment.
-    live: BTreeMap<u64, BlockId>,
-    /// Whether nothing more is written to it.
-    pub(super) sealed: bool,
-    /// Set after its live blocks were copied. If some could not be read, the segment stays, and is not copied again.
-    pub(super) stuck: bool,
-    /// When it was first found to be sparse.
-    sparse_since: Option<Instant>,
-}
-
-impl Segment {
-    pub(super) fn new(file: Arc<SegmentFile>, bytes: u64, sealed: bool) -> Self {
-        Self {
-            file,
-            bytes,
-            live_bytes: 0,
-            live: BTreeMap::new(),
-            sealed,
-            stuck: false,
-            sparse_since: None,
-        }
-    }
-}
 
 #[derive(Default)]
 struct Block {

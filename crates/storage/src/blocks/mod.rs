@@ -15,6 +15,7 @@ mod format;
 mod index;
 mod readers;
 mod scan;
+mod segment;
 mod stats;
 mod verify;
 mod writer;

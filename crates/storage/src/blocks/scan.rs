@@ -12,7 +12,8 @@ use std::sync::Arc;
 use bytes::{BufMut as _, BytesMut};
 
 use super::format::{ALIGNMENT, HEADER_LEN, Header, decode_payload};
-use super::index::{Index, Place, Segment, SegmentFile};
+use super::index::Index;
+use super::segment::{Place, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
 use crate::disk::Disk;
 use crate::seal::Seal;

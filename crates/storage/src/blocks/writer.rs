@@ -12,8 +12,9 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::format::encode;
-use super::index::{Place, Segment, SegmentFile, SyncRequest, ToWrite};
+use super::index::{SyncRequest, ToWrite};
 use super::readers::Readers;
+use super::segment::{Place, Segment, SegmentFile};
 use super::{Index, Shared, scan};
 use crate::disk::sync_dir;
 

@@ -4,7 +4,10 @@
 //! Each proposal carries the lane's origin and a sequence number, so a partition applies it once however often it is
 //! sent. The partition forgets an outcome when the lane has acknowledged it.
 
+mod inbox;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,9 +16,10 @@ use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt as _};
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{self, Outcome};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use self::inbox::Inbox;
 use crate::RouteError;
 use crate::pace::{OVERLAPPING_MAX, Pace, Wait};
 use crate::proposer::{EncodedProposal, Proposer};
@@ -44,15 +48,16 @@ struct Job {
 /// A handle on a lane; clones share it.
 #[derive(Clone)]
 pub(crate) struct Lane {
-    jobs: mpsc::Sender<Job>,
+    jobs: Arc<inbox::Sender<Job>>,
 }
 
 impl Lane {
     /// Starts the lane's task; it ends when every handle is dropped. With `gathers` a proposal waits for more
     /// commands, as [`Pace`] says.
     pub(crate) fn start(proposer: Arc<Proposer>, gathers: bool) -> Self {
-        let (jobs, queue) = mpsc::channel(LANE_COMMANDS_MAX);
+        let (jobs, queue) = inbox::bounded(LANE_COMMANDS_MAX);
         tokio::spawn(run(proposer, queue, gathers));
+        let jobs = Arc::new(jobs);
         Self { jobs }
     }
 
@@ -137,11 +142,10 @@ impl Numbers {
     }
 }
 
-async fn run(proposer: Arc<Proposer>, mut queue: mpsc::Receiver<Job>, gathers: bool) {
+async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool) {
     let mut numbers = Numbers::new(fresh_origin());
     let mut in_flight = FuturesUnordered::new();
     let mut pace = Pace::default();
-    let mut batch = Vec::new();
     loop {
         let overlap = gathers && proposer.is_alone() && pace.overlaps();
         tokio::select! {
@@ -154,8 +158,8 @@ async fn run(proposer: Arc<Proposer>, mut queue: mpsc::Receiver<Job>, gathers: b
                     }
                 }
             }
-            count = queue.recv_many(&mut batch, PROPOSAL_COMMANDS_MAX), if numbers.has_room(overlap) => {
-                if count == 0 {
+            has_job = queue.holds(1), if numbers.has_room(overlap) => {
+                if !has_job {
                     break;
                 }
                 if gathers {
@@ -163,15 +167,16 @@ async fn run(proposer: Arc<Proposer>, mut queue: mpsc::Receiver<Job>, gathers: b
                     let landed = |sequence| {
                         numbers.in_flight.remove(&sequence);
                     };
-                    gather(&mut queue, &mut batch, wait, &mut in_flight, landed).await;
+                    gather(&mut queue, wait, &mut in_flight, landed).await;
                 }
+                let mut batch = queue.take(PROPOSAL_COMMANDS_MAX);
                 pace.gathered(batch.len(), numbers.commands_in_flight());
                 // The callers of these have gone away. A claim above all would hide messages for nothing.
                 batch.retain(|job| !job.reply.is_closed());
                 if batch.is_empty() {
                     continue;
                 }
-                for jobs in split(std::mem::take(&mut batch)) {
+                for jobs in split(batch) {
                     in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
                 }
             }
@@ -182,21 +187,20 @@ async fn run(proposer: Arc<Proposer>, mut queue: mpsc::Receiver<Job>, gathers: b
 
 /// Waits for more jobs, and meanwhile calls `landed` for each proposal that is answered.
 async fn gather<T>(
-    queue: &mut mpsc::Receiver<Job>,
-    batch: &mut Vec<Job>,
+    queue: &mut Inbox<Job>,
     Wait { commands, until }: Wait,
     in_flight: &mut (impl Stream<Item = T> + Unpin),
     mut landed: impl FnMut(T),
 ) {
-    while batch.len() < commands.min(PROPOSAL_COMMANDS_MAX) && Instant::now() < until {
-        let more = queue.recv_many(batch, PROPOSAL_COMMANDS_MAX - batch.len());
+    let commands = commands.min(PROPOSAL_COMMANDS_MAX);
+    if queue.len() >= commands || Instant::now() >= until {
+        return;
+    }
+    let mut gathered = pin!(tokio::time::timeout_at(until, queue.holds(commands)));
+    loop {
         tokio::select! {
             Some(answered) = in_flight.next() => landed(answered),
-            more = tokio::time::timeout_at(until, more) => match more {
-                Ok(count) if count > 0 => {}
-                // The time is over, or the last handle on the lane is gone.
-                _ => return,
-            },
+            _ = &mut gathered => return,
         }
     }
 }
@@ -373,41 +377,42 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn what_comes_back_while_jobs_are_gathered_is_seen_to() {
-        let (jobs, mut queue) = mpsc::channel(8);
-        let mut batch = vec![job(1)];
+        let (jobs, mut queue) = inbox::bounded(8);
+        jobs.try_send(job(1)).ok();
         let mut in_flight = FuturesUnordered::new();
         in_flight.push(async { jobs.try_send(job(1)).is_ok() });
         let mut landed = Vec::new();
         let begun = Instant::now();
-        gather(&mut queue, &mut batch, wait(2), &mut in_flight, |sent| {
-            landed.push(sent);
+        gather(&mut queue, wait(2), &mut in_flight, |sent| {
+            landed.push(sent)
         })
         .await;
-        assert_eq!((batch.len(), begun.elapsed()), (2, Duration::ZERO));
+        assert_eq!((queue.len(), begun.elapsed()), (2, Duration::ZERO));
         assert_eq!(landed, [true]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_proposal_waits_for_as_many_as_the_last_had_but_not_for_long() {
-        let (jobs, mut queue) = mpsc::channel(8);
-        let mut batch = vec![job(1)];
+        let (jobs, mut queue) = inbox::bounded(8);
+        jobs.try_send(job(1)).ok();
         let mut none = futures::stream::empty::<()>();
-        gather(&mut queue, &mut batch, wait(1), &mut none, |()| {}).await;
-        assert_eq!(batch.len(), 1, "one caller after another never waits");
-        let later = jobs.clone();
-        tokio::spawn(async move {
-            tokio::task::yield_now().await;
-            later.try_send(job(1)).ok();
-            later.try_send(job(1)).ok();
-        });
-        gather(&mut queue, &mut batch, wait(3), &mut none, |()| {}).await;
-        assert_eq!(batch.len(), 3);
         let begun = Instant::now();
-        gather(&mut queue, &mut batch, wait(4), &mut none, |()| {}).await;
-        assert_eq!((batch.len(), begun.elapsed()), (3, GATHER));
+        gather(&mut queue, wait(1), &mut none, |()| {}).await;
+        let later = async {
+            tokio::task::yield_now().await;
+            jobs.try_send(job(1)).ok();
+            jobs.try_send(job(1)).ok();
+        };
+        let gathered = async {
+            gather(&mut queue, wait(3), &mut none, |()| {}).await;
+            assert_eq!((queue.len(), begun.elapsed()), (3, Duration::ZERO));
+        };
+        tokio::join!(gathered, later);
+        gather(&mut queue, wait(4), &mut none, |()| {}).await;
+        assert_eq!((queue.len(), begun.elapsed()), (3, GATHER));
         drop(jobs);
-        gather(&mut queue, &mut batch, wait(4), &mut none, |()| {}).await;
-        assert_eq!(batch.len(), 3);
+        gather(&mut queue, wait(4), &mut none, |()| {}).await;
+        assert_eq!((queue.len(), begun.elapsed()), (3, GATHER));
     }
 
     #[test]

@@ -44,10 +44,15 @@ impl Md5 {
         bytes.try_into().ok().map(Self)
     }
 
+    /// As it is shown.
+    pub(crate) fn digits(self) -> [u8; 32] {
+        let mut digits = [0; 32];
+        levada_types::write_hex(&self.0, &mut digits);
+        digits
+    }
+
     fn with_hex<R>(self, f: impl FnOnce(&str) -> R) -> R {
-        let mut text = [0; 32];
-        levada_types::write_hex(&self.0, &mut text);
-        f(std::str::from_utf8(&text).unwrap_or_default())
+        f(std::str::from_utf8(&self.digits()).unwrap_or_default())
     }
 }
 

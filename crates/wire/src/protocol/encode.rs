@@ -69,6 +69,10 @@ pub trait Output: Serialize {
     }
     /// Writes the members, without the element around them.
     fn write_xml(&self, xml: &mut XmlWriter);
+    /// The same JSON as serde's, of an answer that is so frequent that it writes its own.
+    fn own_json(&self) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// Encodes what `action` of `service` answered.
@@ -86,6 +90,10 @@ pub fn encode_output<T: Output>(
         encode_query(result, hint, protocol, service, action, request_id)
     } else if T::EMPTY {
         Encoded::ok(protocol, Vec::new())
+    } else if protocol == Protocol::Json10
+        && let Some(json) = output.own_json()
+    {
+        Encoded::ok(protocol, json)
     } else {
         encode_document(output, output.size_hint(), protocol, service)
     }

@@ -8,7 +8,7 @@ use crate::error::AwsError;
 use crate::message::MessageAttributeMap;
 use crate::protocol::form::Form;
 use crate::protocol::xml::XmlWriter;
-use crate::protocol::{Output, json};
+use crate::protocol::{Output, json, write_text};
 
 /// Sends one message.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
@@ -119,7 +119,43 @@ pub struct SendMessageResponse {
     pub sequence_number: Option<String>,
 }
 
+impl SendMessageResponse {
+    /// Writes the members, without the braces around them.
+    pub(super) fn write_json(&self, json: &mut Vec<u8>) {
+        let mut digest = |name: &[u8], digest: Option<Md5>| {
+            if let Some(digest) = digest {
+                json.extend_from_slice(name);
+                write_text(json, &digest.digits());
+                json.push(b',');
+            }
+        };
+        digest(br#""MD5OfMessageBody":"#, Some(self.md5_of_message_body));
+        digest(
+            br#""MD5OfMessageAttributes":"#,
+            self.md5_of_message_attributes,
+        );
+        digest(
+            br#""MD5OfMessageSystemAttributes":"#,
+            self.md5_of_message_system_attributes,
+        );
+        json.extend_from_slice(br#""MessageId":"#);
+        write_text(json, self.message_id.as_bytes());
+        if let Some(number) = &self.sequence_number {
+            json.extend_from_slice(br#","SequenceNumber":"#);
+            write_text(json, number.as_bytes());
+        }
+    }
+}
+
 impl Output for SendMessageResponse {
+    fn own_json(&self) -> Option<Vec<u8>> {
+        let mut json = Vec::with_capacity(self.size_hint());
+        json.push(b'{');
+        self.write_json(&mut json);
+        json.push(b'}');
+        Some(json)
+    }
+
     fn write_xml(&self, xml: &mut XmlWriter) {
         xml.plain_element("MD5OfMessageBody", self.md5_of_message_body);
         xml.optional_plain("MD5OfMessageAttributes", self.md5_of_message_attributes);

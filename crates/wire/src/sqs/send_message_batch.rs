@@ -14,7 +14,7 @@ use crate::message::MessageAttributeMap;
 use crate::protocol::form::Form;
 use crate::protocol::json::JsonStructure;
 use crate::protocol::xml::{FlatList, XmlWriter};
-use crate::protocol::{Output, json};
+use crate::protocol::{Output, json, write_text};
 
 const ENTRY: &str = "SendMessageBatchRequestEntry";
 
@@ -201,6 +201,24 @@ impl Output for SendMessageBatchResponse {
         64 + self.successful.len() * 320 + self.failed.len() * 512
     }
 
+    fn own_json(&self) -> Option<Vec<u8>> {
+        if !self.failed.is_empty() {
+            return None;
+        }
+        let mut json = Vec::with_capacity(self.size_hint());
+        json.extend_from_slice(br#"{"Successful":["#);
+        for entry in &self.successful {
+            json.extend_from_slice(br#"{"Id":"#);
+            write_text(&mut json, entry.id.as_bytes());
+            json.push(b',');
+            entry.sent.write_json(&mut json);
+            json.extend_from_slice(b"},");
+        }
+        json.pop_if(|last| *last == b',');
+        json.extend_from_slice(b"]}");
+        Some(json)
+    }
+
     fn write_xml(&self, xml: &mut XmlWriter) {
         let names = FlatList {
             member: "Successful",
@@ -211,5 +229,31 @@ impl Output for SendMessageBatchResponse {
             entry.sent.write_xml(xml);
         });
         write_failed(&self.failed, xml);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_write_the_same_json_as_serde_whatever_members_they_have() {
+        let mut batch = SendMessageBatchResponse::default();
+        for members in 0..=8 {
+            assert_eq!(batch.own_json(), serde_json::to_vec(&batch).ok());
+            let digest = |bit: u8| (members & bit != 0).then(|| Md5::of(&[bit]));
+            let sent = SendMessageResponse {
+                md5_of_message_body: Md5::of(b"body"),
+                md5_of_message_attributes: digest(1),
+                md5_of_message_system_attributes: digest(2),
+                message_id: format!("id-{members}"),
+                sequence_number: (members & 4 != 0).then(|| "17".to_owned()),
+            };
+            assert_eq!(sent.own_json(), serde_json::to_vec(&sent).ok());
+            let id = format!("\"{members}\\é");
+            batch
+                .successful
+                .push(SendMessageBatchResultEntry { id, sent });
+        }
     }
 }

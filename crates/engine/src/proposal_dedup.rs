@@ -18,6 +18,8 @@ const IDLE_MS: u64 = 600_000;
 /// Outcomes kept for one lane at most; a lane has far fewer proposals under way. Beyond it the
 /// oldest count as answered.
 const ANSWERS_PER_LANE_MAX: usize = 4_096;
+/// About what the outcome of one message's send takes.
+const OUTCOME_BYTES: usize = 32;
 
 #[derive(Default)]
 struct Lane {
@@ -134,7 +136,7 @@ impl ProposalDedup {
 }
 
 fn encode_outcomes(outcomes: &[Outcome]) -> Bytes {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(outcomes.len() * OUTCOME_BYTES);
     for outcome in outcomes {
         // Encoding into a Vec cannot run out of space.
         let _ = match &outcome.kind {

@@ -292,10 +292,13 @@ impl Leave {
     ) {
         let gateway = Arc::clone(&self.port.gateway);
         let io = WatchedIo::new(stream, Arc::clone(&connection));
+        // Counted by this connection alone: the gateway's own count would go from core to core with each request.
+        let shared = Arc::new((gateway, connection));
         let service = service_fn(move |request| {
-            let (gateway, connection) = (Arc::clone(&gateway), Arc::clone(&connection));
+            let shared = Arc::clone(&shared);
             async move {
-                Ok::<_, Infallible>(dispatch::handle(&gateway, &connection, peer, request).await)
+                let (gateway, connection) = &*shared;
+                Ok::<_, Infallible>(dispatch::handle(gateway, connection, peer, request).await)
             }
         });
         let mut http = pin!(self.port.http.serve_connection(io, service));

@@ -25,6 +25,8 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let mut ticked = Instant::now();
     // Runs beside the handling of other events: a tick takes as long as a commit, and without a leader a second.
     let mut ticking = pin!(Fuse::terminated());
+    // Kept from turn to turn, of which there is one for each entry.
+    let mut lead_changed = group.lead_changed(known);
     loop {
         // Read from the same watch as `lead_changed`: the replica's own state may change a moment later, and nothing
         // would wake this loop again.
@@ -61,11 +63,12 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                 ticking.set(route.tick().fuse());
             }
             () = &mut ticking => {}
-            lead = group.lead_changed(known) => {
+            lead = &mut lead_changed => {
                 if [known.leader, lead.leader].contains(&Some(router.node())) {
                     router.shared.led.send_modify(|led| *led = led.wrapping_add(1));
                 }
                 known = lead;
+                lead_changed = group.lead_changed(known);
                 if known.leader == Some(router.node()) {
                     for watcher in router.watchers() {
                         watcher.taken_over(&router, &group);

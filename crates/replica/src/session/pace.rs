@@ -34,6 +34,8 @@ const CROWD_HOLD_MAX: Duration = Duration::from_millis(10);
 const OVERTAKEN_SCORE: u32 = 4;
 /// A trailing follower gets a request after so many entries.
 const TRAIL_ENTRIES: u32 = 4;
+/// Or after so many, if they fill no more than half of [`CROWD_BYTES`].
+const TRAIL_SMALL_ENTRIES: u32 = 8;
 /// The longest pause: what a commit loses once, when the other follower stalls.
 const TRAIL_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Then it races again, as it may have become the quicker one.
@@ -114,7 +116,8 @@ impl Pace {
             EntryPayload::Normal(command) => command.len(),
             EntryPayload::Blank | EntryPayload::Membership(_) => 0,
         });
-        let is_of_crowd = CROWD_BYTES.contains(&bytes.sum());
+        let bytes: usize = bytes.sum();
+        let is_of_crowd = CROWD_BYTES.contains(&bytes);
         if let Some(Trail { until, .. }) = self.trail {
             // Else nothing was merged, or the majority has waited for this follower.
             let has_saved = match &request.entries[..] {
@@ -132,7 +135,14 @@ impl Pace {
         } else {
             self.entries_sent(is_of_crowd, now);
         }
-        let pause = (TRAIL_ENTRIES * self.usual).min(TRAIL_PAUSE_MAX);
+        let entry_bytes = bytes / request.entries.len().max(1);
+        let are_small = entry_bytes * TRAIL_SMALL_ENTRIES as usize <= CROWD_BYTES.end / 2;
+        let entries = if are_small {
+            TRAIL_SMALL_ENTRIES
+        } else {
+            TRAIL_ENTRIES
+        };
+        let pause = (entries * self.usual).min(TRAIL_PAUSE_MAX);
         self.trail.is_some().then_some(pause)
     }
 
@@ -197,7 +207,7 @@ mod tests {
         pace.answered(true);
         pace.answered(true);
         let pause = pace.sent(&request_of(0, 1..2, CROWD), now + 3 * MS);
-        assert_eq!(pause, Some(12 * MS));
+        assert_eq!(pause, Some(TRAIL_PAUSE_MAX));
         (pace, now + 15 * MS)
     }
 
@@ -242,6 +252,18 @@ mod tests {
     }
 
     #[test]
+    fn a_follower_trails_further_behind_small_entries() {
+        for (bytes, pause) in [(32 * 1024, 8 * MS), (33 * 1024, 4 * MS)] {
+            let (mut pace, now) = after(MS, bytes);
+            pace.answered(true);
+            pace.answered(true);
+            for request in [request_of(0, 1..2, bytes), request_of(4, 2..6, bytes)] {
+                assert_eq!(pace.sent(&request, now + MS), Some(pause));
+            }
+        }
+    }
+
+    #[test]
     fn one_follower_of_a_group_trails_at_a_time() {
         let (mut first, _) = trailing();
         let (mut second, now) = after(3 * MS, CROWD);
@@ -251,7 +273,7 @@ mod tests {
         let entry = request_of(0, 1..2, CROWD);
         assert_eq!(second.sent(&entry, now + 3 * MS), None);
         assert_eq!(first.sent(&request(1, 0), now + 5 * MS), None);
-        assert_eq!(second.sent(&entry, now + 6 * MS), Some(12 * MS));
+        assert_eq!(second.sent(&entry, now + 6 * MS), Some(TRAIL_PAUSE_MAX));
     }
 
     #[test]
@@ -265,14 +287,14 @@ mod tests {
         disk.set(true);
         assert_eq!(pace.sent(&entry, now + 3 * MS), None);
         disk.set(false);
-        assert_eq!(pace.sent(&entry, now + 6 * MS), Some(12 * MS));
+        assert_eq!(pace.sent(&entry, now + 6 * MS), Some(TRAIL_PAUSE_MAX));
     }
 
     #[test]
     fn it_trails_while_the_majority_does_without_it() {
         let merged = request_of(4, 2..6, CROWD);
         let (mut pace, now) = trailing();
-        assert_eq!(pace.sent(&merged, now), Some(12 * MS));
+        assert_eq!(pace.sent(&merged, now), Some(TRAIL_PAUSE_MAX));
         for (why, request, later) in [
             ("needed", request_of(1, 2..6, CROWD), Duration::ZERO),
             ("one entry", request_of(2, 2..3, CROWD), Duration::ZERO),

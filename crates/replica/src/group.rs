@@ -15,6 +15,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_engine::Partition;
 use levada_engine::proto::Outcome;
+use levada_storage::log::LogStore;
 use levada_types::{NodeId, PartitionId, Timestamp, boxed};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -115,6 +116,7 @@ pub(crate) fn leader_of(id: u64, by_vote: Option<u64>, state: ServerState) -> Op
 pub struct Group {
     id: PartitionId,
     raft: Raft<TypeConfig, Machine>,
+    log: Arc<LogStore>,
     applied: Arc<Applied>,
     events: Arc<Events>,
     /// Parts of snapshots that members have received from this replica.
@@ -133,6 +135,7 @@ impl Group {
     pub(crate) fn new(
         id: PartitionId,
         raft: Raft<TypeConfig, Machine>,
+        log: Arc<LogStore>,
         applied: Arc<Applied>,
         events: Arc<Events>,
         parts_taken: Arc<AtomicU64>,
@@ -140,6 +143,7 @@ impl Group {
         Self {
             id,
             raft,
+            log,
             applied,
             events,
             parts_taken,
@@ -188,6 +192,13 @@ impl Group {
         let matched = m.replication.iter().flatten().map(|(_, log)| *log);
         let least = matched.fold(m.last_applied, Ord::min);
         least.map_or(0, |id| id.index)
+    }
+
+    /// Frees the memory of settled entries: nobody asks for them unless the leader changes. Done with each entry, so that the next
+    /// one gets memory that is still in the processor's cache.
+    pub(crate) fn release_settled(&self) {
+        // The log counts from 1, so the last settled entry stays.
+        self.log.release_through(self.id, self.settled_index());
     }
 
     /// The last entry that it knows to be committed.
@@ -301,6 +312,7 @@ impl Group {
 
     /// Writes one entry. Returns the outcomes of each proposal.
     async fn write(&self, proposals: Vec<Bytes>) -> Result<Vec<Vec<Outcome>>, ProposeError> {
+        self.release_settled();
         let command = Command {
             at: self.applied.now(),
             proposals,

@@ -150,7 +150,15 @@ impl Replicas {
                 }
             });
         }
-        let group = Arc::new(Group::new(partition, raft, applied, events, parts_taken));
+        let log = self.log.clone();
+        let group = Arc::new(Group::new(
+            partition,
+            raft,
+            log,
+            applied,
+            events,
+            parts_taken,
+        ));
         tokio::spawn(Group::end_with_replica(
             group.clone(),
             self.options.host.clone(),
@@ -499,6 +507,7 @@ impl Replicas {
             {
                 return;
             }
+            group.release_settled();
         }
     }
 
@@ -539,8 +548,7 @@ impl Replicas {
                 if group.is_leader() {
                     group.send_heartbeat().await;
                 }
-                // Nobody asks for the entries before it unless the leader changes. The log counts from 1.
-                self.log.release_through(group.id(), group.settled_index());
+                group.release_settled();
             }
         }
     }

@@ -31,6 +31,7 @@ const LOG_FILE_BYTES: u64 = 256 << 10;
 const LOG_PURGE_BYTES: u64 = 1 << 20;
 const LOG_CACHE_BYTES: usize = 64 << 10;
 const BLOCK_UNWRITTEN_BYTES: usize = 256 << 10;
+const BACKLOG_BLOCKS: usize = 1;
 const BLOCK_CACHE_BYTES: usize = 256 << 10;
 const SEGMENT_BYTES: u64 = 1 << 20;
 const DISK_BYTES: u64 = 64 << 30;
@@ -530,6 +531,7 @@ fn open_stores(
     let log = LogStore::open(&paths.log, log).map_err(|e| damaged(&e))?;
     let blocks = BlockOptions {
         unwritten_bytes: BLOCK_UNWRITTEN_BYTES,
+        backlog_blocks: BACKLOG_BLOCKS,
         cache_bytes: BLOCK_CACHE_BYTES,
         segment_bytes: SEGMENT_BYTES,
         // It is measured by the machine's clock, which no seed replays.

@@ -219,3 +219,72 @@ fn syncs_are_small_unless_the_writer_is_behind() {
         assert_eq!(store.stats().syncs.load(SeqCst), syncs, "{budget}");
     }
 }
+
+/// A store in which two blocks of a log are a backlog.
+fn with_backlogs(dir: &Path) -> BlockStore {
+    let options = BlockOptions {
+        backlog_blocks: 2,
+        unwritten_bytes: 64 << 20,
+        work: Work::OnCall,
+        ..options()
+    };
+    BlockStore::open(dir, options).unwrap()
+}
+
+/// Puts a quarter of a segment, and lets the writer work. Returns how many blocks it wrote.
+fn written_by_put(store: &BlockStore, id: BlockId) -> u64 {
+    let before = store.stats().written_blocks.load(SeqCst);
+    store.put(id, records(id.first, 1_600));
+    while store.work() {}
+    store.stats().written_blocks.load(SeqCst) - before
+}
+
+#[test]
+fn only_a_block_behind_a_backlog_of_its_own_log_is_written_at_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = with_backlogs(dir.path());
+    let ids = [0, 100, 200, 300].map(|first| id(PARTITION, first));
+    assert_eq!(ids.map(|id| written_by_put(&store, id)), [0, 0, 1, 1]);
+    assert_eq!(written_by_put(&store, BlockId { log: 5, ..ids[3] }), 0);
+    assert_eq!(written_by_put(&store, id(PartitionId(2), 300)), 0);
+    for consumed in &ids[..3] {
+        store.drop_block(*consumed);
+    }
+    assert_eq!(written_by_put(&store, id(PARTITION, 400)), 0);
+}
+
+#[test]
+fn a_block_that_is_dropped_or_replaced_holds_up_no_other_of_the_backlog() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = with_backlogs(dir.path());
+    for first in [0, 100, 200, 300] {
+        store.put(id(PARTITION, first), records(first, 1));
+    }
+    store.drop_block(id(PARTITION, 200));
+    assert_eq!(written_by_put(&store, id(PARTITION, 300)), 1);
+    let read = store.read_block(id(PARTITION, 300)).unwrap();
+    assert_eq!(*read, records(300, 1_600));
+}
+
+#[test]
+fn a_backlog_is_cached_for_eight_segments_after_any_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = with_backlogs(dir.path());
+    let mut ids = (0..100).map(|n| id(PARTITION, 100 * n));
+    for id in ids.by_ref().take(2) {
+        written_by_put(&store, id);
+    }
+    let is_cached = |id: &BlockId| {
+        written_by_put(&store, *id);
+        // Asking the store would count as a read.
+        store.shared.index().resident(*id).is_some()
+    };
+    assert!(!is_cached(&ids.next().unwrap()));
+    assert_eq!(store.stats().cached_bytes.load(SeqCst), 0);
+    // The first is in memory, the other on the disk.
+    for first in [0, 200] {
+        let read = store.read_block(id(PARTITION, first)).unwrap();
+        assert_eq!(*read, records(first, 1_600));
+        assert_eq!(ids.by_ref().take_while(is_cached).count(), 8 * 4);
+    }
+}

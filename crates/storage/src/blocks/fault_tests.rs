@@ -16,6 +16,7 @@ fn fault_options(disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> BlockOptions 
         disk: disk.clone(),
         fatal: Arc::new(move |_| dead.store(true, Ordering::SeqCst)),
         unwritten_bytes: 32 << 10,
+        backlog_blocks: 4,
         cache_bytes: 8 << 10,
         segment_bytes: 16 << 10,
         copy_delay: Duration::ZERO,

@@ -1,7 +1,7 @@
 //! The state of the block store: where each block is, what is in memory, what waits for the writer.
 //!
 //! Invariants: a block is in memory, on disk, or both, never neither; `unwritten` holds exactly the blocks
-//! that have no place on disk; a segment's `live` holds exactly the blocks whose place is in it. A block
+//! that have no place on disk, and `backlog` some of them; a segment's `live` holds exactly the blocks whose place is in it. A block
 //! that was dropped while pinned stays until its last pin is released. No I/O in here.
 
 use std::collections::BTreeMap;
@@ -77,6 +77,8 @@ pub(super) struct Index {
     /// Blocks that have no place on disk, oldest first.
     unwritten: BTreeMap<u64, BlockId>,
     unwritten_bytes: usize,
+    /// The puts of those among them that stand behind a backlog.
+    backlog: BTreeSet<u64>,
     /// Written blocks in memory by their last use, the least recently used first.
     cached: BTreeMap<u64, BlockId>,
     cached_bytes: usize,
@@ -107,7 +109,7 @@ fn memory_bytes(records: &BlockRecords) -> usize {
 }
 
 impl Index {
-    pub(super) fn put(&mut self, id: BlockId, records: BlockRecords) {
+    pub(super) fn put(&mut self, id: BlockId, records: BlockRecords, backlog_blocks: usize) {
         let (mut older, mut pins) = (Vec::new(), 0);
         if let Some(mut old) = self.blocks.remove(&id) {
             self.forget_memory(&old);
@@ -132,6 +134,10 @@ impl Index {
         );
         self.unwritten.insert(put, id);
         self.unwritten_bytes += memory_bytes;
+        let mut of_its_log = self.blocks.range(BlockId { first: 0, ..id }..=id);
+        if of_its_log.nth(backlog_blocks).is_some() {
+            self.backlog.insert(put);
+        }
     }
 
     /// Adds a block that opening has found on disk.
@@ -174,6 +180,7 @@ impl Index {
 
     /// Subtracts a block that was removed from the index from the counts of what is in memory.
     fn forget_memory(&mut self, block: &Block) {
+        self.backlog.remove(&block.put);
         let counted = match block.place {
             Some(_) => self
                 .cached
@@ -402,9 +409,23 @@ impl Index {
             .collect()
     }
 
+    /// The oldest block that waits to be written behind a backlog.
+    pub(super) fn next_of_backlog(&self) -> Option<ToWrite> {
+        let put = *self.backlog.first()?;
+        self.take_unwritten(put..=put, None, 0).pop()
+    }
+
     /// Records where a block was written. If it was dropped or replaced meanwhile, nothing refers to these bytes.
-    pub(super) fn written(&mut self, id: BlockId, put: u64, place: Place, cache_bytes: usize) {
-        let Some(block) = self.blocks.get(&id).filter(|block| block.put == put) else {
+    /// One behind a backlog is cached only if the store `is_read`.
+    pub(super) fn written(
+        &mut self,
+        written: &ToWrite,
+        place: Place,
+        cache_bytes: usize,
+        is_read: bool,
+    ) {
+        let ToWrite { id, put, .. } = *written;
+        let Some(block) = self.blocks.get_mut(&id).filter(|block| block.put == put) else {
             return;
         };
         let memory_bytes = block.memory_bytes;
@@ -416,8 +437,12 @@ impl Index {
             None => {
                 self.unwritten.remove(&put);
                 self.unwritten_bytes -= memory_bytes;
+                if self.backlog.remove(&put) && !is_read {
+                    block.records = None;
+                } else {
+                    self.enter_cache(id, cache_bytes);
+                }
                 self.set_place(id, place);
-                self.enter_cache(id, cache_bytes);
             }
         }
     }
@@ -505,7 +530,7 @@ impl Index {
             return false;
         }
         self.look = self.look && (self.has_empty() || self.sparse(options).is_some());
-        self.look || self.over_budget(options) || !self.syncs.is_empty()
+        self.look || self.over_budget(options) || !self.backlog.is_empty() || !self.syncs.is_empty()
     }
 
     pub(super) fn publish(&self, stats: &BlockStats) {

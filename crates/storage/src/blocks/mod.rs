@@ -2,7 +2,8 @@
 //!
 //! `put` costs no I/O; a writer thread moves blocks to disk when too many bytes are only in memory, or when
 //! a checkpoint asks with `sync_partition`. A block that is dropped before that never touches the disk.
-//! Written blocks stay in a cache until others need the room.
+//! Written blocks stay in a cache until others need the room. A block behind a backlog will live long: it is written
+//! at once, and cached only while somebody reads (ADR 56).
 //!
 //! There is no index on disk: opening reads the headers of all blocks and skips their payloads. Which blocks are
 //! still needed is not stored here: the checkpoint names them, and `retain` drops the rest after recovery. Reading
@@ -96,6 +97,8 @@ pub enum BlockError {
 pub struct BlockOptions {
     /// Bytes of blocks that may be in memory only. Above it the oldest are written.
     pub unwritten_bytes: usize,
+    /// A log that has so many blocks is a backlog.
+    pub backlog_blocks: usize,
     /// Bytes of written blocks that stay in memory.
     pub cache_bytes: usize,
     /// Size of a segment file, in bytes. A block may make it a little longer.
@@ -127,6 +130,8 @@ impl Default for BlockOptions {
     fn default() -> Self {
         Self {
             unwritten_bytes: 64 << 20,
+            // Some 8 MiB: more than consumers who keep up have in flight.
+            backlog_blocks: 32,
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
             copy_delay: Duration::from_secs(30),
@@ -224,7 +229,7 @@ impl BlockStore {
             "positions of {id:?} must rise"
         );
         let mut index = self.shared.index();
-        index.put(id, records.into());
+        index.put(id, records.into(), self.shared.options.backlog_blocks);
         self.shared.release(index);
     }
 

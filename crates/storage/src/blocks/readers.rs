@@ -1,15 +1,15 @@
-//! Whether the page cache is of use to blocks that are being written.
+//! Whether a cache is of use to blocks that are being written.
 //!
-//! It is if a consumer lags by more than the store's own cache holds, and that shows in reads of the files. A backlog that
-//! nobody reads would only take one fresh page after the other. See ADR 54.
+//! The store's own is if anybody reads blocks. The page cache is if a consumer lags by more than the store's holds, and that shows in
+//! reads of the files. A backlog that nobody reads would only take one fresh page after the other. See ADR 54 and 56.
 
 /// Segments that stay cached after the last read, for consumers that pause.
 const SEGMENTS_CACHED: u64 = 8;
 
-/// What the writer knows of those who read its files.
+/// What the writer knows of those who read.
 pub(super) struct Readers {
     cached_bytes_max: u64,
-    /// How many blocks had been read from files at the last sync.
+    /// How many blocks had been read at the last call.
     reads: u64,
     /// What may still be written and stay cached without another read.
     bytes_left: u64,

@@ -1,8 +1,8 @@
 //! The block writer: one thread that moves blocks to segment files, deletes empty segments, and copies the
 //! last blocks out of sparse ones.
 //!
-//! It serves, in this order: callers that wait for a sync, empty segments, blocks beyond the budget, sparse
-//! segments. A write or a sync that fails calls the fatal hook. A file is deleted only after the blocks that
+//! It serves, in this order: callers that wait for a sync, empty segments, blocks beyond the budget, blocks behind a backlog,
+//! sparse segments. A write or a sync that fails calls the fatal hook. A file is deleted only after the blocks that
 //! were copied out of it are synced, and what is synced leaves the page cache unless somebody reads (`readers`).
 
 use std::collections::BTreeMap;
@@ -41,7 +41,10 @@ pub(super) struct Writer {
     /// Segments with bytes that are not synced.
     dirty: BTreeMap<u64, Arc<SegmentFile>>,
     unsynced_bytes: u64,
+    /// Of blocks, wherever they are.
     readers: Readers,
+    /// Of blocks that are not in memory.
+    file_readers: Readers,
     next_segment: u64,
     buffer: Vec<u8>,
 }
@@ -57,6 +60,7 @@ enum Job {
     Sync(Vec<SyncRequest>),
     Delete(Vec<Segment>),
     WriteBehind,
+    Write(ToWrite),
     Copy(u64),
     End,
 }
@@ -75,6 +79,9 @@ fn next_job(index: &mut MutexGuard<'_, Index>, shared: &Shared) -> Option<Job> {
     }
     if index.over_budget(&shared.options) {
         return Some(Job::WriteBehind);
+    }
+    if let Some(block) = index.next_of_backlog() {
+        return Some(Job::Write(block));
     }
     index.sparse(&shared.options).map(Job::Copy)
 }
@@ -123,6 +130,7 @@ impl Writer {
         let segment_bytes = usize::try_from(shared.options.segment_bytes).unwrap_or(WRITE_BYTES);
         Self {
             readers: Readers::new(shared.options.segment_bytes),
+            file_readers: Readers::new(shared.options.segment_bytes),
             shared,
             write_bytes: WRITE_BYTES.min(segment_bytes),
             waiting: Vec::new(),
@@ -159,6 +167,7 @@ impl Writer {
             }
             Job::Delete(segments) => self.delete(&segments),
             Job::WriteBehind => self.write_behind(),
+            Job::Write(block) => self.write(&[block]),
             Job::Copy(segment) => self.copy(segment),
         };
         if let Err(e) = result {
@@ -275,16 +284,17 @@ impl Writer {
             }
     }
 
-    fn note(&self, blocks: &[ToWrite], places: Vec<Place>, number: u64, end: u64, full: bool) {
+    fn note(&mut self, blocks: &[ToWrite], places: Vec<Place>, number: u64, end: u64, full: bool) {
         let stats = &self.shared.stats;
         stats.written_blocks.fetch_add(blocks.len() as u64, Relaxed);
-        stats
-            .written_bytes
-            .fetch_add(self.buffer.len() as u64, Relaxed);
+        let bytes = self.buffer.len() as u64;
+        stats.written_bytes.fetch_add(bytes, Relaxed);
+        let reads = stats.hits.load(Relaxed) + stats.misses.load(Relaxed);
+        let is_read = self.readers.are_behind(bytes, reads);
         let mut index = self.shared.index();
         index.extend_segment(number, end, full);
         for (block, place) in blocks.iter().zip(places) {
-            index.written(block.id, block.put, place, self.shared.options.cache_bytes);
+            index.written(block, place, self.shared.options.cache_bytes, is_read);
         }
         index.publish(stats);
     }
@@ -315,7 +325,7 @@ impl Writer {
 
     fn sync_dirty(&mut self) -> io::Result<()> {
         let reads = self.shared.stats.misses.load(Relaxed);
-        let is_read = self.readers.are_behind(self.unsynced_bytes, reads);
+        let is_read = self.file_readers.are_behind(self.unsynced_bytes, reads);
         for (_, file) in std::mem::take(&mut self.dirty) {
             file.file.sync()?;
             if !is_read {

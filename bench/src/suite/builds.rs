@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::server::Server;
+use super::ratio::Ratio;
 use super::table::Figure;
 use super::throughput::median;
 use super::{Bench, CONNECTIONS, create};
@@ -48,12 +48,7 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
 /// Each round has nodes of its own: two starts of one program can differ for as long as they run.
 async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report; 3], String> {
     let home = bench.home("builds");
-    let mut nodes = if is_cluster {
-        Server::cluster(binary, &home, &[])?
-    } else {
-        vec![Server::node(binary, &home, &[])?]
-    };
-    bench.settle(&mut nodes).await?;
+    let nodes = bench.nodes_at(binary, &home, is_cluster).await?;
     create(&nodes[0], "bench").await?;
     // Long enough for a backlog that is larger than a node's caches.
     let plan = Plan {
@@ -77,16 +72,7 @@ async fn round(bench: &Bench, binary: &Path, is_cluster: bool) -> Result<[Report
 }
 
 fn report(bench: &mut Bench, name: &str, [old, new]: [Vec<Report>; 2]) {
-    let compared = |of: fn(&Report) -> f64| {
-        let pairs = new.iter().zip(&old);
-        Ratio::of(
-            &pairs
-                .map(|(new, old)| of(new) / of(old))
-                .collect::<Vec<_>>(),
-        )
-    };
-    let rate = compared(|report| report.messages_per_s);
-    let cpu = compared(|report| report.cpu_s_per_100k.unwrap_or(f64::NAN));
+    let (rate, cpu) = (Ratio::of_rates(&new, &old), Ratio::of_cpu(&new, &old));
     bench.table.figure(Figure {
         name: format!("{name}, against the old build"),
         measured: format!("{rate} of its messages/s, {cpu} of its CPU a message"),
@@ -99,43 +85,5 @@ fn report(bench: &mut Bench, name: &str, [old, new]: [Vec<Report>; 2]) {
             name: format!("{name}, {build}"),
             ..median(rounds)
         });
-    }
-}
-
-/// The geometric mean of some ratios, in which twice and half cancel out, and its standard error.
-struct Ratio {
-    mean: f64,
-    error: f64,
-}
-
-impl Ratio {
-    fn of(ratios: &[f64]) -> Self {
-        let count = ratios.len() as f64;
-        let logarithms = || ratios.iter().map(|ratio| ratio.ln());
-        let middle = logarithms().sum::<f64>() / count;
-        let squares: f64 = logarithms().map(|ln| (ln - middle).powi(2)).sum();
-        let mean = middle.exp();
-        Self {
-            mean,
-            error: mean * (squares / (count - 1.0) / count).sqrt(),
-        }
-    }
-}
-
-impl std::fmt::Display for Ratio {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{:.0} ± {:.0} %", 100.0 * self.mean, 100.0 * self.error)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn twice_and_half_cancel_out_and_leave_doubt() {
-        assert_eq!(Ratio::of(&[2.0, 0.5]).to_string(), "100 ± 69 %");
-        assert_eq!(Ratio::of(&[2.0, 0.5, 2.0, 0.5]).to_string(), "100 ± 40 %");
-        assert_eq!(Ratio::of(&[1.2; 8]).to_string(), "120 ± 0 %");
     }
 }

@@ -1,79 +1,140 @@
-//! How near to the reference any server comes here that syncs before it answers, and how near to that Levada is.
+//! What lies between Levada and the reference, in two halves: a bare journal has the disk and nothing of Levada, and nodes whose
+//! files are in memory have all of Levada and no disk.
 
+use std::path::Path;
+
+use super::ratio::Ratio;
 use super::server::Server;
 use super::table::Figure;
 use super::throughput::{ONE_BATCH, ONE_SEND, median};
-use super::{Bench, create, delete};
+use super::{Bench, create};
 use crate::load::{Plan, Report, send};
 
 /// The target for the CPU time of three nodes, in times the reference's.
 const THREE_CPU_MAX: f64 = 3.0;
 
+const ROUNDS: usize = 8;
+const ROUNDS_QUICK: usize = 2;
+
+/// A file system on which a sync does nothing.
+const MEMORY: &str = "/dev/shm";
+
+#[derive(Clone, Copy)]
+enum Contender {
+    Reference,
+    Journal,
+    InMemory,
+    Levada,
+}
+
+/// The others are compared with the first.
+const CONTENDERS: [(Contender, &str); 4] = [
+    (Contender::Reference, "reference"),
+    (Contender::Journal, "bare journal"),
+    (Contender::InMemory, "Levada, files in memory"),
+    (Contender::Levada, "Levada"),
+];
+
+/// In times the reference's.
+#[derive(Clone, Copy)]
+enum Target {
+    RateMin(f64),
+    CpuMax(f64),
+}
+
 pub(super) async fn floor(bench: &mut Bench) -> Result<(), String> {
-    let node = [bench.node("floor/one").await?];
-    for (batch, target) in [(1, ONE_SEND), (10, ONE_BATCH)] {
-        let [reference, journal, levada] = in_turn(bench, &node, batch).await?;
-        let part = |report: &Report| report.messages_per_s / reference.messages_per_s;
-        bench.table.figure(Figure {
-            name: format!("one copy, {batch} in a request: the rate of a bare journal"),
-            measured: format!(
-                "Levada has {:.0} % of it",
-                100.0 * part(&levada) / part(&journal)
-            ),
-            target: format!("{:.0} % of the reference", 100.0 * target),
-            met: Some(part(&journal) >= target),
-            ratio: Some(part(&journal)),
-        });
-    }
-    drop(node);
-    let nodes = bench.cluster("floor/three").await?;
-    let [reference, journal, levada] = in_turn(bench, &nodes, 1).await?;
-    let times = |report: &Report| {
-        let both = report.cpu_s_per_100k.zip(reference.cpu_s_per_100k);
-        both.map(|(cpu, reference)| cpu / reference)
-            .ok_or("the servers' CPU time is not known")
-    };
-    bench.table.figure(Figure {
-        name: "three copies, 1 in a request: the CPU time of a bare journal".to_owned(),
-        measured: format!(
-            "{:.1} times the reference's, Levada's {:.1} times",
-            times(&journal)?,
-            times(&levada)?
+    for (load, copies, batch, target) in [
+        ("one copy, SendMessage", 1, 1, Target::RateMin(ONE_SEND)),
+        ("one copy, batches of 10", 1, 10, Target::RateMin(ONE_BATCH)),
+        (
+            "three copies, SendMessage",
+            3,
+            1,
+            Target::CpuMax(THREE_CPU_MAX),
         ),
-        target: format!("{THREE_CPU_MAX:.0} times"),
-        met: Some(times(&journal)? <= THREE_CPU_MAX),
-        ratio: Some(journal.messages_per_s / reference.messages_per_s),
-    });
+    ] {
+        let rounds = in_turn(bench, copies, batch).await?;
+        for ((contender, who), reports) in CONTENDERS.iter().zip(&rounds) {
+            let name = format!("{load}: {who}");
+            if !matches!(contender, Contender::Reference) {
+                bench
+                    .table
+                    .figure(figure(&name, reports, &rounds[0], target));
+            }
+            let middle = median(reports.clone());
+            bench.table.load(Report { name, ..middle });
+        }
+    }
     Ok(())
 }
 
-/// The median rounds of the reference, of a journal with as many copies as there are nodes, and of the nodes.
-async fn in_turn(bench: &mut Bench, nodes: &[Server], batch: usize) -> Result<[Report; 3], String> {
-    let copies = nodes.len();
-    let reference = [bench.reference().await?];
-    let journal = [Server::journal(&bench.home("floor"), copies).await?];
-    let servers = [
-        ("reference".to_owned(), &reference[..]),
-        (format!("journal, {copies}"), &journal[..]),
-        (format!("Levada, {copies}"), nodes),
-    ];
-    let mut rounds = [const { Vec::new() }; 3];
-    for round in 0..(if bench.quick { 1 } else { 3 }) {
-        let queue = format!("bench-{batch}-{round}");
-        create(&nodes[0], &queue).await?;
-        for ((who, servers), reports) in servers.iter().zip(&mut rounds) {
-            let name = format!("{who}, {batch} in a request");
-            let plan = Plan {
-                batch,
-                ..bench.plan(&name, servers, &queue)
-            };
-            reports.push(send::run(&plan).await);
+/// The rounds of each contender.
+async fn in_turn(bench: &Bench, copies: usize, batch: usize) -> Result<Vec<Vec<Report>>, String> {
+    let mut rounds = vec![Vec::new(); CONTENDERS.len()];
+    let mut order: Vec<_> = CONTENDERS.iter().zip(&mut rounds).collect();
+    for number in 1..=(if bench.quick { ROUNDS_QUICK } else { ROUNDS }) {
+        for ((contender, _), reports) in &mut order {
+            reports.push(round(bench, *contender, copies, batch).await?);
         }
-        delete(&nodes[0], &queue).await?;
+        // A round also pays for what the one before has left to the disk.
+        order.reverse();
+        eprintln!("   round {number} is measured");
     }
-    let medians = rounds.map(median);
-    for report in &medians {
-        bench.table.load(report.clone());
+    Ok(rounds)
+}
+
+/// Each round has servers of its own, so that no files pile up in memory.
+async fn round(
+    bench: &Bench,
+    contender: Contender,
+    copies: usize,
+    batch: usize,
+) -> Result<Report, String> {
+    let parent = match contender {
+        Contender::InMemory => Path::new(MEMORY),
+        _ => &bench.directory,
+    };
+    let home = tempfile::tempdir_in(parent).map_err(|error| error.to_string())?;
+    let servers = match contender {
+        Contender::Reference => vec![Server::reference(home.path()).await?],
+        Contender::Journal => vec![Server::journal(home.path(), copies).await?],
+        Contender::InMemory | Contender::Levada => {
+            let nodes = bench
+                .nodes_at(&bench.binary, home.path(), copies > 1)
+                .await?;
+            create(&nodes[0], "bench").await?;
+            nodes
+        }
+    };
+    let plan = Plan {
+        batch,
+        duration: bench.seconds(3, 1),
+        ..bench.plan("", &servers, "bench")
+    };
+    let report = send::run(&plan).await;
+    match &report.first_error {
+        Some(error) => Err(format!("with files in {}: {error}", parent.display())),
+        None => Ok(report),
     }
-    Ok(medians)
+}
+
+fn figure(name: &str, rounds: &[Report], reference: &[Report], target: Target) -> Figure {
+    let (rate, cpu) = (
+        Ratio::of_rates(rounds, reference),
+        Ratio::of_cpu(rounds, reference),
+    );
+    let (target, met) = match target {
+        Target::RateMin(part) => (format!("{:.0} %", 100.0 * part), rate.mean >= part),
+        Target::CpuMax(times) => (format!("{times:.0} times"), cpu.mean <= times),
+    };
+    Figure {
+        name: name.to_owned(),
+        measured: format!(
+            "{rate} of the reference's rate, {:.1} ± {:.1} times its CPU",
+            cpu.mean, cpu.error
+        ),
+        target,
+        met: Some(met),
+        ratio: Some(rate.mean),
+    }
 }

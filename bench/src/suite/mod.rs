@@ -15,6 +15,7 @@ mod idle;
 mod metrics;
 mod outage;
 mod peers;
+mod ratio;
 mod security;
 mod server;
 mod slow_disk;
@@ -41,8 +42,8 @@ const CONNECTIONS: usize = 64;
 /// The message of all figures.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only by their names: two need other programs, one an hour.
-const BY_NAME: [&str; 3] = ["builds", "peers", "delivery-outage"];
+/// These run only by their names: two need other programs, one an hour, one gigabytes of /dev/shm.
+const BY_NAME: [&str; 4] = ["builds", "peers", "delivery-outage", "floor"];
 
 /// Every scenario by its name, in the order in which they run.
 pub(crate) const SCENARIOS: &[(&str, &str)] = &[
@@ -57,7 +58,7 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "floor",
-        "one node and three: sends, against a reference that does no more than keep them in as many journals",
+        "one node and three: sends, beside a bare journal and beside nodes whose files are in memory",
     ),
     (
         "builds",
@@ -218,6 +219,22 @@ impl Bench {
         settings: &[(&str, &str)],
     ) -> Result<Vec<Server>, String> {
         let mut nodes = Server::cluster(&self.binary, &self.home(name), settings)?;
+        self.settle(&mut nodes).await?;
+        Ok(nodes)
+    }
+
+    /// One node or three, of any build and in any directory.
+    async fn nodes_at(
+        &self,
+        binary: &Path,
+        home: &Path,
+        is_cluster: bool,
+    ) -> Result<Vec<Server>, String> {
+        let mut nodes = if is_cluster {
+            Server::cluster(binary, home, &[])?
+        } else {
+            vec![Server::node(binary, home, &[])?]
+        };
         self.settle(&mut nodes).await?;
         Ok(nodes)
     }

@@ -1,0 +1,58 @@
+//! Two servers compared over rounds that they ran in turn, so that the machine's changing speed cancels out.
+
+use crate::load::Report;
+
+/// The geometric mean of some ratios, in which twice and half cancel out, and its standard error.
+pub(super) struct Ratio {
+    pub(super) mean: f64,
+    pub(super) error: f64,
+}
+
+impl Ratio {
+    /// Of messages a second, round by round.
+    pub(super) fn of_rates(rounds: &[Report], base: &[Report]) -> Self {
+        Self::of_pairs(rounds, base, |report| report.messages_per_s)
+    }
+
+    /// Of CPU time a message, round by round. Not a number where the system does not tell that time.
+    pub(super) fn of_cpu(rounds: &[Report], base: &[Report]) -> Self {
+        Self::of_pairs(rounds, base, |report| {
+            report.cpu_s_per_100k.unwrap_or(f64::NAN)
+        })
+    }
+
+    fn of_pairs(rounds: &[Report], base: &[Report], value: fn(&Report) -> f64) -> Self {
+        let ratios = rounds.iter().zip(base).map(|(a, b)| value(a) / value(b));
+        Self::of(&ratios.collect::<Vec<_>>())
+    }
+
+    fn of(ratios: &[f64]) -> Self {
+        let count = ratios.len() as f64;
+        let logarithms = || ratios.iter().map(|ratio| ratio.ln());
+        let middle = logarithms().sum::<f64>() / count;
+        let squares: f64 = logarithms().map(|ln| (ln - middle).powi(2)).sum();
+        let mean = middle.exp();
+        Self {
+            mean,
+            error: mean * (squares / (count - 1.0) / count).sqrt(),
+        }
+    }
+}
+
+impl std::fmt::Display for Ratio {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:.0} ± {:.0} %", 100.0 * self.mean, 100.0 * self.error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn twice_and_half_cancel_out_and_leave_doubt() {
+        assert_eq!(Ratio::of(&[2.0, 0.5]).to_string(), "100 ± 69 %");
+        assert_eq!(Ratio::of(&[2.0, 0.5, 2.0, 0.5]).to_string(), "100 ± 40 %");
+        assert_eq!(Ratio::of(&[1.2; 8]).to_string(), "120 ± 0 %");
+    }
+}

@@ -20,6 +20,17 @@ fn ticks(stat: &str) -> Option<f64> {
     Some(fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?)
 }
 
+/// CPU-seconds for which the host of a virtual machine has kept its cores waiting, since it started.
+pub(crate) fn stolen_s() -> Option<f64> {
+    let stat = std::fs::read_to_string("/proc/stat").ok()?;
+    Some(stolen_ticks(&stat)? / TICKS_PER_S)
+}
+
+/// The eighth number of /proc/stat.
+fn stolen_ticks(stat: &str) -> Option<f64> {
+    stat.lines().next()?.split_whitespace().nth(8)?.parse().ok()
+}
+
 /// Resident memory now, in MiB.
 pub(crate) fn resident_mib(pid: u32) -> f64 {
     memory_mib(pid, "VmRSS:")
@@ -60,6 +71,13 @@ mod tests {
         let stat = "7 (a) b (c) S 1 1 1 0 -1 4194304 100 0 0 0 250 50 0 0 20 0 1 0 9";
         assert_eq!(ticks(stat), Some(300.0));
         assert_eq!(ticks("7 (cut off) S 1"), None);
+    }
+
+    #[test]
+    fn stolen_time_is_that_of_all_cores() {
+        let stat = "cpu  10 20 30 40 50 60 70 80 0 0\ncpu0 1 2 3 4 5 6 7 8 0 0\n";
+        assert_eq!(stolen_ticks(stat), Some(80.0));
+        assert_eq!(stolen_ticks("cpu  10 20 30 40\ncpu0 1 2 3 4\n"), None);
     }
 
     #[test]

@@ -27,12 +27,13 @@ mod users;
 mod video;
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use crate::http::{self, Api};
 use crate::load::Plan;
+use crate::usage;
 use server::Server;
 use table::{Figure, Table, ms};
 
@@ -319,6 +320,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
         quick: options.quick,
         table: Table::default(),
     };
+    let (begun, stolen_before) = (Instant::now(), usage::stolen_s());
     for name in names {
         eprintln!("== {name}");
         let home = bench.home(name);
@@ -337,7 +339,13 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     } else {
         ""
     };
-    println!("{}{quick}\n\n{}", machine(), bench.table.markdown());
+    // A busy host costs a server that syncs more than it costs the reference, so even ratios depend on it.
+    let stolen = usage::stolen_s().zip(stolen_before);
+    let stolen = stolen.map_or_else(String::new, |(after, before)| {
+        let cores = (after - before) / begun.elapsed().as_secs_f64();
+        format!(" The host withheld {cores:.2} of a core.")
+    });
+    println!("{}{stolen}{quick}\n\n{}", machine(), bench.table.markdown());
     if bench.table.complete() {
         Ok(())
     } else {

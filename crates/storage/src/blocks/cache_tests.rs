@@ -1,7 +1,9 @@
 //! What the block store asks of the disk and of its page cache.
 
+use std::collections::HashSet;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::thread::ThreadId;
 
 use super::tests::{id, options, records};
 use super::*;
@@ -13,6 +15,9 @@ const PARTITION: PartitionId = PartitionId(1);
 #[derive(Default)]
 struct Watch {
     reads: AtomicU64,
+    readers: Mutex<HashSet<ThreadId>>,
+    /// The number of a read that fails.
+    failing_read: Option<u64>,
     uncached: AtomicU64,
     is_slow: AtomicBool,
     /// Called before each write.
@@ -26,8 +31,11 @@ impl Disk for Watched<RealDisk> {
         Ok(Arc::new(Watched(self.0.create(path)?, self.1.clone())))
     }
 
-    fn open(&self, _: &Path, _: bool) -> io::Result<Arc<dyn DiskFile>> {
-        unreachable!("the directory is new")
+    fn open(&self, path: &Path, writable: bool) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(Arc::new(Watched(
+            self.0.open(path, writable)?,
+            self.1.clone(),
+        )))
     }
 
     fn open_direct(&self, _: &Path) -> io::Result<Arc<dyn DiskFile>> {
@@ -45,7 +53,11 @@ impl Disk for Watched<RealDisk> {
 
 impl DiskFile for Watched<Arc<dyn DiskFile>> {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.1.reads.fetch_add(1, SeqCst);
+        let reader = std::thread::current().id();
+        self.1.readers.lock().unwrap().insert(reader);
+        if Some(self.1.reads.fetch_add(1, SeqCst)) == self.1.failing_read {
+            return Err(io::Error::other("a bad sector"));
+        }
         if self.1.is_slow.load(SeqCst) {
             // Time for others to ask for the same. Nothing announces that they wait.
             std::thread::sleep(Duration::from_millis(100));
@@ -287,4 +299,43 @@ fn a_backlog_is_cached_for_eight_segments_after_any_read() {
         assert_eq!(*read, records(first, 1_600));
         assert_eq!(ids.by_ref().take_while(is_cached).count(), 8 * 4);
     }
+}
+
+/// Opens a directory of three segments for each scanner, each of one block.
+fn open_backlog(watch: &Arc<Watch>, work: Work) -> io::Result<()> {
+    let dir = tempfile::tempdir().unwrap();
+    let firsts = || (0..3 * scan::SCANNERS_MAX as u64).map(|n| 100 * n);
+    let store = BlockStore::open(dir.path(), options()).unwrap();
+    for first in firsts() {
+        store.put(id(PARTITION, first), records(first, 7_000));
+        store.sync_all().unwrap();
+    }
+    drop(store);
+    let options = BlockOptions {
+        disk: Arc::new(Watched(RealDisk, watch.clone())),
+        work,
+        ..options()
+    };
+    let found = BlockStore::open(dir.path(), options)?.ids(PARTITION);
+    assert!(found.iter().map(|id| id.first).eq(firsts()));
+    Ok(())
+}
+
+#[test]
+fn a_backlog_is_scanned_by_several_threads_unless_the_owner_does_the_work() {
+    for (work, threads) in [(Work::OnThreads, scan::SCANNERS_MAX), (Work::OnCall, 1)] {
+        let watch = Arc::default();
+        open_backlog(&watch, work).unwrap();
+        assert_eq!(watch.readers.lock().unwrap().len(), threads);
+    }
+}
+
+#[test]
+fn a_store_does_not_open_if_one_scanner_cannot_read() {
+    let watch = Watch {
+        failing_read: Some(20),
+        ..Watch::default()
+    };
+    let error = open_backlog(&watch.into(), Work::OnThreads).unwrap_err();
+    assert_eq!(error.to_string(), "a bad sector");
 }

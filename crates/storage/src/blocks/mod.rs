@@ -179,7 +179,8 @@ impl Shared {
 impl BlockStore {
     /// Opens the blocks in `dir`, which must exist, and finds what is in its segments.
     pub fn open(dir: &Path, options: BlockOptions) -> io::Result<Self> {
-        let (index, damaged) = scan::scan(dir, &*options.disk, options.seal.as_deref())?;
+        let (index, damaged) =
+            scan::scan(dir, &*options.disk, options.seal.as_deref(), options.work)?;
         let shared = Arc::new(Shared {
             dir: dir.to_owned(),
             options,

@@ -15,11 +15,15 @@ use super::format::{ALIGNMENT, HEADER_LEN, Header, decode_payload};
 use super::index::Index;
 use super::segment::{Place, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
+use crate::Work;
 use crate::disk::Disk;
 use crate::seal::Seal;
 
 /// Bytes read at once while looking for the next block behind a damaged header.
 const RESYNC_BYTES: usize = 1 << 20;
+/// Segments that are scanned side by side. Only a header tells where the next one is, so a file has one small read under way at a
+/// time, and a disk answers many such reads nearly as soon as one.
+pub(super) const SCANNERS_MAX: usize = 16;
 const SUFFIX: &str = ".blocks";
 
 /// The name of a segment's file: its number and its salt.
@@ -37,34 +41,40 @@ fn parse_file_name(name: &str) -> Option<(u64, u64)> {
     Some((hex(number)?, hex(salt)?))
 }
 
+/// A segment, and what a scan has found in it.
+struct Scanned {
+    number: u64,
+    file: Arc<SegmentFile>,
+    size: u64,
+    places: Vec<Place>,
+    /// Places that were skipped.
+    damaged: u64,
+}
+
 /// Finds the blocks of a directory, and counts the damaged places that it had to skip.
-pub(super) fn scan(dir: &Path, disk: &dyn Disk, seal: Option<&Seal>) -> io::Result<(Index, u64)> {
+pub(super) fn scan(
+    dir: &Path,
+    disk: &dyn Disk,
+    seal: Option<&Seal>,
+    work: Work,
+) -> io::Result<(Index, u64)> {
+    let mut segments = open_segments(dir, disk)?;
+    match work {
+        Work::OnThreads => scan_side_by_side(&mut segments)?,
+        Work::OnCall => segments.iter_mut().try_for_each(scan_segment)?,
+    }
     let mut index = Index::default();
     let mut places: BTreeMap<BlockId, Vec<Place>> = BTreeMap::new();
     let mut damaged = 0;
-    for entry in std::fs::read_dir(dir)? {
-        let path: PathBuf = entry?.path();
-        let name = path
-            .file_name()
-            .and_then(|n| n.to_str())
-            .and_then(parse_file_name);
-        let Some((number, salt)) = name else {
-            tracing::warn!(path = %path.display(), "a file that is not a segment is left alone");
-            continue;
-        };
-        let file = disk.open(&path, false)?;
-        let file = Arc::new(SegmentFile { path, salt, file });
-        let size = file.file.size()?;
-        damaged += scan_segment(&file, size, |offset, header| {
-            let place = Place {
-                segment: number,
-                file: file.clone(),
-                offset,
-                header,
-            };
-            places.entry(header.id).or_default().push(place);
-        })?;
-        index.add_segment(number, Segment::new(file, size, true));
+    for segment in segments {
+        damaged += segment.damaged;
+        for place in segment.places {
+            places.entry(place.header.id).or_default().push(place);
+        }
+        index.add_segment(
+            segment.number,
+            Segment::new(segment.file, segment.size, true),
+        );
     }
     for (id, mut copies) in places {
         copies.sort_by_key(|place| place.header.sequence);
@@ -82,24 +92,65 @@ pub(super) fn scan(dir: &Path, disk: &dyn Disk, seal: Option<&Seal>) -> io::Resu
     Ok((index, damaged))
 }
 
-/// Calls `found` for every block of a file. Returns how many damaged places it had to skip.
-fn scan_segment(
-    file: &SegmentFile,
-    size: u64,
-    mut found: impl FnMut(u64, Header),
-) -> io::Result<u64> {
-    let mut skipped = 0;
+fn open_segments(dir: &Path, disk: &dyn Disk) -> io::Result<Vec<Scanned>> {
+    let mut segments = Vec::new();
+    for entry in std::fs::read_dir(dir)? {
+        let path: PathBuf = entry?.path();
+        let name = path
+            .file_name()
+            .and_then(|n| n.to_str())
+            .and_then(parse_file_name);
+        let Some((number, salt)) = name else {
+            tracing::warn!(path = %path.display(), "a file that is not a segment is left alone");
+            continue;
+        };
+        let file = disk.open(&path, false)?;
+        segments.push(Scanned {
+            number,
+            size: file.size()?,
+            file: Arc::new(SegmentFile { path, salt, file }),
+            places: Vec::new(),
+            damaged: 0,
+        });
+    }
+    Ok(segments)
+}
+
+fn scan_side_by_side(segments: &mut [Scanned]) -> io::Result<()> {
+    let share = segments.len().div_ceil(SCANNERS_MAX).max(1);
+    std::thread::scope(|scope| {
+        let mut scanners = Vec::new();
+        for segments in segments.chunks_mut(share) {
+            let scan = || segments.iter_mut().try_for_each(scan_segment);
+            let thread = std::thread::Builder::new().name("block-scan".to_owned());
+            scanners.push(thread.spawn_scoped(scope, scan)?);
+        }
+        scanners.into_iter().try_for_each(|scanner| {
+            scanner
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })
+    })
+}
+
+fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
+    let (file, size) = (&segment.file, segment.size);
     let mut offset = 0;
     let mut bytes = [0; HEADER_LEN];
     while offset < size {
         let read = file.file.read_at(&mut bytes, offset)?;
         match Header::decode(&bytes[..read], file.salt).filter(|h| fits(h, offset, size)) {
             Some(header) => {
-                found(offset, header);
+                segment.places.push(Place {
+                    segment: segment.number,
+                    file: file.clone(),
+                    offset,
+                    header,
+                });
                 offset += header.footprint();
             }
             None => {
-                skipped += 1;
+                segment.damaged += 1;
                 let next = next_header(file, offset + ALIGNMENT, size)?;
                 tracing::warn!(
                     path = %file.path.display(), offset, next,
@@ -109,7 +160,7 @@ fn scan_segment(
             }
         }
     }
-    Ok(skipped)
+    Ok(())
 }
 
 fn fits(header: &Header, offset: u64, size: u64) -> bool {

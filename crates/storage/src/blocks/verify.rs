@@ -7,6 +7,7 @@ use std::path::Path;
 
 use super::index::Found;
 use super::{BlockId, scan};
+use crate::Work;
 use crate::disk::RealDisk;
 use crate::seal::Seal;
 
@@ -21,7 +22,7 @@ pub struct VerifiedBlocks {
 
 /// Reads and checks all blocks of a directory. Blocks the thread for as long as reading every file takes.
 pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
-    let (mut index, _) = scan::scan(dir, &RealDisk, seal)?;
+    let (mut index, _) = scan::scan(dir, &RealDisk, seal, Work::OnThreads)?;
     let mut verified = VerifiedBlocks::default();
     let ids: Vec<BlockId> = index
         .partitions()

@@ -1,11 +1,11 @@
-//! Receives from a backlog that is on the disk: the next block is fetched before anybody waits for it.
+//! What a node has in memory of its log and its blocks: nothing that is settled, and the block that receives need next.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::ReceiveOptions;
+use levada_broker::{Broker, Queue, ReceiveOptions};
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_node::{Environment, Node, NodeOptions, StorePaths, Stores};
 use levada_replica::Blocking;
@@ -16,18 +16,20 @@ use levada_types::{AccountId, Region};
 const MESSAGE_BYTES: usize = 100_000;
 
 /// A node that keeps three blocks in memory, and has read ahead by the time that it answers.
-async fn start(dir: &tempfile::TempDir) -> (Node, Arc<BlockStore>) {
+async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>) {
     let opened = Arc::new(OnceLock::new());
-    let blocks = opened.clone();
+    let stores = opened.clone();
     let open_stores = move |paths: &StorePaths| {
         let options = BlockOptions {
             cache_bytes: 10 * MESSAGE_BYTES,
             ..BlockOptions::default()
         };
-        let open = || Arc::new(BlockStore::open(&paths.blocks, options).expect("the blocks"));
+        let log = Arc::new(LogStore::open(&paths.log, LogOptions::default()).expect("the log"));
+        let blocks = Arc::new(BlockStore::open(&paths.blocks, options).expect("the blocks"));
+        stores.get_or_init(|| (log.clone(), blocks.clone()));
         Ok(Stores {
-            log: Arc::new(LogStore::open(&paths.log, LogOptions::default()).expect("the log")),
-            blocks: blocks.get_or_init(open).clone(),
+            log,
+            blocks,
             checkpoints: Arc::new(CheckpointStore::open(&paths.checkpoints).expect("sled")),
         })
     };
@@ -41,29 +43,54 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<BlockStore>) {
     let node = node.expect("the node starts");
     let ready = tokio::time::timeout(Duration::from_secs(60), node.wait_ready());
     ready.await.expect("ready in time");
-    (node, opened.get().expect("the blocks").clone())
+    let (log, blocks) = opened.get().expect("the stores").clone();
+    (node, log, blocks)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn receives_stay_one_block_ahead_of_the_disk() {
-    let dir = tempfile::tempdir().expect("a temporary directory");
-    let (node, blocks) = start(&dir).await;
-    let broker = node.broker();
+async fn create(broker: &Broker) -> Arc<Queue> {
     let created = broker.create_queue(CreateQueue {
         account: AccountId::DEFAULT.to_string(),
         region: Region::us_east_1().to_string(),
         name: "backlog".into(),
         ..CreateQueue::default()
     });
-    let queue = created.await.expect("a leader").expect("a new name");
-    let payload = |n: u8| Bytes::from(vec![n; MESSAGE_BYTES]);
+    created.await.expect("a leader").expect("a new name")
+}
+
+fn payload(n: u8) -> Bytes {
+    vec![n; MESSAGE_BYTES].into()
+}
+
+async fn send(broker: &Broker, queue: &Arc<Queue>, n: u8) {
+    let message = NewMessage {
+        message_id: vec![n; 16].into(),
+        payload: payload(n),
+        ..NewMessage::default()
+    };
+    broker.send(queue, vec![message]).await.expect("sent");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn settled_entries_leave_memory_as_the_next_ones_are_written() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (node, log, _) = start(&dir).await;
+    let queue = create(&node.broker()).await;
+    for n in 0..100 {
+        send(&node.broker(), &queue, n).await;
+        let cached = log.stats().cache_bytes.load(Relaxed) / MESSAGE_BYTES as u64;
+        // This one, the last that is settled, and two of which Raft may not have reported yet.
+        assert!(cached <= 4, "{cached} entries after send {n}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn receives_stay_one_block_ahead_of_the_disk() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let (node, _, blocks) = start(&dir).await;
+    let broker = node.broker();
+    let queue = create(&broker).await;
     for n in 0..30 {
-        let message = NewMessage {
-            message_id: vec![n; 16].into(),
-            payload: payload(n),
-            ..NewMessage::default()
-        };
-        broker.send(&queue, vec![message]).await.expect("sent");
+        send(&broker, &queue, n).await;
     }
     blocks.sync_all().expect("a disk");
 

@@ -40,9 +40,9 @@ fn a_function_of_lambda_runtime() {
         eprintln!("skipped: LEVADA_BIN names no program to run functions by");
         return;
     };
-    // Examples are built with the tests, into a directory beside theirs.
+    // `run` builds it, into the directory above the tests.
     let tests = std::env::current_exe().unwrap();
-    let function = tests.ancestors().nth(2).unwrap().join("examples/function");
+    let function = tests.ancestors().nth(2).unwrap().join("greeting");
     let name = format!("rust-{}", std::process::id());
     let running = Command::new(levada)
         .args(["functions", "run", &name, "--endpoint", &endpoint])

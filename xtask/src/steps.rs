@@ -86,10 +86,7 @@ struct Tally {
 impl Tally {
     fn cargo(&mut self, root: &Path, name: &str, arguments: &[&str]) {
         println!("-- {name}");
-        let status = Command::new(cargo())
-            .args(arguments)
-            .current_dir(root)
-            .status();
+        let status = cargo().args(arguments).current_dir(root).status();
         self.count(name, status.is_ok_and(|status| status.success()));
     }
 
@@ -104,16 +101,38 @@ impl Tally {
 }
 
 /// The cargo that runs us, so that a toolchain given on the command line holds for the steps too.
-pub(crate) fn cargo() -> String {
-    std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned())
+pub(crate) fn cargo() -> Command {
+    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    // `cargo run` describes this package in variables that the build script of ring watches. If they were passed on, a step and
+    // the next build from a shell would each compile ring again, and all above it.
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(&name);
+        }
+    }
+    cargo
 }
 
 fn installed(root: &Path, subcommand: &str) -> bool {
-    Command::new(cargo())
+    cargo()
         .args([subcommand, "--version"])
         .current_dir(root)
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .status()
         .is_ok_and(|status| status.success())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_is_not_told_of_this_package() {
+        let cargo = cargo();
+        let is_removed = |name: &str| cargo.get_envs().any(|set| set == (name.as_ref(), None));
+        assert!(is_removed("CARGO_MANIFEST_DIR") && is_removed("CARGO_PKG_NAME"));
+        assert!(!is_removed("CARGO_HOME"));
+    }
 }

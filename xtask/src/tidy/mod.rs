@@ -109,9 +109,7 @@ fn lengths(root: &Path, paths: &[String]) -> Vec<(String, usize)> {
 fn metadata(root: &Path) -> Result<Value, String> {
     let arguments = ["metadata", "--format-version", "1", "--locked"];
     let bytes = output(
-        Command::new(crate::steps::cargo())
-            .args(arguments)
-            .current_dir(root),
+        crate::steps::cargo().args(arguments).current_dir(root),
         "cargo metadata --locked (is Cargo.lock committed with the manifest?)",
     )?;
     serde_json::from_slice(&bytes).map_err(|error| format!("cargo metadata: {error}"))

@@ -114,6 +114,7 @@ async fn round(
     let report = send::run(&plan).await;
     match &report.first_error {
         Some(error) => Err(format!("with files in {}: {error}", parent.display())),
+        None if report.cpu_s_per_100k.is_none() => Err("the servers' CPU time is not known".into()),
         None => Ok(report),
     }
 }

@@ -1,1 +1,1 @@
-"""Generates Rust types and member lists from AWS's service models. See docs/codegen.md."""
+"""Generates Rust types and member lists from AWS's service models. See docs/internals/codegen.md."""

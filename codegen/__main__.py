@@ -22,7 +22,7 @@ def generate(directory: Path) -> dict[Path, str]:
     if model.config.get("rust", True):
         files[directory / "generated/shapes.rs"] = rust.render(model)
     if directory.parent == SERVICES:
-        files[ROOT / f"docs/members/{directory.name}.md"] = ledger.render(model, directory.name)
+        files[ROOT / f"docs/reference/members/{directory.name}.md"] = ledger.render(model, directory.name)
     return files
 
 

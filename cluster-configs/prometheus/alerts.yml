@@ -1,4 +1,4 @@
-# Rules for Prometheus: what somebody should be told of. docs/metrics.md says how to use them.
+# Rules for Prometheus: what somebody should be told of. docs/services/cloudwatch.md says how to use them.
 groups:
   - name: levada
     rules:

@@ -2,7 +2,7 @@
 //!
 //! `cargo run --manifest-path sim/Cargo.toml -- --seeds 1000` runs each seed in a process of its own, because
 //! randomness and what is static belong to a process. The parent (`seeds`) prints what came out, and for a failure
-//! the command that repeats it; the child (`run`) is the simulation. Why it is made so: docs/adr/0014-simulation.md.
+//! the command that repeats it; the child (`run`) is the simulation. Why it is made so: docs/internals/adr/0014-simulation.md.
 
 mod changes;
 mod event;

@@ -1,4 +1,4 @@
-"""docs/agent.md's commands, run as they are written: against another port, in a directory of their own, with the binary under
+"""docs/guides/agent.md's commands, run as they are written: against another port, in a directory of their own, with the binary under
 test."""
 
 import os
@@ -37,7 +37,7 @@ def test_the_walk(tmp_path):
         PATH=os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]]),
     )
     with Cluster(1) as cluster:
-        words = script((ROOT / "docs/agent.md").read_text(), cluster.nodes[0].http_port)
+        words = script((ROOT / "docs/guides/agent.md").read_text(), cluster.nodes[0].http_port)
         # Whatever happens, the agent in the background does not outlive its shell.
         words = "trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n" + words
         done = subprocess.run(

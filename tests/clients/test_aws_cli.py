@@ -74,8 +74,8 @@ def test_a_queue_from_creation_to_deletion(aws):
 
 
 def test_what_a_team_has(aws: Callable[..., Any]) -> None:
-    """The command of docs/metrics.md."""
-    page = Path(__file__).resolve().parents[2] / "docs/metrics.md"
+    """The command of docs/services/cloudwatch.md."""
+    page = Path(__file__).resolve().parents[2] / "docs/services/cloudwatch.md"
     (command,) = (line for line in page.read_text().splitlines() if " get-resources " in line)
     _, service, *arguments = shlex.split(command)
     name = f"cli-{uuid.uuid4().hex[:12]}"

@@ -49,7 +49,7 @@ def runs(language, service, shown):
 @pytest.mark.parametrize("service", ["kinesis", "sns"])
 @pytest.mark.parametrize("language", PROGRAMS)
 def test_the_lines_for_another_language_are_those_that_run(language, service):
-    (shown,) = (block for block in blocks(ROOT / "docs" / f"{service}.md", language) if ENDPOINT in block)
+    (shown,) = (block for block in blocks(ROOT / "docs/services" / f"{service}.md", language) if ENDPOINT in block)
     runs(language, service, shown)
 
 
@@ -64,15 +64,15 @@ def test_the_readmes_line_for_an_sdk_is_one_that_runs(sdk, service):
 # What the pages make, under names that no other test uses.
 PAGES_ON_TOPICS = {
     "sns.md": (["orders", "steps.fifo"], ["billing", "worker.fifo"]),
-    "sns-replays.md": (["ledger.fifo"], ["auditor.fifo"]),
-    "sns-queues.md": (["parcels"], ["parcel-log", "parcel-heavy", "parcel-lost"]),
+    "sns/replay.md": (["ledger.fifo"], ["auditor.fifo"]),
+    "sns/queues.md": (["parcels"], ["parcel-log", "parcel-heavy", "parcel-lost"]),
 }
 
 
 @pytest.mark.parametrize("page", PAGES_ON_TOPICS)
 def test_the_python_of_the_pages_on_topics_runs(endpoint, sns, sqs, page):
     """Its topics and queues are deleted when it has run."""
-    program = "\n".join(blocks(ROOT / "docs" / page, "python"))
+    program = "\n".join(blocks(ROOT / "docs/services" / page, "python"))
     program = program.replace(ENDPOINT, repr(endpoint))
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)
     topics, queues = PAGES_ON_TOPICS[page]
@@ -85,7 +85,7 @@ def test_the_python_of_the_pages_on_topics_runs(endpoint, sns, sqs, page):
 
 def run(page, endpoint, **environment):
     """Runs the Python of a page against another endpoint."""
-    program = "\n".join(blocks(ROOT / "docs/sns" / page, "python")).replace(ENDPOINT, repr(endpoint))
+    program = "\n".join(blocks(ROOT / "docs/services/sns" / page, "python")).replace(ENDPOINT, repr(endpoint))
     environment = os.environ | environment
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=90, env=environment)
     assert done.returncode == 0, done.stderr
@@ -93,7 +93,7 @@ def run(page, endpoint, **environment):
 
 def settings(page, shown, there):
     """The settings of a page, with another address in them."""
-    (text,) = blocks(ROOT / "docs/sns" / page, "toml")
+    (text,) = blocks(ROOT / "docs/services/sns" / page, "toml")
     assert shown in text
     return "\n" + text.replace(shown, there)
 
@@ -145,7 +145,7 @@ def test_the_page_on_apps(tmp_path):
 
 def test_the_lines_of_the_library_for_rust_are_those_of_its_example():
     source = " ".join((ROOT / "clients/rust/examples/orders.rs").read_text().split())
-    shown = blocks(ROOT / "docs/clients.md", "rust")
+    shown = blocks(ROOT / "docs/guides/rust-client.md", "rust")
     assert len(shown) >= 5
     for block in shown:
         wanted = " ".join(block.replace(ENDPOINT, "endpoint").split())

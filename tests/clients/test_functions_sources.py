@@ -151,8 +151,8 @@ def test_attempts_are_counted_on_after_a_restart(tmp_path):
 
 
 def test_the_page(endpoint, tmp_path):
-    """From the file to the message, by the commands of docs/functions.md as they are written."""
-    page = (ROOT / "docs/functions.md").read_text()
+    """From the file to the message, by the commands of docs/services/lambda.md as they are written."""
+    page = (ROOT / "docs/services/lambda.md").read_text()
     sources = re.findall(r"`(\w+\.py)`[^`]*(?:`[^`\n]+`[^`]*)?```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     assert [name for name, _ in sources] == ["hello.py", "hook.py"]
     for name, source in sources:

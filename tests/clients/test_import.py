@@ -37,7 +37,7 @@ queues {
 """
 NAMES = {"orders", "orders-dead", "steps.fifo", "paces.fifo", "audited"}
 ACCOUNT = "000000000000"
-PAGE = ROOT / "docs" / "moving.md"
+PAGE = ROOT / "docs/guides/migration.md"
 
 
 @pytest.fixture(scope="module")

@@ -216,7 +216,7 @@ def test_a_rehearsal_keeps_nothing(kinesis, stream):
 
 
 def test_three_lines_are_all_that_changes(endpoint, stream):
-    """As docs/kinesis.md has it."""
+    """As docs/services/kinesis.md has it."""
     kinesis = boto3.client(
         "kinesis",
         endpoint_url=endpoint,

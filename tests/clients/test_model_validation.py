@@ -1,7 +1,7 @@
 """Every request member of every service is validated as its model and its model.toml say.
 
 An invalid request differs from a control request in one member. It must fail with a client error that the control does
-not get. The valid requests are in tests/fixtures/requests; docs/codegen.md describes their format.
+not get. The valid requests are in tests/fixtures/requests; docs/internals/codegen.md describes their format.
 """
 
 import contextlib

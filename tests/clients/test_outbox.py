@@ -338,7 +338,7 @@ def test_it_is_the_same_from_every_node_and_outlives_one():
 
 def test_the_page_runs(node):
     """The Python of the page on the outbox, as it is written."""
-    page = (ROOT / "docs/sns/outbox.md").read_text()
+    page = (ROOT / "docs/services/sns/outbox.md").read_text()
     (program,) = [block.partition("```")[0] for block in page.split("```python\n")[1:]]
     program = program.replace("http://127.0.0.1:4566", node.endpoint)
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60)

@@ -1,4 +1,4 @@
-"""The commands of docs/security.md, run as they are written: on another port, in a directory of their own."""
+"""The commands of docs/operations/security.md, run as they are written: on another port, in a directory of their own."""
 
 import os
 import re
@@ -17,7 +17,7 @@ WALK_TIMEOUT_S = 120
 def test_the_walk(tmp_path):
     """One shell from the first block to the last."""
     (port,) = free_ports(1)
-    blocks = BLOCK.findall((ROOT / "docs/security.md").read_text())
+    blocks = BLOCK.findall((ROOT / "docs/operations/security.md").read_text())
     assert len(blocks) >= 7
     started = 'until curl -sf "$LEVADA_ENDPOINT/health/ready"; do sleep 0.05; done'
     script = "\n".join(["set -x", blocks[0], started, *blocks[1:]]).replace("127.0.0.1:4566", f"127.0.0.1:{port}")

@@ -145,8 +145,8 @@ def test_where_callers_are_known_a_store_needs_the_token():
 
 
 def test_the_page(node):
-    """The policy and the addresses of docs/store-events.md are good."""
-    page = (ROOT / "docs/store-events.md").read_text()
+    """The policy and the addresses of docs/services/s3-events.md are good."""
+    page = (ROOT / "docs/services/s3-events.md").read_text()
     (text,) = re.findall(r"^```json\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     sqs = sqs_client(node.endpoint)
     url = sqs.create_queue(QueueName="uploads")["QueueUrl"]

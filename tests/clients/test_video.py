@@ -273,7 +273,7 @@ def test_a_camera_that_comes_back_takes_over_from_its_old_connection(endpoint, s
 
 
 def test_the_commands_of_the_page_run(endpoint, video):
-    page = (Path(__file__).resolve().parents[2] / "docs/video.md").read_text()
+    page = (Path(__file__).resolve().parents[2] / "docs/services/video.md").read_text()
     blocks = re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
     (block,) = (block for block in blocks if "create-stream" in block)
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"

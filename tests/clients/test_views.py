@@ -380,7 +380,7 @@ DOCUMENTED = re.compile(r"^(levada (?:queues|streams|topics) [^#\n]*)", re.MULTI
 
 
 def documented():
-    text = (ROOT / "docs/operations.md").read_text()
+    text = (ROOT / "docs/operations/cluster.md").read_text()
     (block,) = re.findall(r"^```console\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
     return [command.split()[1:] for command in DOCUMENTED.findall(block)]
 

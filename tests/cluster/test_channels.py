@@ -53,7 +53,7 @@ def test_a_channel_writes_a_stream_into_a_bucket(kinesis, store):
 
 
 def test_the_example_of_the_page(store, kinesis):
-    page = (ROOT / "docs/kinesis.md").read_text()
+    page = (ROOT / "docs/services/kinesis.md").read_text()
     (example,) = [block for block in re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL) if "create_channel" in block]
     example = example.replace("my-bucket", BUCKET).replace('"DataFreshnessInSeconds": 60', '"DataFreshnessInSeconds": 1')
     exec(example, {"kinesis": kinesis, "stream_arn": kinesis_stream(kinesis, "orders")})

@@ -286,8 +286,8 @@ def test_a_function_changes_drops_and_fails_records(firehose, store, functions):
 
 
 def test_records_go_by_what_is_in_them(firehose, store):
-    """As docs/firehose.md has it. One record has two documents, and one has none."""
-    page = (ROOT / "docs/firehose.md").read_text()
+    """As docs/services/firehose.md has it. One record has two documents, and one has none."""
+    page = (ROOT / "docs/services/firehose.md").read_text()
     (text,) = [block for block in re.findall(r"^```json\n(.*?)^```$", page, re.MULTILINE | re.DOTALL) if "BucketARN" in block]
     wanted = json.loads(text.replace("my-bucket", BUCKET))
     split = {"Type": "RecordDeAggregation", "Parameters": [{"ParameterName": "SubRecordType", "ParameterValue": "JSON"}]}
@@ -395,8 +395,8 @@ def test_a_function_that_runs_here_changes_records(firehose, store, cluster, tmp
 
 
 def test_the_page(store, cluster, tmp_path):
-    """The commands of docs/firehose.md, as they are written but for the bucket and the time."""
-    (block,) = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/firehose.md").read_text(), re.MULTILINE | re.DOTALL)
+    """The commands of docs/services/firehose.md, as they are written but for the bucket and the time."""
+    (block,) = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/services/firehose.md").read_text(), re.MULTILINE | re.DOTALL)
     block = block.replace("http://127.0.0.1:4566", cluster.nodes[0].endpoint).replace("my-bucket", BUCKET).replace(": 10}", ": 1}")
     path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_DEFAULT_REGION": "us-east-1"}

@@ -15,8 +15,8 @@ ROLE = "arn:aws:iam::000000000000:role/any"
 
 
 def example():
-    """The example of docs/firehose.md."""
-    page = (ROOT / "docs/firehose.md").read_text()
+    """The example of docs/services/firehose.md."""
+    page = (ROOT / "docs/services/firehose.md").read_text()
     (found,) = [block for block in re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL) if "create_table" in block]
     return found.replace("my-bucket", BUCKET)
 

@@ -1,4 +1,4 @@
-"""The commands of docs/operations.md, run as they are written: on other ports, in a directory of their own."""
+"""The commands of docs/operations/cluster.md, run as they are written: on other ports, in a directory of their own."""
 
 import os
 import pathlib
@@ -35,7 +35,7 @@ def test_the_walk(tmp_path):
 
 
 def run_the_document(tmp_path, store):
-    blocks = [moved(text, store.endpoint) for text in BLOCK.findall((ROOT / "docs/operations.md").read_text())]
+    blocks = [moved(text, store.endpoint) for text in BLOCK.findall((ROOT / "docs/operations/cluster.md").read_text())]
     assert len(blocks) >= 7
     commands = tmp_path / "bin"
     commands.mkdir()

@@ -1,6 +1,6 @@
 """From "something is wrong" to the failing message in two clicks, and to its way back in the third.
 
-The pictures of docs/console.md are made here: LEVADA_PICTURES=docs/console pytest tests/console/test_three_clicks.py
+The pictures of docs/guides/console.md are made here: LEVADA_PICTURES=docs/images pytest tests/console/test_three_clicks.py
 """
 
 import os

@@ -1,6 +1,6 @@
 """Video from a file into a browser: by hls.js, as people's own pages play it, and by the console.
 
-The picture of docs/video.md is made here: LEVADA_PICTURES=docs/console pytest tests/console/test_video.py
+The picture of docs/services/video.md is made here: LEVADA_PICTURES=docs/images pytest tests/console/test_video.py
 """
 
 import datetime
@@ -114,7 +114,7 @@ def test_a_camera_is_seen_a_few_seconds_late(node: Node, page: Any, recording: P
 
 
 def test_three_commands_from_a_file_to_a_picture(node: Node, visit: Any, recording: Path, tmp_path: Path) -> None:
-    text = (Path(__file__).resolve().parents[2] / "docs/video.md").read_text()
+    text = (Path(__file__).resolve().parents[2] / "docs/services/video.md").read_text()
     block = re.findall(r"^```sh\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)[0]
     serve, send, look = (shlex.split(line, comments=True) for line in block.splitlines())
     assert (serve, send[:3], look[0]) == (["levada", "serve"], ["levada", "video", "put"], "chromium")

@@ -1,4 +1,4 @@
-//! Puts three orders and reads them: the lines that docs/clients.md shows. `orders ENDPOINT STREAM`, of a stream that is there.
+//! Puts three orders and reads them: the lines that docs/guides/rust-client.md shows. `orders ENDPOINT STREAM`, of a stream that is there.
 
 use std::io::Write as _;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-# Every value of the chart, with its default. docs/kubernetes.md tells what happens by itself and what does not.
+# Every value of the chart, with its default. docs/operations/kubernetes.md tells what happens by itself and what does not.
 
 # How many nodes: 3 survive one failure, 5 survive two. `kubectl scale` is as good as this value; 0 puts the cluster
 # away with its volumes.
@@ -25,7 +25,7 @@ fullnameOverride: ""
 # The domain of the Kubernetes cluster's services.
 clusterDomain: cluster.local
 
-# More of Levada's configuration, in TOML, as docs/configuration.md has it: queues that should exist, the log's form.
+# More of Levada's configuration, in TOML, as docs/operations/configuration.md has it: queues that should exist, the log's form.
 # What the environment below sets comes first. A change restarts the pods one after the other.
 config: ""
 # More environment variables for the node, as a container has them.
@@ -104,11 +104,11 @@ networkPolicy:
 
 auth:
   # The secret that holds the first keys, and may say LEVADA_AUTH; <fullname>-auth if empty.
-  # docs/kubernetes.md says what is in it.
+  # docs/operations/kubernetes.md says what is in it.
   secret: ""
 
 backup:
-  # A backup by a schedule, of which the last ones are kept. docs/kubernetes.md says what the secret holds.
+  # A backup by a schedule, of which the last ones are kept. docs/operations/kubernetes.md says what the secret holds.
   enabled: false
   # As cron has it, in the time of the cluster's controllers.
   schedule: "17 3 * * *"

@@ -1,4 +1,4 @@
-//! The flags that select a node and credentials, and the clients that they produce. `docs/cli.md` describes the precedence.
+//! The flags that select a node and credentials, and the clients that they produce. `docs/guides/cli.md` describes the precedence.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

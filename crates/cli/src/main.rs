@@ -125,7 +125,7 @@ Examples:
   levada agent check --config agent.toml
   levada agent --config /etc/aws-kinesis/agent.json     with kinesis.endpoint changed
 
-SIGUSR1 logs how things stand. docs/agent.md describes every setting.")]
+SIGUSR1 logs how things stand. docs/guides/agent.md describes every setting.")]
     Agent(agent::Options),
     /// Send, receive and delete messages through a running node, and say how fast that went.
     Bench(bench::Options),

@@ -20,7 +20,7 @@ Examples:
   levada serve --tls-self-signed            also https://127.0.0.1:4443; clients trust ./levada-data/tls/certificate.pem
 
 An option comes before its variable (LEVADA_HTTP_LISTEN, LEVADA_DATA_DIR), and that before the file.
-docs/configuration.md describes every setting.";
+docs/operations/configuration.md describes every setting.";
 
 /// What a node is told on the command line.
 #[derive(Args)]

@@ -23,7 +23,7 @@ Examples:
   levada sql standing.sql --chart
   levada sql standing.sql --cluster http://flink:8083      on a cluster, by its SQL gateway
 
-Tables are declared by themselves for the streams that a query names. docs/sql.md has examples, and what a window waits for.";
+Tables are declared by themselves for the streams that a query names. docs/guides/sql.md has examples, and what a window waits for.";
 
 /// What is run, and where.
 #[derive(Args)]

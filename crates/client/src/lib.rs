@@ -1,5 +1,5 @@
 //! The HTTP client of the CLI, the agent, the function runner, SQL and the camera. It knows AWS's protocols and a node's admin API,
-//! and nothing of how a node works. `docs/cli.md` is its manual.
+//! and nothing of how a node works. `docs/guides/cli.md` is its manual.
 //!
 //! - `settings` decides endpoint, region and credentials from flags, variables and the files that `profile` parses.
 //! - `chain` obtains a profile's credentials, and `provider` caches and refreshes them.

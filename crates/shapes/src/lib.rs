@@ -1,4 +1,4 @@
-//! The runtime of the types that `scripts/codegen` generates from AWS's service models. See `docs/codegen.md`.
+//! The runtime of the types that `scripts/codegen` generates from AWS's service models. See `docs/internals/codegen.md`.
 //!
 //! A request in any protocol is parsed into a [`Value`], validated against static [`schema`] tables, and moved into a
 //! struct. Responses and stored rows pass through the same tree, so the code compiled for each struct stays small.

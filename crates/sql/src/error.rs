@@ -84,7 +84,7 @@ pub(crate) fn plain(problem: &Problem) -> String {
         ));
     }
     if words.contains("doesn't support consuming update") {
-        words.push_str("\nA stream takes new records only, and this query changes what it has told: count in windows (docs/sql.md)");
+        words.push_str("\nA stream takes new records only, and this query changes what it has told: count in windows (docs/guides/sql.md)");
     }
     words
 }

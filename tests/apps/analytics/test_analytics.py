@@ -20,7 +20,7 @@ from support.programs import eventually
 from support.store import BUCKET, KEY, REGION, SECRET, Store
 
 HERE = Path(__file__).parent
-MANUAL = (HERE.parents[2] / "docs/analytics.md").read_text()
+MANUAL = (HERE.parents[2] / "docs/services/analytics.md").read_text()
 BLOCK = re.compile(r"^```(sh|python|sql|hcl)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 (SQL,) = (block for language, block in BLOCK.findall(MANUAL) if language == "sql")
 JARS = Path(os.environ["FLINK_JARS"])

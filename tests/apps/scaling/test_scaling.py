@@ -1,4 +1,4 @@
-"""The commands of docs/metrics.md: a queue fills, workers come; it is empty, and they go."""
+"""The commands of docs/services/cloudwatch.md: a queue fills, workers come; it is empty, and they go."""
 
 import os
 import re
@@ -10,7 +10,7 @@ from support.programs import eventually
 
 # As the page defines it at its beginning, for another port.
 AWS = 'aws() { command aws --endpoint-url "$ENDPOINT" "$@"; }\n'
-PAGE = Path(__file__).resolve().parents[3] / "docs/metrics.md"
+PAGE = Path(__file__).resolve().parents[3] / "docs/services/cloudwatch.md"
 # The alarm has the figures of a whole minute, and is looked at within seconds of its end.
 MINUTES_S = 180
 

@@ -1,9 +1,9 @@
-"""What docs/sql.md has users run."""
+"""What docs/guides/sql.md has users run."""
 
 import re
 from pathlib import Path
 
-PAGE = (Path(__file__).resolve().parents[3] / "docs" / "sql.md").read_text()
+PAGE = (Path(__file__).resolve().parents[3] / "docs/guides/sql.md").read_text()
 
 
 def blocks(language: str, section: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""Queries that write into a bucket by a delivery stream, and that read reference data from one, as docs/sql.md has them."""
+"""Queries that write into a bucket by a delivery stream, and that read reference data from one, as docs/guides/sql.md has them."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""docs/sql.md, as it is written."""
+"""docs/guides/sql.md, as it is written."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""A service's model with its overrides, and valid requests for it. docs/codegen.md describes the example files."""
+"""A service's model with its overrides, and valid requests for it. docs/internals/codegen.md describes the example files."""
 
 import functools
 import re

@@ -1,7 +1,7 @@
 //! The configuration: a TOML file of our own, or the `agent.json` of Amazon's agent. Both are read into one form
 //! (`written.rs`) and checked once, so that `levada agent check` says what `levada agent` would say.
 //!
-//! `docs/agent.md` describes every key.
+//! `docs/guides/agent.md` describes every key.
 
 mod amazon;
 #[doc(hidden)]

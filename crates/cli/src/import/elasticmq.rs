@@ -228,7 +228,7 @@ impl Reader {
         for (key, found) in left {
             let said = match key.as_str() {
                 "copyTo" | "copy-to" => {
-                    "no queue copies to another: send to a topic that both have subscribed to, with raw message delivery (docs/sns.md)"
+                    "no queue copies to another: send to a topic that both have subscribed to, with raw message delivery (docs/services/sns.md)"
                 }
                 "moveTo" | "move-to" => {
                     "no queue passes on what it is sent: have the sender name the other queue"

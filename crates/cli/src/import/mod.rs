@@ -43,7 +43,7 @@ Examples:
                                                 and back
 
 The region and the keys are for both ends: AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN belong to the access key, and who checks no
-signature takes any. No message is brought over. A second time nothing changes. docs/moving.md tells the whole way.
+signature takes any. No message is brought over. A second time nothing changes. docs/guides/migration.md tells the whole way.
 Exit code: 0 if all is there as wanted, 3 if something differs and was left, 1 if something was refused.")]
 pub(crate) struct Options {
     /// A configuration of ElasticMQ, or the URL of a server: ElasticMQ, LocalStack, AWS, or Levada.

@@ -127,7 +127,7 @@ impl Signer {
 
     /// The signature of a string, in base64. It takes about half a millisecond of CPU time; [ADR 32] has the figures.
     ///
-    /// [ADR 32]: https://github.com/levada-mq/levada/blob/main/docs/adr/0032-delivery.md
+    /// [ADR 32]: https://github.com/levada-mq/levada/blob/main/docs/internals/adr/0032-delivery.md
     pub fn sign(&self, text: &str, version: SignatureVersion) -> Result<String, Unsigned> {
         let signature = match version {
             SignatureVersion::V1 => self.sha1.sign(text.as_bytes()).ok_or(Unsigned)?,

@@ -2,7 +2,7 @@
 //!
 //! [`FilterPolicy::parse`] takes what Subscribe and SetSubscriptionAttributes are given, and its errors are worded as
 //! AWS's. A policy decides on one message; a [`FilterIndex`] has the policies of all subscriptions, and finds those
-//! that match without evaluating each. docs/filters.md is the page for users, and its tables are run as tests.
+//! that match without evaluating each. docs/services/sns/filters.md is the page for users, and its tables are run as tests.
 //!
 //! A policy is kept as alternatives (`$or` multiplied out), each of them conditions on keys that must all hold.
 //! Sources: "Amazon SNS subscription filter policies" and its pages in the developer guide; answers of AWS that others

@@ -1,7 +1,7 @@
 //! Tells a condition key that is absent from a request from one that AWS would set and Levada does not.
 //!
 //! Treating the latter as absent would disable a Deny, and make `ForAllValues` and `IfExists` allow everything. A condition on such a
-//! key therefore fails closed. Source: the "Service Authorization Reference". docs/policies.md lists the keys.
+//! key therefore fails closed. Source: the "Service Authorization Reference". docs/operations/policies.md lists the keys.
 
 /// Services here that have condition keys of their own. Any of their keys that is not listed below is unsupported.
 const SERVICES: &[&str] = &["cloudwatch", "dynamodb", "iam", "kms", "lambda", "sts"];

@@ -1,7 +1,7 @@
 //! Each operator, by the examples of the developer guide and by what AWS was recorded to do.
 //!
 //! The guide's pages are named; *recorded* is as in refusals.rs. The examples that users are shown are in
-//! docs/filters.md and run by page.rs.
+//! docs/services/sns/filters.md and run by page.rs.
 
 use levada_policy::filter::FilterScope;
 

@@ -1,4 +1,4 @@
-//! Runs each row of the tables in docs/filters.md.
+//! Runs each row of the tables in docs/services/sns/filters.md.
 
 use std::path::Path;
 
@@ -29,8 +29,8 @@ fn rows(page: &str, columns: &[&str]) -> Vec<Vec<String>> {
 }
 
 fn page() -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/filters.md");
-    std::fs::read_to_string(&path).expect("docs/filters.md can be read")
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/services/sns/filters.md");
+    std::fs::read_to_string(&path).expect("docs/services/sns/filters.md can be read")
 }
 
 #[test]

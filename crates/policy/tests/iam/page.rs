@@ -1,4 +1,4 @@
-//! Runs each row of the tables in docs/policies.md.
+//! Runs each row of the tables in docs/operations/policies.md.
 
 use std::path::Path;
 
@@ -9,8 +9,8 @@ use crate::support::outcome;
 
 #[test]
 fn what_is_decided() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/policies.md");
-    let page = std::fs::read_to_string(&path).expect("docs/policies.md can be read");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations/policies.md");
+    let page = std::fs::read_to_string(&path).expect("docs/operations/policies.md can be read");
     let rows: Vec<Vec<&str>> = page
         .lines()
         .filter(|line| line.starts_with("| `{"))

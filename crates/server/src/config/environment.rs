@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_variable_and_no_other() {
-        let manual = include_str!("../../../../docs/configuration.md");
+        let manual = include_str!("../../../../docs/operations/configuration.md");
         let table = manual.split_once("| variable | instead of |").unwrap().1;
         let table = table.split_once("\n\n").unwrap().0;
         let is_of_name = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';

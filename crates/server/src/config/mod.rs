@@ -1,6 +1,6 @@
 //! The configuration of a node: a TOML file, what the environment sets instead, and the defaults.
 //!
-//! `docs/configuration.md` describes every key. A mistake is told with its line and what was expected.
+//! `docs/operations/configuration.md` describes every key. A mistake is told with its line and what was expected.
 
 mod delivery;
 mod encryption;

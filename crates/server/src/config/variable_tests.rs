@@ -92,7 +92,7 @@ fn settings_that_go_together_may_all_be_variables() {
 
 #[test]
 fn the_file_in_the_manual_is_right() {
-    let manual = include_str!("../../../../docs/configuration.md");
+    let manual = include_str!("../../../../docs/operations/configuration.md");
     let file = manual.split_once("```toml\n").unwrap().1;
     let config = load(file.split_once("```").unwrap().0, &[]).unwrap();
     assert_eq!(

@@ -166,7 +166,7 @@ impl Access {
         })
     }
 
-    /// What conditions can look at. Source: "AWS global condition context keys". docs/policies.md lists them.
+    /// What conditions can look at. Source: "AWS global condition context keys". docs/operations/policies.md lists them.
     pub fn context_of(&self, caller: &Caller, owner: AccountId) -> iam::Context {
         let mut context = match caller.principal() {
             Some(principal) => context_of_principal(principal, caller.region.partition()),

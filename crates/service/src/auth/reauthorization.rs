@@ -11,7 +11,7 @@ use crate::auth::caller::Caller;
 use crate::failure::Failure;
 use crate::host::Host;
 
-/// The pause between two checks. With [`CHECK_MAX`] it stays below the 10 s that docs/security.md promises.
+/// The pause between two checks. With [`CHECK_MAX`] it stays below the 10 s that docs/operations/security.md promises.
 pub const REAUTHORIZE_EVERY: Duration = Duration::from_secs(3);
 /// The same for long polls, which are many and mostly idle.
 const POLL_REAUTHORIZE_EVERY: Duration = Duration::from_secs(5);

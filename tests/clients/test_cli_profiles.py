@@ -31,19 +31,19 @@ COMMANDS = {
     "alarms show nope": "there is no alarm nope",
     "auth mode": "enforce",
     "auth root-key --account 111122223333": "export AWS_ACCESS_KEY_ID",
-    "backup copy": "is a whole backup",
+    "backup copy": "is complete",
     "bench --messages 1 --connections 1": "receive and delete",
     "cluster add nope": "is not a host and a port",
     "cluster cancel": "no change of members",
     "cluster drain nope": "no member is",
     "cluster partitions 0": "there can only be more",
-    "cluster rebalance": "led as preferred",
+    "cluster rebalance": "has its preferred leader",
     "cluster remove nope": "no member is",
     "cluster replace nope": "no member is",
     "cluster status": "leads",
     "cluster transfer --partition 1 --to nope": "no member is",
     "cluster undrain nope": "no member is",
-    "cluster wait": "no change of members",
+    "cluster wait": "no membership change",
     "doctor": "  ok  ",
     "firehose flush nope": "there is no delivery stream nope",
     "firehose list": "delivery stream",
@@ -232,7 +232,7 @@ def test_outbox_follow(shell, node):
 def test_restore(shell):
     with Store() as store:
         shell.configure(f"{KEYS}services = own\n[services own]\ns3 =\n  endpoint_url = {store.endpoint}\n")
-        assert "is a whole backup" in shell.run("backup s3://backups/profile")
+        assert "is complete" in shell.run("backup s3://backups/profile")
         assert "of the new cluster" in shell.run("restore s3://backups/profile --data restored")
 
 

@@ -303,7 +303,7 @@ def test_a_node_that_is_not_there_is_said_in_words(tmp_path, stranger, command):
         ("topics show nope", "there is no topic nope"),
         ("lease show nope", "there is no application nope in us-east-1; `levada lease list` shows"),
         ("cluster drain nope", 'no member is "nope"; the members are n'),
-        ("backup /dev/null", "a backup cannot be written to /dev/null"),
+        ("backup /dev/null", "cannot write the backup to /dev/null"),
     ],
 )
 def test_a_name_that_does_not_exist_is_said_in_words(tmp_path, endpoint, command, words):

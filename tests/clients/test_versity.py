@@ -153,7 +153,7 @@ def test_a_backup_is_kept_there(store, tmp_path):
         store.sqs.send_message(QueueUrl=url, MessageBody=f"{n} " + "x" * LONG_BYTES, MessageGroupId="g")
     place = "s3://backups/levada/today"
     said = levada("backup", place, endpoint=store.node.endpoint, environment=store.environment)
-    assert f"{place} is a whole backup" in said.stdout
+    assert f"{place} is complete" in said.stdout
     restored = Node(tmp_path / "restored", free_ports(1)[0])
     levada("restore", place, "--data", restored.data_dir, environment=store.environment)
     try:

@@ -88,7 +88,7 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
     with Load(cluster.endpoints, f"l{uuid.uuid4().hex[:6]}") as load:
         time.sleep(1)
         said = levada("backup", "--to", backup, endpoint=cluster.endpoints[1])
-        assert "is a whole backup" in said.stdout and "the catalog" in said.stderr
+        assert "is complete" in said.stdout and "the catalog" in said.stderr
         wrong = load.drain()
         assert not wrong, wrong
     assert "nothing is ever written over" in refused("backup", "--to", backup, endpoint=cluster.endpoints[1])

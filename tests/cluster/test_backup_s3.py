@@ -86,7 +86,7 @@ def test_a_backup_goes_to_a_bucket_over_tls_and_comes_back(node, tmp_path, place
         prefix = place.removeprefix(f"s3://{BUCKET}/")
         parts = []
         store.door = lambda environ: parts.append(environ["QUERY_STRING"]) if is_part(environ) else None
-        assert f"{place} is a whole backup" in back_up(node, store, place).stdout
+        assert f"{place} is complete" in back_up(node, store, place).stdout
         objects = store.objects(prefix)
         manifest = store.client().get_object(Bucket=BUCKET, Key=f"{prefix}/manifest.json")["Body"].read()
         files = {p["file"]: p["bytes"] for p in json.loads(manifest)["partitions"]}
@@ -97,7 +97,7 @@ def test_a_backup_goes_to_a_bucket_over_tls_and_comes_back(node, tmp_path, place
         when = {o["Key"]: o["LastModified"] for o in store.client().list_objects_v2(Bucket=BUCKET)["Contents"]}
         assert when[f"{prefix}/manifest.json"] == max(when.values())
 
-        assert "nothing is ever written over" in refused(
+        assert "backups never overwrite objects" in refused(
             "backup", "--to", place, endpoint=node.endpoint, environment=store.environment
         )
         occupied = refused("restore", place, "--data", node.data_dir, environment=store.environment)
@@ -106,7 +106,7 @@ def test_a_backup_goes_to_a_bucket_over_tls_and_comes_back(node, tmp_path, place
         levada("restore", "--from", place, "--data", restored.data_dir, environment=store.environment)
         # Without the authority the store is a stranger.
         stranger = {k: v for k, v in store.environment.items() if k != "SSL_CERT_FILE"}
-        assert "could not be asked" in refused("restore", place, "--data", tmp_path / "no", environment=stranger)
+        assert "; check AWS_ENDPOINT_URL_S3" in refused("restore", place, "--data", tmp_path / "no", environment=stranger)
     try:
         restored.start()
         assert drain(restored) == list(range(MESSAGES))
@@ -134,7 +134,7 @@ def test_a_backup_that_was_killed_is_none(node, store, place, tmp_path):
     assert "has no manifest.json, which is written when all else is there" in restore_is_refused(store, place, tmp_path)
     if store.objects(place.removeprefix(f"s3://{BUCKET}/")):
         reason = refused("backup", place, endpoint=node.endpoint, environment=store.environment)
-        assert "a backup that was cut off" in reason, reason
+        assert "an interrupted backup" in reason, reason
 
 
 @pytest.mark.slow
@@ -192,8 +192,8 @@ def test_the_last_ones_are_kept(node, store, place):
     said = back_up(node, store, place, "--keep", "2")
     left = {key.split("/")[0] for key in store.objects(prefix)}
     (new,) = left - {"2025", old[3]}
-    assert f"{place}/{new} is a whole backup" in said.stdout
-    assert [line for line in said.stderr.splitlines() if "deleted" in line] == [f"{name} is deleted" for name in reversed(old[:3])]
+    assert f"{place}/{new} is complete" in said.stdout
+    assert [line for line in said.stderr.splitlines() if "deleted" in line] == [f"deleted old backup {name}" for name in reversed(old[:3])]
 
 
 def test_mistakes_are_told_and_no_key_is(node, store, place, tmp_path):
@@ -203,10 +203,10 @@ def test_mistakes_are_told_and_no_key_is(node, store, place, tmp_path):
             assert words in reason and SECRET not in reason, reason
             assert not (tmp_path / "no").exists()
 
-    told("there is no bucket elsewhere", {}, "s3://elsewhere/one")
-    told("names no bucket", {}, "s3:///one")
+    told("bucket elsewhere does not exist", {}, "s3://elsewhere/one")
+    told("the bucket name is missing", {}, "s3:///one")
     told("AWS_SECRET_ACCESS_KEY is not set", {"AWS_SECRET_ACCESS_KEY": ""})
-    told("could not be asked", {"AWS_ENDPOINT_URL_S3": f"http://127.0.0.1:{free_ports(1)[0]}"})
+    told("; check AWS_ENDPOINT_URL_S3", {"AWS_ENDPOINT_URL_S3": f"http://127.0.0.1:{free_ports(1)[0]}"})
 
 
 @pytest.mark.slow
@@ -230,20 +230,20 @@ def test_keys_need_the_permissions_that_are_named_and_no_others(node, store, pla
         assert secret not in reason and token not in reason
 
     backup = ("backup", place, "--endpoint", node.endpoint)
-    told("does not take these keys (InvalidAccessKeyId)", store.keys("AKIAUNKNOWN", secret), *backup)
-    told("does not take these keys (SignatureDoesNotMatch)", store.keys(key, "wrong", token), *backup)
-    told("does not take these keys (InvalidToken)", store.keys(key, secret, "wrong"), *backup)
-    told("may not do that", as_role("s3:GetObject"), *backup)
+    told("rejected the credentials (InvalidAccessKeyId)", store.keys("AKIAUNKNOWN", secret), *backup)
+    told("rejected the credentials (SignatureDoesNotMatch)", store.keys(key, "wrong", token), *backup)
+    told("rejected the credentials (InvalidToken)", store.keys(key, secret, "wrong"), *backup)
+    told("was denied (AccessDenied)", as_role("s3:GetObject"), *backup)
 
     writer = as_role("s3:ListBucket", "s3:PutObject", "s3:AbortMultipartUpload")
     with enable_iam_authentication():
         levada(*backup, environment=writer)
     restore = ("restore", place, "--data", tmp_path / "restored")
-    told("may not do that", writer, *restore)
+    told("was denied (AccessDenied)", writer, *restore)
     reader = as_role("s3:ListBucket", "s3:GetObject")
     with enable_iam_authentication():
         levada(*restore, environment=reader)
-    told("may not do that", reader, "backup", f"{place}-other", "--endpoint", node.endpoint)
+    told("was denied (AccessDenied)", reader, "backup", f"{place}-other", "--endpoint", node.endpoint)
 
 
 def statement(*statements):

@@ -48,10 +48,10 @@ def test_leaders_are_handed_over_and_spread_again(cluster, load):
     assert all(led[partition] == name(third) for partition in (1, 2, 3))
     assert "there is no" in refused("cluster", "transfer", "--partition", 999, "--to", name(third), endpoint=one)
     assert "no member is" in refused("cluster", "transfer", "--partition", 1, "--to", "n5", endpoint=one)
-    assert "not led as preferred" in levada("cluster", "rebalance", "--dry-run", endpoint=one).stdout
+    assert "leaders would move" in levada("cluster", "rebalance", "--dry-run", endpoint=one).stdout
     said = levada("cluster", "rebalance", endpoint=one)
     assert " -> " in said.stderr, said.stderr
-    assert "as preferred" in said.stdout
+    assert "has its preferred leader" in said.stdout
     assert all(p["leader"] == p["preferred"] == p["spread"] for p in status(first)["partitions"])
     check(load, cluster)
 
@@ -60,7 +60,7 @@ def test_a_drained_node_leads_nothing_until_it_is_undrained(cluster, load):
     first, second, third = cluster.nodes
     eventually(lambda: balanced(first))
     said = levada("cluster", "drain", address(second), endpoint=first.endpoint)
-    assert "leads nothing" in said.stdout
+    assert "leads no partitions" in said.stdout
     assert "still leads" in said.stderr
     assert leads(second, asked=first) == 0
     assert "should lead nothing" in refused(
@@ -107,7 +107,7 @@ def test_a_cluster_grows_and_shrinks_under_load(cluster, load):
     gone = name(third)
     assert "ask another member" in refused("cluster", "remove", gone, endpoint=third.endpoint)
     said = levada("cluster", "remove", gone, endpoint=first.endpoint)
-    assert "Of the 3 that remain 1 may fail" in said.stdout
+    assert "Remaining nodes: 3; node failures tolerated: 1" in said.stdout
     third.process.wait(30)
     assert third.process.returncode == 1
     assert "was taken out of its cluster" in third.log_text()
@@ -158,7 +158,7 @@ def test_a_node_is_replaced(cluster, load):
     third.start()
     out, err = command.communicate(timeout=90)
     assert command.returncode == 0, err
-    assert "is replaced" in out and "empty its data directory" in err
+    assert "was replaced" in out and "erase or replace its data directory" in err
     cluster.wait_whole()
     assert name(third) != old
     check(load, cluster)

@@ -70,5 +70,5 @@ def run_the_document(tmp_path, store):
     said = log.read_text()
     # A doctor that warns, as it does of an empty disk's neighbour, is no failure of the walk.
     assert code in (0, 3), f"it ended with\n{said[-END_CHARS:]}\nand said in all\n{said}"
-    for words in ("is led by", "as preferred", "leads nothing", "is out", "is replaced", "is a whole backup", "new cluster"):
+    for words in ("is led by", "preferred leader", "leads no partitions", "was removed", "was replaced", "is complete", "new cluster"):
         assert words in said, f"{words!r} is missing in\n{said}"

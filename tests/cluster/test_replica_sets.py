@@ -154,7 +154,7 @@ def test_nodes_come_and_go_and_partitions_are_added_under_load(cluster, load):
 
     assert "there can only be more" in refused("cluster", "partitions", "12", endpoint=first.endpoint)
     said = levada("cluster", "partitions", "30", endpoint=first.endpoint).stdout
-    assert "30 partitions, 24 before" in said
+    assert "30 partitions (previously 24)" in said
     cluster.wait_whole()
     assert len(status(sixth)["partitions"]) == 31 and spread(sixth)
     # What they hold is there after all have been down.

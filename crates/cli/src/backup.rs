@@ -35,24 +35,29 @@ const CATALOG: u32 = 0;
 
 /// A backup of a live cluster.
 #[derive(Args)]
-#[command(after_help = "\
-Examples:
+#[command(after_help = "Examples:
   levada backup /backups/2026-11-24
+
+  # Back up to a bucket
   AWS_ENDPOINT_URL=https://s3.example.com AWS_REGION=eu-west-1 AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=... \\
     levada backup s3://backups/levada/2026-11-24
-  levada backup /backups --keep 7             in a directory of its own there, of which the last seven are kept
-What was acknowledged before it began is in it. Run it on a node; nothing stops meanwhile.
-Of nodes that encrypt their data it is encrypted, too: `levada restore` needs their master key.
-From elsewhere it needs LEVADA_ADMIN_BACKUP_TOKEN, set as at the node.
-This command asks the bucket's store, and no node does: keys stay where it runs.")]
+
+  # Create a timestamped backup in /backups and retain the latest seven
+  levada backup /backups --keep 7
+
+The backup contains all data that was acknowledged before it started. The cluster keeps serving requests.
+If the nodes encrypt their data, the backup is encrypted too, and `levada restore` needs their master key.
+Run this command on a node, or set LEVADA_ADMIN_BACKUP_TOKEN to the node's backup token to run it remotely.
+The command uploads to the object store itself, so the nodes need no S3 credentials.")]
 pub(crate) struct BackupOptions {
-    /// Where to: a directory that does not exist or is empty, or s3://bucket/prefix under which nothing is.
-    #[arg(value_name = "PLACE", required_unless_present = "to")]
+    /// Backup destination: a new or empty directory, or an empty s3://bucket/prefix.
+    #[arg(value_name = "LOCATION", required_unless_present = "to")]
     place: Option<PathBuf>,
-    /// The same, by name.
-    #[arg(long, value_name = "PLACE", conflicts_with = "place")]
+    /// Backup destination, as an alternative to the positional argument.
+    #[arg(long, value_name = "LOCATION", conflicts_with = "place")]
     to: Option<PathBuf>,
-    /// Make it within the place, under a name of its time, and delete all that are older than the last N whole ones.
+    /// Write the backup to a timestamped subdirectory of the destination, then delete backups older
+    /// than the latest N complete ones.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
     #[command(flatten)]
@@ -61,27 +66,29 @@ pub(crate) struct BackupOptions {
 
 /// A directory made from a backup.
 #[derive(Args)]
-#[command(after_help = "\
-Examples:
+#[command(after_help = "Examples:
   levada restore /backups/2026-11-24 --data ./levada-data
   levada serve --data ./levada-data
-from a bucket, with the variables that `levada backup` takes:
+
+  # Restore from a bucket, with the same environment variables as `levada backup`
   levada restore s3://backups/levada/2026-11-24 --data ./levada-data
-one that is encrypted:
+
+  # Restore an encrypted backup
   LEVADA_ENCRYPTION_KEY_FILE=/safe/master.key levada restore /backups/2026-11-24 --data ./levada-data
-as the first node of a new cluster, which others join by `levada cluster add`:
+
+  # Restore the first node of a new cluster; add more nodes with `levada cluster add`
   levada restore /backups/2026-11-24 --data /data --peers-address 10.0.0.1:7100")]
 pub(crate) struct RestoreOptions {
-    /// The backup: a directory or s3://bucket/prefix.
-    #[arg(value_name = "PLACE", required_unless_present = "from")]
+    /// Backup to restore: a directory or s3://bucket/prefix.
+    #[arg(value_name = "LOCATION", required_unless_present = "from")]
     place: Option<PathBuf>,
-    /// The same, by name.
-    #[arg(long, value_name = "PLACE", conflicts_with = "place")]
+    /// Backup to restore, as an alternative to the positional argument.
+    #[arg(long, value_name = "LOCATION", conflicts_with = "place")]
     from: Option<PathBuf>,
-    /// The data directory to make; it must not exist, or be empty.
+    /// Data directory to create; it must be new or empty.
     #[arg(long, value_name = "NEWDIR")]
     data: PathBuf,
-    /// Where other nodes will reach this one; without it the node stays alone.
+    /// Address at which other nodes will reach the restored node. Omit it for a standalone node.
     #[arg(long, value_name = "HOST:PORT", value_parser = peers_address)]
     peers_address: Option<String>,
     #[command(flatten)]
@@ -114,7 +121,8 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     };
     place.expect_empty().await.map_err(|error| match error {
         Error::Io(error) => Error::Message(format!(
-            "a backup cannot be written to {place}: {error}; name a directory that can be made, or an empty one"
+            "cannot write the backup to {place}: {error}; specify a new or empty directory that \
+             is writable"
         )),
         other => other,
     })?;
@@ -134,7 +142,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     for round in 0.. {
         for (done, number) in numbers.iter().enumerate() {
             say(&format!(
-                "partition {number} ({} of {})",
+                "copying partition {number} ({} of {})",
                 done + 1,
                 numbers.len()
             ))?;
@@ -148,12 +156,14 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         }
         if round == ROUNDS_MAX {
             return Err(Error::Message(
-                "messages went from partition to partition faster than those could be copied; cancel the move tasks that are under way, or try again at a quieter time".into(),
+                "cannot take a consistent backup because messages keep moving between \
+                 partitions; cancel running message move tasks, or retry when the load is lower"
+                    .into(),
             ));
         }
-        say("messages went from partition to partition meanwhile: some are copied again")?;
+        say("messages moved between partitions during the backup; copying those partitions again")?;
     }
-    say("the catalog")?;
+    say("copying the catalog (cluster metadata)")?;
     let (summary, _) = fetch(&client, &place, CATALOG, seal).await?;
     files.insert(CATALOG, summary);
     let mut manifest = Manifest::new(begun.cluster, began_ms, wrapped);
@@ -161,7 +171,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     place.write_manifest(&manifest).await?;
     let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
     let words = format!(
-        "{} partitions, {bytes} bytes: {place} is a whole backup\n",
+        "{} partitions, {bytes} bytes: backup to {place} is complete\n",
         manifest.partitions.len(),
     );
     let document =
@@ -176,7 +186,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         let all = Place::new(&named, &options.at.node.aws).await?;
         delete_old(&all, keep).await.map_err(|error| {
             Error::Message(format!(
-                "the backup is made, but older ones could not be deleted: {error}"
+                "the backup succeeded, but older backups could not be deleted: {error}"
             ))
         })?;
     }
@@ -187,7 +197,7 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
 async fn delete_old(all: &Place, keep: u32) -> Result<(), Error> {
     for name in too_old(&all.backups().await?, keep) {
         all.delete(name).await?;
-        say(&format!("{name} is deleted"))?;
+        say(&format!("deleted old backup {name}"))?;
     }
     Ok(())
 }
@@ -215,7 +225,8 @@ fn too_old(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
 
 /// What a backup is to be encrypted with, as a node that encrypts its data says it.
 fn sealed_by(key: DataKey) -> Result<(Arc<Seal>, WrappedKey), Error> {
-    let unreadable = || Error::Message("the node's key for the backup cannot be read".to_owned());
+    let unreadable =
+        || Error::Message("the node returned an invalid encryption key for the backup".to_owned());
     let plaintext = MasterKeys::data_key(&key.key).ok_or_else(unreadable)?;
     let seal = Seal::new(&plaintext);
     let wrapped = WrappedKey {
@@ -246,11 +257,12 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
         format!("levada serve --data {}", data.display())
     } else {
         format!(
-            "start it with peers.members = [\"{address}\"], and add others with `levada cluster add`"
+            "start the node with peers.members = [\"{address}\"], then add more nodes with \
+             `levada cluster add`"
         )
     };
     let words = format!(
-        "{}: {} of the new cluster {:016x}, {} queues in {} partitions\nnext: {next}\n",
+        "{}: restored as {} of the new cluster {:016x}, {} queues in {} partitions\nnext: {next}\n",
         data.display(),
         restored.node,
         restored.cluster,

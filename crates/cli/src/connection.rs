@@ -27,10 +27,11 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 /// The flags of every command that sends requests.
 #[derive(Args)]
 pub(crate) struct ProfileArgs {
-    /// The profile in AWS's config and credentials files [default: AWS_PROFILE]
+    /// Profile to use from the AWS config and credentials files [default: AWS_PROFILE]
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
-    /// PEM certificates to trust besides the system's [default: AWS_CA_BUNDLE, the profile's ca_bundle]
+    /// PEM file with CA certificates to trust in addition to the system's [default: AWS_CA_BUNDLE,
+    /// then the profile's ca_bundle]
     #[arg(long, value_name = "FILE")]
     ca_bundle: Option<PathBuf>,
 }
@@ -138,7 +139,8 @@ fn warn(message: &str) {
 /// The flags that select one node.
 #[derive(Args)]
 pub(crate) struct NodeArgs {
-    /// The node [default: LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's endpoint_url, http://127.0.0.1:4566]
+    /// URL of the node to connect to [default: LEVADA_ENDPOINT, then AWS_ENDPOINT_URL, the
+    /// profile's endpoint_url, http://127.0.0.1:4566]
     #[arg(long, alias = "endpoint-url", value_name = "URL")]
     endpoint: Option<String>,
     #[command(flatten)]
@@ -255,10 +257,12 @@ fn operator_token() -> Option<String> {
 /// The flags that select a region and an account.
 #[derive(Args)]
 pub(crate) struct ScopeArgs {
-    /// The region [default: AWS_REGION, AWS_DEFAULT_REGION, the profile's region, us-east-1]
+    /// AWS region of the resources [default: AWS_REGION, then AWS_DEFAULT_REGION, the profile's
+    /// region, us-east-1]
     #[arg(long, value_name = "REGION")]
     region: Option<String>,
-    /// The access key that the application uses; it decides the account [default: AWS_ACCESS_KEY_ID, the profile's key]
+    /// Access key ID that selects the account; use the same key as your application [default:
+    /// AWS_ACCESS_KEY_ID, then the profile's key]
     #[arg(long, value_name = "KEY")]
     pub(crate) access_key: Option<String>,
 }

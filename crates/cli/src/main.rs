@@ -42,7 +42,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// Time for the remaining tasks when a command has ended.
 const RUNTIME_SHUTDOWN_MAX: Duration = Duration::from_millis(500);
 
-/// A replicated message broker that speaks the APIs of Amazon SQS, SNS and Kinesis.
+/// A replicated message broker compatible with the Amazon SQS, SNS and Kinesis APIs.
 #[derive(Parser)]
 #[command(name = "levada", version, propagate_version = true, after_help = EXAMPLES)]
 struct Cli {
@@ -50,92 +50,93 @@ struct Cli {
     command: Command,
 }
 
-const EXAMPLES: &str = "\
-Examples:
-  levada serve                                 one durable node on http://127.0.0.1:4566, data in ./levada-data
+const EXAMPLES: &str = "Examples:
+  levada serve                             # run one node on http://127.0.0.1:4566, with data in ./levada-data
   levada serve --listen 0.0.0.0:4567 --data /data
-  levada serve --config /etc/levada.toml       a node of a cluster
-  levada cluster status                        nodes, partitions, leaders, lag
-  levada queues list                           what waits in which queue, and for how long
-  levada doctor                                what is wrong, and what to do
+  levada serve --config /etc/levada.toml   # run a node with a configuration file
+  levada cluster status                    # show nodes, partitions, leaders and replication lag
+  levada queues list                       # show each queue's message counts
+  levada doctor                            # diagnose problems
   aws --endpoint-url http://127.0.0.1:4566 sqs create-queue --queue-name orders";
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run a node until SIGTERM or SIGINT; a second signal ends it at once.
+    /// Run a broker node.
+    ///
+    /// SIGTERM or SIGINT starts a graceful shutdown; a second signal stops the node immediately.
     #[command(after_help = serve::EXAMPLES)]
     Serve(serve::Options),
-    /// Look at a cluster, and operate it.
+    /// Inspect and manage a cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
-    /// Whether callers must prove who they are, and root keys.
+    /// Manage the authentication mode and root access keys.
     #[command(subcommand)]
     Auth(auth::Command),
-    /// Why a user or a role may do something, or may not.
+    /// Troubleshoot the permissions of IAM users and roles.
     #[command(subcommand)]
     Iam(iam::Command),
-    /// Certificates by which nodes know each other.
+    /// Create certificates for mutual TLS between nodes.
     #[command(subcommand)]
     Certs(certs::Command),
-    /// What waits in queues, and which messages those are.
+    /// Inspect SQS queues and their messages.
     #[command(subcommand)]
     Queues(view::queues::Command),
-    /// Streams, their shards, and the records in them.
+    /// Inspect Kinesis data streams, shards and records.
     #[command(subcommand)]
     Streams(view::streams::Command),
-    /// Topics, who has subscribed to them, and what waits for whom.
+    /// Inspect SNS topics, subscriptions and pending deliveries.
     #[command(subcommand)]
     Topics(view::topics::Command),
-    /// Delivery streams, what waits in them, and why.
+    /// Inspect Firehose delivery streams, their backlogs and delivery errors.
     #[command(subcommand)]
     Firehose(view::firehose::Command),
-    /// Functions written for AWS Lambda.
+    /// Run and inspect Lambda functions.
     #[command(subcommand)]
     Functions(functions::Command),
-    /// Video streams: bring a camera or a file into one, and see what they have.
+    /// List video streams, or send video to one from a camera or a file.
     #[command(subcommand)]
     Video(video::Command),
-    /// Alarms: which are on, and why.
+    /// Inspect CloudWatch alarms and their states.
     #[command(subcommand)]
     Alarms(view::alarms::Command),
-    /// Mails, text messages and pushes that nothing is configured to send.
+    /// Inspect email, SMS and push messages that were stored because no transport is configured.
     #[command(subcommand)]
     Outbox(view::outbox::Command),
-    /// Who reads which shard of a stream, and how far behind.
+    /// Inspect the shard leases and lag of Kinesis Client Library (KCL) applications.
     #[command(subcommand)]
     Lease(lease::Command),
-    /// Run SQL over streams, by Apache Flink on this machine or on a cluster.
+    /// Run SQL queries over streams with Apache Flink, locally or on a Flink cluster.
     #[command(after_help = sql::EXAMPLES)]
     Sql(sql::Options),
-    /// Look at a configuration, a data directory and a running cluster, and say what is wrong.
+    /// Diagnose problems in a configuration file, a data directory or a running cluster.
     Doctor(doctor::Options),
-    /// Make the queues, topics and streams that ElasticMQ, LocalStack or AWS have, or another server of that API.
+    /// Import queue, topic and stream definitions from ElasticMQ, LocalStack, AWS or a compatible
+    /// server.
     Import(import::Options),
-    /// What a pod of a StatefulSet runs beside its node.
+    /// Run helper commands for a Kubernetes StatefulSet.
     #[command(subcommand)]
     Kubernetes(kubernetes::Command),
-    /// Copy everything that a live cluster holds into a directory or a bucket.
+    /// Back up a running cluster to a directory or an S3 bucket.
     Backup(backup::BackupOptions),
-    /// Make a fresh data directory from a backup.
+    /// Restore a backup into a new data directory.
     Restore(backup::RestoreOptions),
-    /// Follow files and send what is written to them to a stream or a queue, until SIGTERM or SIGINT.
-    #[command(after_help = "\
-Examples:
+    /// Tail log files and send their records to a stream or a queue.
+    #[command(after_help = "Examples:
   levada agent --config agent.toml
   levada agent check --config agent.toml
-  levada agent --config /etc/aws-kinesis/agent.json     with kinesis.endpoint changed
+  levada agent --config /etc/aws-kinesis/agent.json   # after setting kinesis.endpoint to a Levada node
 
-SIGUSR1 logs how things stand. docs/guides/agent.md describes every setting.")]
+The agent runs until it receives SIGTERM or SIGINT. Send SIGUSR1 to log its status.")]
     Agent(agent::Options),
-    /// Send, receive and delete messages through a running node, and say how fast that went.
+    /// Benchmark a running node by sending, receiving and deleting messages.
     Bench(bench::Options),
-    /// Print what a shell completes commands by.
+    /// Print a shell completion script.
     #[command(after_help = "\
 Examples:
   source <(levada completions bash)
   levada completions fish > ~/.config/fish/completions/levada.fish")]
     Completions(manual::CompletionOptions),
-    /// Write man pages and completions into a directory.
+    /// Write man pages and shell completion scripts to a directory.
     #[command(hide = true)]
     Manual(manual::ManualOptions),
     /// Print the version.

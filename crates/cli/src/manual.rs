@@ -17,13 +17,13 @@ const SHELLS: [Shell; 3] = [Shell::Bash, Shell::Zsh, Shell::Fish];
 
 #[derive(clap::Args)]
 pub(crate) struct CompletionOptions {
-    /// bash, zsh, fish, elvish or powershell.
+    /// Shell to generate the completion script for.
     shell: Shell,
 }
 
 #[derive(clap::Args)]
 pub(crate) struct ManualOptions {
-    /// Where the files go; made if it is not there.
+    /// Output directory; created if it does not exist.
     directory: PathBuf,
 }
 

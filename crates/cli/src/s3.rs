@@ -83,11 +83,13 @@ impl Bucket {
         let rest = url.strip_prefix("s3://").unwrap_or(url);
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         if bucket.is_empty() {
-            return Err(wrong("names no bucket, as s3://bucket/prefix does".into()));
+            return Err(wrong(
+                "the bucket name is missing; use s3://bucket/prefix".into(),
+            ));
         }
         let prefix = Path::parse(prefix).map_err(|e| {
             wrong(format!(
-                "the prefix cannot be used: {e}; letters, digits, -, _, . and / always can"
+                "invalid prefix: {e}; use letters, digits, -, _, . and /"
             ))
         })?;
         let tries = RetryPolicy {
@@ -115,7 +117,8 @@ impl Bucket {
             None => Ok(()),
             Some(Err(e)) => Err(self.location.failed(&e)),
             Some(Ok(object)) => Err(Error::Message(format!(
-                "{} is not empty ({} is there), and nothing is ever written over; give a prefix under which nothing is, or delete a backup that was cut off",
+                "{} is not empty (found {}), and backups never overwrite objects; specify an \
+                 empty prefix, or delete the objects if they belong to an interrupted backup",
                 self.location.url(),
                 object.location
             ))),
@@ -212,7 +215,8 @@ impl Upload {
         let bytes = self.framer.summary().bytes;
         if bytes > PARTS_MAX * PART_BYTES as u64 {
             return Err(Error::Message(format!(
-                "a partition has more than {} GiB, which is more than a store takes as one file; make the backup into a directory",
+                "a partition exceeds the {} GiB limit for one backup object; back up to a \
+                 directory instead",
                 (PARTS_MAX * PART_BYTES as u64) >> 30
             )));
         }
@@ -330,7 +334,8 @@ impl Location {
         let code = code(error);
         match code.as_deref() {
             Some("NoSuchBucket") => format!(
-                "there is no bucket {bucket} at {endpoint}; make it, or look at the name and at AWS_ENDPOINT_URL_S3"
+                "bucket {bucket} does not exist at {endpoint}; create it, or check the bucket \
+                 name and AWS_ENDPOINT_URL_S3"
             ),
             Some(
                 code @ ("InvalidAccessKeyId"
@@ -338,10 +343,13 @@ impl Location {
                 | "InvalidToken"
                 | "ExpiredToken"),
             ) => format!(
-                "{endpoint} does not take these keys ({code}); look at AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN"
+                "{endpoint} rejected the credentials ({code}); check AWS_ACCESS_KEY_ID, \
+                 AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN"
             ),
             Some("AccessDenied" | "AllAccessDisabled") => format!(
-                "these keys may not do that in bucket {bucket} (AccessDenied); a backup needs s3:ListBucket, s3:PutObject and s3:AbortMultipartUpload, a restore s3:ListBucket and s3:GetObject, and --keep s3:DeleteObject"
+                "access to bucket {bucket} was denied (AccessDenied); a backup needs \
+                 s3:ListBucket, s3:PutObject and s3:AbortMultipartUpload, a restore needs \
+                 s3:ListBucket and s3:GetObject, and --keep needs s3:DeleteObject"
             ),
             Some(
                 code @ ("PermanentRedirect"
@@ -350,9 +358,9 @@ impl Location {
             ) => {
                 format!("the bucket {bucket} is in another region ({code}); set AWS_REGION")
             }
-            Some(code) => format!("{endpoint} answered {code}"),
+            Some(code) => format!("the object store at {endpoint} returned the error {code}"),
             None => format!(
-                "{endpoint} could not be asked: {}; look at AWS_ENDPOINT_URL_S3",
+                "the request to {endpoint} failed: {}; check AWS_ENDPOINT_URL_S3",
                 root(error)
             ),
         }

@@ -11,42 +11,48 @@ use tokio::runtime::Builder;
 use crate::master_keys::master_keys;
 use crate::{failed, run_with};
 
-pub(crate) const EXAMPLES: &str = "\
-Examples:
+pub(crate) const EXAMPLES: &str = "Examples:
   levada serve
   levada serve --port 4567 --data ./second
-  levada serve --listen 0.0.0.0:4566 --data /data     for other machines; callers need a key
-  levada serve --config cluster-configs/three-node/node-1.toml
-  levada serve --tls-self-signed            also https://127.0.0.1:4443; clients trust ./levada-data/tls/certificate.pem
+  levada serve --config /etc/levada.toml
 
-An option comes before its variable (LEVADA_HTTP_LISTEN, LEVADA_DATA_DIR), and that before the file.
-docs/operations/configuration.md describes every setting.";
+  # Accept connections from other machines; clients need an access key
+  levada serve --listen 0.0.0.0:4566 --data /data
+
+  # Also serve https://127.0.0.1:4443; clients must trust ./levada-data/tls/certificate.pem
+  levada serve --tls-self-signed
+
+Command-line options override environment variables (such as LEVADA_HTTP_LISTEN and LEVADA_DATA_DIR),
+which override the configuration file.";
 
 /// What a node is told on the command line.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// A TOML file; without it a single node with the defaults.
+    /// TOML configuration file. If omitted, a single node runs with default settings.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Where clients are served, such as 127.0.0.1:4566, localhost:4566, or :4566 for every address of this machine.
+    /// Address to listen on for client requests, such as 127.0.0.1:4566, localhost:4566, or :4566
+    /// for all interfaces.
     #[arg(long, alias = "host", value_name = "ADDRESS")]
     listen: Option<String>,
-    /// The port alone; the address stays.
+    /// Port to listen on; overrides only the port of the listen address.
     #[arg(long, short, value_name = "PORT")]
     port: Option<u16>,
-    /// Where the node keeps its data; ./levada-data if nothing says otherwise.
+    /// Data directory [default: ./levada-data]
     #[arg(long, alias = "data-dir", value_name = "DIR")]
     data: Option<String>,
-    /// Also serve over TLS, here. Without it: the address of http.listen, port 4443.
+    /// Address to listen on for HTTPS requests when TLS is configured [default: the host of
+    /// http.listen, port 4443]
     #[arg(long, value_name = "ADDRESS")]
     tls_listen: Option<String>,
-    /// The certificate and its chain, in PEM form.
+    /// PEM file with the TLS certificate and its chain.
     #[arg(long, value_name = "FILE")]
     tls_certificate: Option<String>,
-    /// The certificate's private key, in PEM form.
+    /// PEM file with the TLS private key.
     #[arg(long, value_name = "FILE")]
     tls_key: Option<String>,
-    /// Make certificate and key if they are not there: in the data directory, if their files are not named.
+    /// Generate a self-signed TLS certificate and key if they do not exist. They are stored in the
+    /// data directory unless you specify their paths.
     #[arg(long)]
     tls_self_signed: bool,
     /// Serve requests, but run no deliveries, event source mappings, alarms or stream applications. Use it to delete a resource that crashes the node.

@@ -22,7 +22,7 @@ pub(crate) use status::align;
 pub(crate) struct At {
     #[command(flatten)]
     pub(crate) node: NodeArgs,
-    /// Answer with a JSON document.
+    /// Print the output as JSON.
     #[arg(long)]
     pub(crate) json: bool,
 }
@@ -30,8 +30,20 @@ pub(crate) struct At {
 /// What can be asked of a cluster.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Nodes, partitions, leaders and lag, as one node sees them.
-    #[command(after_help = "\
+    /// Show the cluster's nodes, partitions, leaders and replication lag, as seen by one node.
+    #[command(after_help = "Node columns:
+  peers       Address for traffic between nodes
+  clients     Address for API requests
+  leads       Number of partitions that the node leads
+  replicas    Number of partition replicas on the node (omitted if every node has all partitions)
+
+Partition columns:
+  term        Current Raft term
+  last        Index of the last Raft log entry
+  applied     Index of the last applied log entry
+  lag         Followers that are behind the leader, as NODE:ENTRIES
+  replicas    Nodes that store the partition (omitted if every node has all partitions)
+
 Examples:
   levada cluster status
   levada cluster status --endpoint http://10.0.0.2:4566
@@ -40,103 +52,111 @@ Examples:
         #[command(flatten)]
         at: At,
     },
-    /// Hand a partition's leader over to a node, which keeps it until `rebalance`.
+    /// Transfer leadership of a partition to a node. The node remains the preferred leader until
+    /// the next `levada cluster rebalance`.
     #[command(after_help = "\
 Example:
   levada cluster transfer --partition 3 --to 10.0.0.2:7100")]
     Transfer {
-        /// The partition's number.
+        /// Partition number, as shown by `levada cluster status`.
         #[arg(long, value_name = "P")]
         partition: u32,
-        /// The node, by its number or its peer address.
+        /// ID or peer address of the new leader.
         #[arg(long, value_name = "NODE")]
         to: String,
         #[command(flatten)]
         at: At,
     },
-    /// Spread the leaders as preferred: takes back what `transfer` did, and shows what moves.
+    /// Spread partition leaders across the nodes, undoing manual leadership transfers.
     #[command(after_help = "\
 Examples:
   levada cluster rebalance --dry-run
   levada cluster rebalance")]
     Rebalance {
-        /// Only show which leaders are not where they are preferred.
+        /// Show which leaders would move, without moving them.
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
         at: At,
     },
-    /// Have a node lead nothing, and take no leadership back until `undrain`. It keeps its copies and votes.
-    #[command(after_help = "\
-Example:
-  levada cluster drain 10.0.0.2:7100     before work on that machine
-  levada cluster undrain 10.0.0.2:7100   afterwards")]
+    /// Move all partition leaders off a node, for example before maintenance.
+    ///
+    /// The node keeps its replicas and still votes, but leads no partitions until you run `levada
+    /// cluster undrain`.
+    #[command(after_help = "Examples:
+  levada cluster drain 10.0.0.2:7100     # before maintenance
+  levada cluster undrain 10.0.0.2:7100   # after maintenance")]
     Drain {
-        /// The node, by its number or its peer address.
+        /// ID or peer address of the node to drain.
         node: String,
         #[command(flatten)]
         at: At,
     },
-    /// Let a drained node lead again.
+    /// Allow a drained node to lead partitions again.
     Undrain {
-        /// The node, by its number or its peer address.
+        /// ID or peer address of the drained node.
         node: String,
         #[command(flatten)]
         at: At,
     },
-    /// Expect a new member at an address; then start an empty node there.
-    #[command(after_help = "\
-Example:
+    /// Add a node to the cluster. Run this command first, then start the node with an empty data
+    /// directory.
+    #[command(after_help = "Example:
   levada cluster add 10.0.0.4:7100
-then, on the new machine, with all members and its own address in peers.members:
+
+  # On the new machine, list all nodes including the new one in peers.members, then start it
   levada serve --config /etc/levada.toml
-and watch it get its copies:
+
+  # Wait until the new node has received its replicas
   levada cluster wait")]
     Add {
-        /// Where the other nodes will reach it: its peers.address.
+        /// Peer address (HOST:PORT) of the new node, as in its peers.address setting.
         address: String,
         #[command(flatten)]
         at: At,
     },
-    /// Take a member out for good: its leaders are handed over, then its votes go, then it ends.
-    #[command(after_help = "\
-Example:
+    /// Permanently remove a node from the cluster. Other nodes take over its partitions, then its
+    /// process exits.
+    #[command(after_help = "Example:
   levada cluster remove 10.0.0.4:7100
-Ask another member than the one that goes. A node that is down can be taken out too, if the others have a majority.")]
+
+Point --endpoint at a node that stays in the cluster.
+You can remove a node that is down if the remaining nodes form a majority.")]
     Remove {
-        /// The node, by its number or its peer address.
+        /// ID or peer address of the node to remove.
         node: String,
         #[command(flatten)]
         at: At,
     },
-    /// Replace a member whose disk is lost or will be emptied: says what to do, and waits until it is done.
+    /// Replace a node whose disk has failed or will be erased. Prints the steps to follow, then
+    /// waits for the replacement to finish.
     #[command(after_help = "\
 Example:
   levada cluster replace 10.0.0.2:7100")]
     Replace {
-        /// The node, by its number or its peer address.
+        /// ID or peer address of the node to replace.
         node: String,
         #[command(flatten)]
         at: At,
     },
-    /// Give the cluster more partitions, for the queues that are made from then on.
-    #[command(after_help = "\
-Example:
+    /// Increase the number of partitions. Only queues created afterwards use the new partitions.
+    #[command(after_help = "Example:
   levada cluster partitions 48
-There can only be more: what is in a partition stays there. Queues that exist keep theirs.")]
+
+The number of partitions cannot be decreased. Existing data is not moved.")]
     Partitions {
-        /// How many there should be.
+        /// New total number of partitions.
         #[arg(value_name = "COUNT")]
         count: u32,
         #[command(flatten)]
         at: At,
     },
-    /// Watch the change of members that is under way until it is over, and copies are where they should be.
+    /// Wait for the current membership change and all replica moves to finish.
     Wait {
         #[command(flatten)]
         at: At,
     },
-    /// Call the change of members that is under way off, if nobody has come or gone yet.
+    /// Cancel the current membership change, if the node has not yet joined or left.
     Cancel {
         #[command(flatten)]
         at: At,
@@ -171,7 +191,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             say(
                 &at,
                 &done,
-                &format!("{node} leads nothing, until `levada cluster undrain {node}`"),
+                &format!(
+                    "{node} is drained and leads no partitions; undo with `levada cluster \
+                     undrain {node}`"
+                ),
             )
         }
         Command::Undrain { node, at } => {
@@ -180,7 +203,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             say(
                 &at,
                 &done,
-                &format!("{node} may lead; it gets its partitions back within some seconds"),
+                &format!(
+                    "{node} is no longer drained; it will resume leading partitions in a few \
+                     seconds"
+                ),
             )
         }
         Command::Add { address, at } => {
@@ -192,7 +218,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 &at,
                 &done,
                 &format!(
-                    "a new member is expected at {address}. Start an empty node there with\n  LEVADA_PEERS_MEMBERS={members} LEVADA_PEERS_ADDRESS={address}\nand its own http.listen, peers.listen and data_dir; then `levada cluster wait`"
+                    "the cluster is waiting for a new node at {address}. Start the node with an \
+                     empty data directory,\n  LEVADA_PEERS_MEMBERS={members} \
+                     LEVADA_PEERS_ADDRESS={address}\nand its own http.listen, peers.listen and \
+                     data_dir; then run `levada cluster wait`"
                 ),
             )
         }
@@ -205,7 +234,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 &at,
                 &done,
                 &format!(
-                    "{node} is out, and its process ends. Of the {left} that remain {} may fail. Take its address out of peers.members of the others before their next start",
+                    "{node} was removed and its process will exit. Remaining nodes: {left}; node \
+                     failures tolerated: {}. Remove its address from peers.members on the other \
+                     nodes before restarting them",
                     left.saturating_sub(1) / 2
                 ),
             )
@@ -214,13 +245,14 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             let done = operate(&at, "cluster/replace", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
             watch::say(&format!(
-                "stop {node} if it runs, empty its data directory or give it another, and start it with the same configuration"
+                "stop {node} if it is running, erase or replace its data directory, then start \
+                 it with the same configuration"
             ))?;
             watch::until_settled(&at.node).await?;
             say(
                 &at,
                 &done,
-                &format!("{node} is replaced, and its successor is whole"),
+                &format!("{node} was replaced, and the new node has caught up"),
             )
         }
         Command::Partitions { count, at } => {
@@ -230,7 +262,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 &at,
                 &done,
                 &format!(
-                    "{count} partitions, {} before; new queues use them",
+                    "the cluster has {count} partitions (previously {}); only new queues use the \
+                     added partitions",
                     parse::<PartitionCount>(&done)?.before
                 ),
             )
@@ -240,12 +273,12 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             say(
                 &at,
                 &json!({}),
-                "no change of members is under way, and copies are where they should be",
+                "no membership change or replica move is in progress",
             )
         }
         Command::Cancel { at } => {
             let done = operate(&at, "cluster/cancel", &json!({})).await?;
-            say(&at, &done, "the change of members is called off")
+            say(&at, &done, "the membership change was cancelled")
         }
     }
 }
@@ -266,9 +299,11 @@ async fn rebalance(dry_run: bool, at: &At) -> Result<(), Error> {
         "moves": moves.iter().map(|(p, from, to)| json!({ "partition": p, "from": from, "to": to })).collect::<Vec<_>>(),
     });
     let said = match (moves.len(), dry_run) {
-        (0, _) => "every partition is led as preferred".to_owned(),
-        (count, true) => format!("{count} partitions are not led as preferred"),
-        (count, false) => format!("{count} leaders moved; every partition is led as preferred"),
+        (0, _) => "every partition has its preferred leader".to_owned(),
+        (count, true) => format!("{count} leaders would move"),
+        (count, false) => {
+            format!("{count} leaders moved; every partition has its preferred leader")
+        }
     };
     say(at, &document, &said)
 }

@@ -26,7 +26,7 @@ pub(super) fn table(document: &Status) -> String {
         let (kind, address) = (&change.kind, &change.address);
         let _ = writeln!(
             out,
-            "under way: {kind} {address} {}",
+            "membership change in progress: {kind} {address} {}",
             or_dash(change.node.as_ref())
         );
     }
@@ -38,7 +38,7 @@ pub(super) fn table(document: &Status) -> String {
         .iter()
         .any(|p| partial.contains(&p.replica_set.len()));
     let mut heads = vec!["node", "peers", "clients", "state", "leads"];
-    heads.extend(has_sets.then_some("copies"));
+    heads.extend(has_sets.then_some("replicas"));
     heads.extend(has_zones.then_some("zone"));
     let mut members = vec![heads.into_iter().map(str::to_owned).collect::<Vec<_>>()];
     members.extend(document.members.iter().map(|member| {
@@ -61,7 +61,7 @@ pub(super) fn table(document: &Status) -> String {
             .to_vec(),
     ];
     if has_sets {
-        partitions[0].push("set".to_owned());
+        partitions[0].push("replicas".to_owned());
     }
     partitions.extend(document.partitions.iter().map(|partition| {
         let mut row = vec![

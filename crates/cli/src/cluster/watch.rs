@@ -45,7 +45,7 @@ pub(super) async fn until_balanced(via: &NodeArgs) -> Result<(), Error> {
             p.preferred.as_ref()
         })
         .len();
-        Ok((left > 0).then(|| format!("{left} leaders have yet to move")))
+        Ok((left > 0).then(|| format!("waiting for {left} leaders to move")))
     })
     .await
 }
@@ -92,7 +92,9 @@ fn progress(change: &Change, members: &[Member], report: &Report) -> String {
         .iter()
         .find(|m| m.peer_address == *address && m.node != node);
     match (kind.as_str(), member) {
-        ("add", _) if change.node.is_none() => format!("waiting for an empty node at {address}"),
+        ("add", _) if change.node.is_none() => {
+            format!("waiting for a node with an empty data directory to start at {address}")
+        }
         ("add", _) => format!(
             "{node} at {address} votes in {} of {count} partitions",
             votes(&node)
@@ -106,7 +108,10 @@ fn progress(change: &Change, members: &[Member], report: &Report) -> String {
             member.node,
             votes(&member.node)
         ),
-        (_, None) => format!("waiting for an empty node at {address} in the place of {node}"),
+        (_, None) => format!(
+            "waiting for a node with an empty data directory to start at {address} and replace \
+             {node}"
+        ),
     }
 }
 
@@ -130,7 +135,8 @@ async fn watch(mut poll: impl AsyncFnMut() -> Result<Option<String>, Error>) -> 
         }
         if began.elapsed() > WATCH_MAX {
             return Err(Error::Message(format!(
-                "{said}: not over after {} minutes. The cluster goes on without this command; `levada doctor` says what is in the way",
+                "timed out after {} minutes (last status: {said}). The operation continues in \
+                 the background; run `levada doctor` to see what is blocking it",
                 WATCH_MAX.as_secs() / 60
             )));
         }
@@ -164,7 +170,7 @@ mod tests {
         };
         assert_eq!(
             line("add", Value::Null, "n1"),
-            "waiting for an empty node at d:1"
+            "waiting for a node with an empty data directory to start at d:1"
         );
         assert_eq!(
             line("add", json!("n4"), "n4"),
@@ -176,7 +182,7 @@ mod tests {
         );
         assert_eq!(
             line("replace", json!("n3"), "n3"),
-            "waiting for an empty node at d:1 in the place of n3"
+            "waiting for a node with an empty data directory to start at d:1 and replace n3"
         );
         assert_eq!(
             line("replace", json!("n3"), "n4"),

@@ -296,7 +296,7 @@ def test_who_may_operate_a_node(nodes, iam, ada):
     (name, key), node = ada, nodes.nodes[0]
     keys = {"AWS_ACCESS_KEY_ID": key[0], "AWS_SECRET_ACCESS_KEY": key[1]}
     for words in (("auth", "mode"), ("queues", "list")):
-        assert "Operators need the key of a user who may" in operate.refused(*words, endpoint=node.endpoint)
+        assert "Admin operations require the access key of an authorized user" in operate.refused(*words, endpoint=node.endpoint)
         assert "is not authorized to perform: levada:" in operate.refused(*words, endpoint=node.endpoint, environment=keys)
         # Whoever can read the node's data can operate it.
         levada(*words, endpoint=node.endpoint, environment={"LEVADA_DATA_DIR": str(node.data_dir)})

@@ -296,11 +296,11 @@ def test_a_node_that_is_not_there_is_said_in_words(tmp_path, stranger, command):
 @pytest.mark.parametrize(
     ("command", "words"),
     [
-        ("queues show nope", "there is no queue nope"),
-        ("queues peek nope", "there is no queue nope"),
-        ("streams show nope", "there is no stream nope"),
-        ("streams peek nope", "there is no stream nope"),
-        ("topics show nope", "there is no topic nope"),
+        ("queues show nope", "queue nope does not exist"),
+        ("queues peek nope", "queue nope does not exist"),
+        ("streams show nope", "stream nope does not exist"),
+        ("streams peek nope", "stream nope does not exist"),
+        ("topics show nope", "topic nope does not exist"),
         ("lease show nope", "there is no application nope in us-east-1; `levada lease list` shows"),
         ("cluster drain nope", 'no member is "nope"; the members are n'),
         ("backup /dev/null", "cannot write the backup to /dev/null"),

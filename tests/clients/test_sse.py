@@ -11,7 +11,7 @@ from support.keys import client
 from support.kinesis import wait_active
 from support.operate import levada
 
-NO_KEY = "no master key, so nothing that it stores is encrypted: encryption.key_file"
+NO_KEY = "unavailable because this cluster has no master key. Set encryption.key_file"
 SHARD = {"ShardId": "shardId-000000000000", "ShardIteratorType": "TRIM_HORIZON"}
 
 

@@ -169,9 +169,9 @@ def test_files_that_cannot_be_used_are_said_in_words(tmp_path):
     for n, (files, words) in enumerate(
         [
             ((tmp_path / "missing.pem", key), "cannot read"),
-            ((key, key), "holds no certificate in PEM form"),
-            ((certificate, certificate), "holds no private key in PEM form"),
-            ((other, key), "is not that of the certificate"),
+            ((key, key), "contains no certificate in PEM format"),
+            ((certificate, certificate), "contains no private key in PEM format"),
+            ((other, key), "does not match the certificate"),
         ]
     ):
         node = _configured(tmp_path / f"n{n}", *files)

@@ -200,7 +200,7 @@ def test_queues_of_others_are_not_seen(endpoint, queue, look):
     assert look("queues", "list", name, environment=other)["queues"] == []
     elsewhere = ENVIRONMENT | {"AWS_REGION": "eu-west-1"}
     why = refused("queues", "peek", name, endpoint=endpoint, environment=elsewhere)
-    assert f"there is no queue {name} in account 000000000000, region eu-west-1" in why
+    assert f"queue {name} does not exist in account 000000000000, region eu-west-1" in why
 
 
 def test_what_makes_no_sense_is_refused(endpoint, queue):
@@ -208,8 +208,8 @@ def test_what_makes_no_sense_is_refused(endpoint, queue):
     for words, why in (
         (("queues", "peek", name, "--count", "101"), "1 to 100 messages"),
         (("queues", "peek", name, "--after", "x"), "not where an earlier answer ended"),
-        (("queues", "show", "not a name!"), "there is no queue"),
-        (("queues", "list", "--region", "No Region"), "is no region"),
+        (("queues", "show", "not a name!"), "queue not a name! does not exist"),
+        (("queues", "list", "--region", "No Region"), "is not a valid region"),
     ):
         assert why in refused(*words, endpoint=endpoint, environment=ENVIRONMENT)
 
@@ -279,7 +279,7 @@ def test_records_are_peeked_and_stay(kinesis, make_stream, look, read):
 
 def test_what_is_no_stream_is_said_so(endpoint):
     why = refused("streams", "show", "nothing-here", endpoint=endpoint, environment=ENVIRONMENT)
-    assert "there is no stream nothing-here in account 000000000000, region us-east-1" in why
+    assert "stream nothing-here does not exist in account 000000000000, region us-east-1" in why
 
 
 def arn_of(kinesis, name):
@@ -371,7 +371,7 @@ def test_the_last_error_of_an_endpoint_that_is_not_there_is_shown(sns, look, rea
 
 def test_what_is_no_topic_is_said_so(endpoint):
     why = refused("topics", "show", "nothing-here", endpoint=endpoint, environment=ENVIRONMENT)
-    assert "there is no topic nothing-here in account 000000000000, region us-east-1" in why
+    assert "topic nothing-here does not exist in account 000000000000, region us-east-1" in why
 
 
 # ---- what the documentation shows

@@ -46,7 +46,7 @@ def test_a_user_sees_what_its_policies_allow(closed, visit):
     assert visitor.go("/queues?sort=name").status == 401
     assert visitor.barriers() == []
     sign_in(visitor, key["AccessKeyId"], "not the secret")
-    assert "not its own" in visitor.page.get_by_role("alert").inner_text()
+    assert "secret access key is incorrect" in visitor.page.get_by_role("alert").inner_text()
     sign_in(visitor, key["AccessKeyId"], key["SecretAccessKey"])
     # Where somebody wanted to go in the first place.
     visitor.page.wait_for_url("**/console/queues?sort=name")

@@ -65,7 +65,7 @@ def test_the_last_backups_are_kept_and_can_be_restored(pods, tmp_path):
 def test_without_the_secret_nobody_comes_in_and_with_it_for_backups_alone(pods, tmp_path):
     for secret in ({}, {"LEVADA_ADMIN_BACKUP_TOKEN": TOKEN[::-1]}):
         done = job.run(CRON_JOB, pods, tmp_path / "none", {"levada-backup": secret})
-        assert done.returncode == 1 and "operations are taken from this machine only" in done.stderr
+        assert done.returncode == 1 and "admin operations are accepted only from localhost" in done.stderr
     statuses = {}
     for name in ("backup/begin", "cluster/rebalance", "queues/list", "report"):
         connection = http.client.HTTPConnection(pods.pods[0].address, 4566, timeout=30)

@@ -138,7 +138,7 @@ fn must_prove(error: &AwsError) -> HttpResponse {
     response::json_error(
         StatusCode::FORBIDDEN,
         &format!(
-            "{why} Operators need the key of a user who may (AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), or the file operator-token of the node's data directory, which LEVADA_DATA_DIR names"
+            "{why} Admin operations require the access key of an authorized user (set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), or the operator-token file in the node's data directory (set LEVADA_DATA_DIR)"
         ),
     )
 }
@@ -245,7 +245,7 @@ pub(crate) fn refusal(
         (!is_json).then(|| {
             response::json_error(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "the body must be JSON, and content-type application/json",
+                "the request body must be JSON, with Content-Type application/json",
             )
         })
     })
@@ -262,12 +262,12 @@ fn who_may_not(
     if callers == AdminCallers::Loopback {
         if !is_here {
             return forbidden(
-                "operations are taken from this machine only; run the command on the node, or set admin.callers to \"all\" if only operators reach this port",
+                "admin operations are accepted only from localhost; run the command on the node, or set admin.callers to \"all\" if only operators can reach this port",
             );
         }
         if NOT_FROM_HERE.iter().any(|name| headers.contains_key(name)) {
             return forbidden(
-                "the request was passed on by a proxy or made by a page in a browser; call the node itself",
+                "admin requests from a proxy or a browser are not accepted; connect to the node directly",
             );
         }
     }

@@ -67,8 +67,9 @@ pub(crate) fn authorize(
             "the request exceeds {REQUEST_BYTES_MAX} bytes"
         )));
     }
-    let mut request: ViewRequest = serde_json::from_slice(body)
-        .map_err(|_| denied("the request is not a JSON object that names one account"))?;
+    let mut request: ViewRequest = serde_json::from_slice(body).map_err(|_| {
+        denied("the request body is not a JSON object that specifies a single account")
+    })?;
     let named = request.access_key.parse::<AccountId>();
     if named.is_ok_and(|named| named != caller.account) {
         return Err(denied(

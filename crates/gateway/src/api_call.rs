@@ -287,7 +287,7 @@ impl<'a> Call<'a> {
     fn success(&self, caller: &Caller, response: Response) -> Result<HttpResponse, Failure> {
         let action = self.route.action_name();
         if caller.proof().is_some_and(|proof| !proof.is_judged()) {
-            error!(request_id = %self.id, action, "the service did not authorize the caller");
+            error!(request_id = %self.id, action, "internal error: the service handled a request without an authorization check");
             return Err(AwsError::access_denied("").into());
         }
         Ok(match response {
@@ -348,7 +348,7 @@ fn body_error(error: BodyError, bytes_max: usize) -> AwsError {
     match error {
         BodyError::TooLong => AwsError::request_entity_too_large(bytes_max),
         BodyError::TooSlow => AwsError::request_timeout(),
-        BodyError::CutOff => AwsError::serialization("The request's body is not complete."),
+        BodyError::CutOff => AwsError::serialization("The request body is incomplete."),
         BodyError::TooMany => AwsError::throttling(),
     }
 }

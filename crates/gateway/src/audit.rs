@@ -120,7 +120,7 @@ impl Pending {
 impl Drop for Pending {
     fn drop(&mut self) {
         let is_made = self.caller.is_some() && self.call.as_ref().is_some_and(|c| c.is_change);
-        let why = "The caller did not wait for the answer. The change may have been made.";
+        let why = "The client disconnected before the response was sent. The change may have been applied.";
         if is_made
             && self.note(Some(("Unanswered", why)))
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
@@ -345,13 +345,13 @@ impl Audit {
         let was_failing = std::mem::replace(&mut waiting.is_failing, written.is_err());
         match &written {
             Ok(()) if was_failing => {
-                info!(file = named, "the audit log can be written again");
+                info!(file = named, "the audit log is writable again");
             }
             Ok(()) => {}
             Err(error) => {
                 waiting.lines.insert_str(0, &lines);
                 if !was_failing {
-                    error!(file = named, %error, "the audit log cannot be written: what changes queues, topics, streams or users is refused until it can");
+                    error!(file = named, %error, "failed to write the audit log; changes to queues, topics, streams and users are rejected until it is writable");
                 }
             }
         }

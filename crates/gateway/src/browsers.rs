@@ -41,7 +41,9 @@ pub struct Origin(String);
 
 /// A text is no origin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not an origin: a scheme, a host and perhaps a port, such as https://app.example.com")]
+#[error(
+    "invalid origin: expected a scheme, a host and an optional port, such as https://app.example.com"
+)]
 pub struct NotAnOrigin;
 
 impl FromStr for Origin {
@@ -129,7 +131,7 @@ impl Browsers {
         if !was_tls && !is_local(&host) && !self.hosts.contains(&host) {
             return (!is_link(head)).then(|| {
                 format!(
-                    "A browser calls this broker by the name {host:?}, which a stranger may have made to point here. If it is yours, set public_url, or name the page's origin in http.cors_origins."
+                    "Browser requests for the host {host:?} are blocked to prevent DNS rebinding. If this host name is yours, set public_url, or add the page's origin to http.cors_origins."
                 )
             });
         }
@@ -141,7 +143,7 @@ impl Browsers {
             let is_ours = !page.is_empty() && (page == address || is_loopback(&host_of(page)));
             return (!is_ours).then(|| {
                 format!(
-                    "Pages of {origin} may not call this broker. To let them, name the origin in http.cors_origins."
+                    "Cross-origin requests from {origin} are not allowed. To allow them, add the origin to http.cors_origins."
                 )
             });
         }
@@ -153,7 +155,7 @@ impl Browsers {
             && (head.headers.contains_key(header::AUTHORIZATION)
                 || action.as_deref().is_some_and(reads));
         (!is_visit && !is_harmless && !is_link(head)).then(|| {
-            "The page of another site makes a browser call this broker. To let it, name its origin in http.cors_origins.".to_owned()
+            "Cross-site browser requests are not allowed. To allow them, add the page's origin to http.cors_origins.".to_owned()
         })
     }
 
@@ -166,7 +168,7 @@ impl Browsers {
         if self.named(&head.headers).is_none() {
             let origin = String::from_utf8_lossy(origin.as_bytes());
             let why = format!(
-                "pages of {origin} may not call this broker; to let them, name the origin in http.cors_origins\n"
+                "cross-origin requests from {origin} are not allowed; to allow them, add the origin to http.cors_origins\n"
             );
             return Some(response::page(StatusCode::FORBIDDEN, response::TEXT, why));
         }

@@ -121,7 +121,7 @@ async fn operate(
 ) -> HttpResponse {
     let Ok(body) = body::collect(body, room, BODY_BYTES_MAX).await else {
         let refusal =
-            response::json_error(StatusCode::BAD_REQUEST, "the request's body did not come");
+            response::json_error(StatusCode::BAD_REQUEST, "failed to read the request body");
         return response::closing(refusal);
     };
     let operator = admin_access::operator(gateway, source, head, &body.bytes, name).await;

@@ -140,7 +140,7 @@ impl Listening {
         if tokio::time::timeout(drain_max, drained).await.is_err() {
             warn!(
                 connections = self.port.connections.len(),
-                "connections are cut off"
+                "shutdown timeout reached; closing the remaining connections"
             );
             self.port.connections.abort_all();
         }
@@ -159,7 +159,7 @@ async fn accept(listener: TcpListener, port: Arc<Port>, tls: Option<Arc<Tls>>) {
                     io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
                 ) => {}
             Err(e) => {
-                warn!(error = %e, "cannot accept a connection");
+                warn!(error = %e, "failed to accept a connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }
@@ -180,7 +180,7 @@ async fn sweep(port: Arc<Port>) {
             warn!(
                 refused = refused - told,
                 open = port.connections.len(),
-                "connections were refused: there are too many, or too many from one address"
+                "connections were refused: the total or per-address connection limit was reached"
             );
             (told, told_at) = (refused, Some(Instant::now()));
         }
@@ -203,7 +203,7 @@ impl Port {
             return;
         }
         if let Err(e) = stream.set_nodelay(true) {
-            debug!(%peer, error = %e, "the connection ended before it began");
+            debug!(%peer, error = %e, "failed to set TCP_NODELAY; closing the connection");
             return;
         }
         let terms = Terms {
@@ -266,7 +266,7 @@ impl Leave {
                 return Poll::Ready(None);
             }
             if Pin::new(&mut under_way.displaced).poll(cx).is_ready() {
-                let why = "its place went to one from an address that has fewer";
+                let why = "connection limit reached; evicted for a client with fewer connections";
                 return Poll::Ready(Some(Err(io::Error::other(why))));
             }
             handshake.as_mut().poll(cx).map(Some)
@@ -275,10 +275,10 @@ impl Leave {
             Ok(Some(Ok(stream))) => return Some(stream),
             Ok(Some(Err(e))) => e.to_string(),
             Ok(None) => return None,
-            Err(_) => "it took too long".to_owned(),
+            Err(_) => "timed out".to_owned(),
         };
         self.port.gateway.metrics().handshake_failed();
-        debug!(%peer, error = %why, "a TLS handshake failed");
+        debug!(%peer, error = %why, "TLS handshake failed");
         None
     }
 
@@ -309,7 +309,7 @@ impl Leave {
             http.as_mut().poll(cx)
         });
         if let Err(e) = served.await {
-            debug!(%peer, error = %e, "connection ended");
+            debug!(%peer, error = %e, "connection closed");
         }
     }
 

@@ -90,7 +90,7 @@ impl Gateway {
 
 /// What a client is told that came when there were too many.
 const TOO_MANY: &str =
-    "there are too many connections, or too many from this address; only /health is answered\n";
+    "too many connections, in total or from this address; only /health is available\n";
 
 /// A refusal in the caller's own protocol.
 fn refused(gateway: &Gateway, head: &Parts, why: String) -> HttpResponse {

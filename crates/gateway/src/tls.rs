@@ -37,23 +37,23 @@ pub enum TlsError {
         error: io::Error,
     },
     /// A file is far longer than any that would do.
-    #[error("{0} is longer than 1 MiB, and so no certificate or key")]
+    #[error("{0} is larger than 1 MiB, the limit for a certificate or key file")]
     TooLong(PathBuf),
     /// No certificate in the file.
-    #[error("{0} holds no certificate in PEM form, which begins with -----BEGIN CERTIFICATE-----")]
+    #[error("{0} contains no certificate in PEM format: expected -----BEGIN CERTIFICATE-----")]
     NoCertificate(PathBuf),
     /// No key in the file.
     #[error(
-        "{0} holds no private key in PEM form, which begins with -----BEGIN PRIVATE KEY-----, -----BEGIN EC PRIVATE KEY----- or -----BEGIN RSA PRIVATE KEY-----"
+        "{0} contains no private key in PEM format: expected -----BEGIN PRIVATE KEY-----, -----BEGIN EC PRIVATE KEY----- or -----BEGIN RSA PRIVATE KEY-----"
     )]
     NoKey(PathBuf),
     /// The key wants a password.
     #[error(
-        "the private key in {0} is encrypted, and nobody can be asked for its password; decrypt it with `openssl pkey`"
+        "the private key in {0} is encrypted, which is not supported; decrypt it with `openssl pkey`"
     )]
     Encrypted(PathBuf),
     /// PEM that is broken.
-    #[error("{path} is damaged: {error}")]
+    #[error("{path} is not a valid PEM file: {error}")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -62,7 +62,7 @@ pub enum TlsError {
     },
     /// A key of a kind that TLS here does not use.
     #[error(
-        "the private key in {path} cannot be used ({error}): RSA of 2048 bits or more, ECDSA on P-256 or P-384 and Ed25519 can"
+        "the private key in {path} cannot be used ({error}); supported key types are RSA (2048 bits or more), ECDSA (P-256 or P-384) and Ed25519"
     )]
     Unfit {
         /// The file.
@@ -72,7 +72,7 @@ pub enum TlsError {
     },
     /// Each is right, and they are not a pair.
     #[error(
-        "the private key in {key} is not that of the certificate in {certificate}; the server's own certificate comes first in its file"
+        "the private key in {key} does not match the certificate in {certificate}; the server certificate must be the first in that file"
     )]
     NotAPair {
         /// The certificate's file.
@@ -81,7 +81,7 @@ pub enum TlsError {
         key: PathBuf,
     },
     /// The library refuses the whole.
-    #[error("TLS cannot be had: {0}")]
+    #[error("failed to configure TLS: {0}")]
     Library(#[from] rustls::Error),
 }
 
@@ -350,7 +350,7 @@ mod tests {
 
         std::fs::write(&k, &good_c).unwrap();
         assert!(
-            said(path).contains("k holds no private key"),
+            said(path).contains("k contains no private key"),
             "{}",
             said(path)
         );
@@ -362,7 +362,7 @@ mod tests {
         assert!(said(path).contains("k is encrypted"), "{}", said(path));
         std::fs::write(&k, KeyPair::generate().unwrap().serialize_pem()).unwrap();
         assert!(
-            said(path).contains("is not that of the certificate"),
+            said(path).contains("does not match the certificate"),
             "{}",
             said(path)
         );
@@ -376,22 +376,30 @@ mod tests {
 
         std::fs::write(&c, &good_k).unwrap();
         assert!(
-            said(path).contains("c holds no certificate"),
+            said(path).contains("c contains no certificate"),
             "{}",
             said(path)
         );
         std::fs::write(&c, &good_c[..good_c.len() / 2]).unwrap();
-        assert!(said(path).contains("c is damaged"), "{}", said(path));
+        assert!(
+            said(path).contains("c is not a valid PEM file"),
+            "{}",
+            said(path)
+        );
         std::fs::write(
             &c,
             "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n",
         )
         .unwrap();
-        assert!(said(path).contains("c is damaged"), "{}", said(path));
+        assert!(
+            said(path).contains("c is not a valid PEM file"),
+            "{}",
+            said(path)
+        );
         std::fs::remove_file(&c).unwrap();
         assert!(said(path).starts_with("cannot read "), "{}", said(path));
         std::fs::write(&c, vec![b'x'; 2 * 1024 * 1024]).unwrap();
-        assert!(said(path).contains("longer than 1 MiB"), "{}", said(path));
+        assert!(said(path).contains("larger than 1 MiB"), "{}", said(path));
     }
 
     #[test]

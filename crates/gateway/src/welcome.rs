@@ -35,17 +35,17 @@ pub(crate) fn page(
         None => format!("{scheme}://{}", host.unwrap_or("localhost:4566")),
     };
     let (state, told) = match ready {
-        Ok(()) => ("ready", "It is ready.".to_owned()),
-        Err(why) => ("waiting", format!("It is not ready yet: {why}.")),
+        Ok(()) => ("ready", "This node is ready.".to_owned()),
+        Err(why) => ("waiting", format!("This node is not ready yet: {why}.")),
     };
     let (credentials, keys) = if is_open {
         (
-            "Any credentials will do.",
+            "Any credentials are accepted.",
             "AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any",
         )
     } else {
         (
-            "They need the key of a user of this cluster.",
+            "They require the access key of an IAM user in this cluster.",
             "AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=...",
         )
     };

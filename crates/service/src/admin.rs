@@ -88,7 +88,8 @@ impl AdminCall<'_> {
                 .access_key
                 .parse()
                 .unwrap_or(self.host.options.default_account),
-            region: region.map_err(|_| malformed(format!("{:?} is no region", request.region)))?,
+            region: region
+                .map_err(|_| malformed(format!("{:?} is not a valid region", request.region)))?,
             broker: self.host.broker().clone(),
         };
         scope.broker.catch_up_catalog().await?;
@@ -97,7 +98,7 @@ impl AdminCall<'_> {
 
     /// The error for an operation that does not exist.
     pub fn unknown(&self) -> ViewError {
-        ViewError::Unknown(format!("there is no operation {}", self.name))
+        ViewError::Unknown(format!("unknown admin operation {}", self.name))
     }
 }
 
@@ -188,7 +189,7 @@ impl Scope {
     /// The error for a resource that does not exist.
     pub fn missing(&self, kind: &str, name: &str) -> ViewError {
         ViewError::Unknown(format!(
-            "there is no {kind} {name} in account {}, region {}",
+            "{kind} {name} does not exist in account {}, region {}",
             self.account, self.region
         ))
     }
@@ -197,7 +198,7 @@ impl Scope {
 impl Request {
     /// The name, which the operation requires.
     pub fn name(&self) -> Result<&str, ViewError> {
-        let missing = || ViewError::Malformed("a name is missing".to_owned());
+        let missing = || ViewError::Malformed("the request must specify a name".to_owned());
         self.name.as_deref().ok_or_else(missing)
     }
 }

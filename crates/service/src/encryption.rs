@@ -7,7 +7,7 @@ use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
 
 /// Why encryption is not turned on.
-pub const NO_MASTER_KEY: &str = "This cluster has no master key, so nothing that it stores is encrypted: encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) gives it one.";
+pub const NO_MASTER_KEY: &str = "Encryption at rest is unavailable because this cluster has no master key. Set encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) to enable it.";
 
 /// What the attributes of encryption mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

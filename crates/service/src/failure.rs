@@ -107,7 +107,7 @@ impl Failure {
         let route = match self {
             Self::Aws(error) => {
                 if error.status == StatusCode::INTERNAL_SERVER_ERROR {
-                    error!(%request_id, action, "a call failed by a fault of ours");
+                    error!(%request_id, action, "request failed with an internal error");
                 }
                 return error;
             }
@@ -122,11 +122,11 @@ impl Failure {
             }
             RouteError::Overloaded => AwsError::throttling(),
             RouteError::Unavailable => {
-                debug!(%request_id, action, "no leader answered in time");
+                debug!(%request_id, action, "request timed out waiting for a partition leader");
                 AwsError::service_unavailable()
             }
             RouteError::DiskFull => {
-                let message = "The server's disks are nearly full; it takes no more messages until some are deleted.";
+                let message = "The server's disks are nearly full. New messages are rejected until space is freed; consume or delete messages.";
                 AwsError {
                     message: message.into(),
                     ..AwsError::service_unavailable()

@@ -137,7 +137,7 @@ impl<'a> Desk<'a> {
         if !self.is_open || !is_known || (is_change && !self.may_change) {
             return Err(Refused::new(
                 403,
-                format!("the console does not ask for {view} here"),
+                format!("the admin operation {view} is not allowed from this console page"),
             ));
         }
         self.check_mode(view)?;
@@ -195,7 +195,7 @@ impl<'a> Desk<'a> {
         if !self.is_open || !(is_read || self.may_change) {
             return Err(Refused::new(
                 403,
-                format!("the console does not call {action} here"),
+                format!("the action {action} is not allowed from this console page"),
             ));
         }
         self.check_mode(target)?;
@@ -255,5 +255,8 @@ fn read(status: u16, body: &[u8], why: &str) -> Result<Value, Refused> {
         return Ok(document);
     }
     let said = document[why].as_str().or(document["Message"].as_str());
-    Err(Refused::new(status, said.unwrap_or("no reason was given")))
+    Err(Refused::new(
+        status,
+        said.unwrap_or("the request failed without an error message"),
+    ))
 }

@@ -125,19 +125,18 @@ pub(crate) async fn answer(
 ) -> HttpResponse {
     let said = |status, why: &str| shielded(response::page(status, TEXT, format!("{why}\n")));
     let Some(console) = gateway.console() else {
-        let why =
-            "The console is switched off: console.enabled in the configuration switches it on.";
+        let why = "The console is disabled. To enable it, set console.enabled to true.";
         return said(StatusCode::NOT_FOUND, why);
     };
     let is_form = head.method == Method::POST;
     if !is_form && !is_read_only(&head.method) {
         return said(
             StatusCode::METHOD_NOT_ALLOWED,
-            "Pages are asked for by GET, and forms are sent by POST.",
+            "Method not allowed. Use GET for pages and POST for forms.",
         );
     }
     if is_form && !browsers::is_own_page(head, gateway.options.shared.public_url.as_deref()) {
-        let why = "This form is of another site's page, or of none: open the console itself.";
+        let why = "The form was rejected because its origin is missing or is another site. Submit it from the console.";
         return response::closing(said(StatusCode::FORBIDDEN, why));
     }
     let mode = gateway.identity().map(Identity::mode);
@@ -163,7 +162,7 @@ pub(crate) async fn answer(
         match body::collect(body, room, longest).await {
             Ok(form) => Some(form.bytes.clone()),
             Err(_) => {
-                let why = "The form did not come, or is too long.";
+                let why = "The form data is incomplete or too large.";
                 return response::closing(said(StatusCode::BAD_REQUEST, why));
             }
         }
@@ -200,7 +199,7 @@ pub(crate) async fn answer(
     let token = session.form_token();
     if let Some(form) = &form {
         if !levada_service::auth::secrets::is_same(&token, member(form, TOKEN).as_bytes()) {
-            let why = "This form is too old: go back, load the page anew, and send it again. It needs the console's cookie.";
+            let why = "This form has expired. Go back, reload the page and submit it again. Cookies must be enabled.";
             return said(StatusCode::FORBIDDEN, why);
         }
         if path == SIGN_OUT {
@@ -271,11 +270,11 @@ fn who_may_not(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<
         || head.headers.contains_key("x-forwarded-for");
     if !peer.ip().to_canonical().is_loopback() {
         return Some(
-            "The console is for this node's own machine, since callers of this cluster need not prove who they are. Bring the port to yours (ssh -L 4566:127.0.0.1:4566 NODE) and open http://127.0.0.1:4566/console; or have callers prove it (auth = \"enforce\"), and sign in.",
+            "The console is available only on localhost because authentication is not enforced. Forward the port (ssh -L 4566:127.0.0.1:4566 NODE) and open http://127.0.0.1:4566/console, or set auth = \"enforce\" and sign in.",
         );
     }
     was_passed_on.then_some(
-        "A proxy has passed this on, and callers of this cluster need not prove who they are: set admin.callers to \"all\" if only operators reach the proxy, or auth to \"enforce\".",
+        "The console rejects requests through a proxy because authentication is not enforced. Set auth to \"enforce\", or set admin.callers to \"all\" if only operators can reach the proxy.",
     )
 }
 
@@ -291,7 +290,7 @@ async fn who(
     let now_ms = gateway.now_ms();
     let has_ended = |principal: &Arc<Principal>| principal.is_expired(now_ms);
     if claims.until_ms <= now_ms || principal.as_ref().is_some_and(has_ended) {
-        return Err(Some("Your session has ended.".to_owned()));
+        return Err(Some("Your session has expired.".to_owned()));
     }
     match principal.filter(|principal| session.is_by(principal)) {
         Some(principal) => Ok((session, Some(principal))),
@@ -306,7 +305,7 @@ async fn principal(
     token: Option<&str>,
 ) -> Result<Option<Arc<Principal>>, String> {
     let silent = || {
-        "This node does not hear the others, and cannot say who may look. Open the console of another node; or run `levada cluster status` on this one's machine.".to_owned()
+        "This node cannot verify your credentials because it cannot reach the rest of the cluster. Open the console of another node, or run `levada cluster status` on this node.".to_owned()
     };
     let identity = gateway.identity().map_err(|_| silent())?;
     if !identity.is_settled() || !identity.confirm_current().await {
@@ -331,7 +330,7 @@ async fn sign_in(
     secure: bool,
 ) -> Result<HttpResponse, String> {
     if !secure && !peer.ip().to_canonical().is_loopback() {
-        return Err("This connection is not encrypted: whoever is on the way could read your secret. Open the console by https://, or bring the port to your machine: ssh -L 4566:127.0.0.1:4566 NODE".to_owned());
+        return Err("This connection is not encrypted, so your secret access key could be intercepted. Open the console over https://, or forward the port: ssh -L 4566:127.0.0.1:4566 NODE".to_owned());
     }
     let (key, secret) = (member(form, "access_key"), member(form, "secret_key"));
     let token = Some(member(form, "session_token")).filter(|token| !token.is_empty());
@@ -351,17 +350,17 @@ async fn sign_in(
     }
     let principal = proved.ok_or_else(|| {
         let why = if token.is_some() {
-            "The temporary key has ended, or its secret or session token is not its own."
+            "The temporary credentials have expired, or the secret access key or session token is incorrect."
         } else if key.starts_with(TEMPORARY) {
-            "This is a temporary key: its session token is needed, too."
+            "A temporary access key also requires its session token."
         } else {
-            "There is no such access key, or the secret is not its own."
+            "The access key ID or secret access key is incorrect."
         };
         why.to_owned()
     })?;
     let session = Session::begin(&key, token, &principal, now_ms);
     let session = session.ok_or_else(|| {
-        "The session token is longer than what a browser keeps: take a key with a shorter session policy.".to_owned()
+        "The session token is too large for a browser cookie. Use credentials with a shorter session policy.".to_owned()
     })?;
     Ok(with_cookie(
         elsewhere(&back_of(form)),

@@ -48,7 +48,7 @@ impl Reports {
             action,
             code = error.query_code,
             why,
-            "this call would be refused"
+            "this call would be refused if authentication were enforced"
         );
     }
 }

@@ -137,7 +137,7 @@ pub fn frames(waiting_max: usize) -> (FrameSender, Frames) {
 
 /// The reader took nothing for too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("the answer's reader stalled")]
+#[error("the client stopped reading the response")]
 pub struct Stalled;
 
 impl Body for ResponseBody {

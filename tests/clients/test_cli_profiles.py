@@ -57,7 +57,7 @@ COMMANDS = {
     "functions rewind nope": "function nope does not exist",
     "functions show nope": "function nope does not exist",
     "iam explain root sqs:SendMessage": "may do it",
-    "iam issuer https://issuer.test --keys /dev/null": "no keys of an identity provider",
+    "iam issuer https://issuer.test --keys /dev/null": "invalid identity provider key set",
     "import queues.conf": "imported",
     "kubernetes pre-stop --pod a-0 --namespace a --service a --linger-secs 0": "were handed over",
     "lease list": f"no applications that keep leases in {REGION}",

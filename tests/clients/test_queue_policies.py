@@ -214,9 +214,9 @@ def test_a_name_is_the_callers_own_queue(owner, friend, url):
     ("change", "reason"),
     [
         ({"Effect": "allow"}, "statement 1 of the policy: Effect must be Allow or Deny"),
-        ({"Principal": {"AWS": "arn:aws:iam::*:root"}}, 'only "*" by itself stands for many'),
-        ({"Condition": {"StringEqualz": {"aws:userid": "x"}}}, 'there is no operator "StringEqualz"'),
-        ({"Comment": "x"}, '"Comment" is no element of a statement'),
+        ({"Principal": {"AWS": "arn:aws:iam::*:root"}}, 'a wildcard is allowed only as the whole value "*"'),
+        ({"Condition": {"StringEqualz": {"aws:userid": "x"}}}, 'unknown condition operator "StringEqualz"'),
+        ({"Comment": "x"}, 'unknown statement element "Comment"'),
     ],
 )
 def test_what_is_no_policy_is_refused(owner, url, change, reason):

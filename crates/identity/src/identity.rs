@@ -358,7 +358,7 @@ impl Identity {
         if !self.broker.has_values() {
             return Err(IdentityError::new(
                 Kind::NotYet,
-                "The cluster is being upgraded: users and policies can be changed an hour after the last node has the new version.",
+                "The cluster is being upgraded. Users and policies cannot be changed until one hour after the last node is upgraded.",
             ));
         }
         // New rows take nothing away.
@@ -373,7 +373,7 @@ impl Identity {
             Err(CatalogRefusal::Changed) => Ok(false),
             Err(_) => Err(IdentityError::new(
                 Kind::LimitExceeded,
-                "There is no more room for users and policies.",
+                "The cluster's metadata catalog is full. Delete unused users, policies or other resources.",
             )),
         }
     }

@@ -130,7 +130,7 @@ impl Transaction<'_> {
     fn own_policy(&self, arn: &str) -> Result<Policy, IdentityError> {
         let policy = PolicyRef::parse(arn)?;
         if policy.is_builtin() {
-            let message = "Cannot change a policy that comes with the service.";
+            let message = "Cannot modify an AWS managed policy.";
             return Err(IdentityError::new(Kind::InvalidInput, message));
         }
         self.by_ref(&policy).ok_or_else(|| not_found(arn))

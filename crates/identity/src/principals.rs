@@ -98,7 +98,7 @@ impl Transaction<'_> {
             }
             _ => {
                 let message = format!(
-                    "{name} is no user and no role: ada, role/reader, root or an ARN of one is expected"
+                    "{name} is not a user or role: expected a user name, role/NAME, root or an ARN"
                 );
                 return Err(IdentityError::new(Kind::InvalidInput, message));
             }
@@ -247,7 +247,7 @@ impl Transaction<'_> {
 fn parsed(document: &str) -> Arc<iam::Policy> {
     Arc::new(
         iam::Policy::parse_identity(document).unwrap_or_else(|error| {
-            tracing::error!(%error, "a policy cannot be read, and denies everything");
+            tracing::error!(%error, "failed to parse a stored policy; it is treated as denying all requests");
             iam::Policy::deny_everything()
         }),
     )

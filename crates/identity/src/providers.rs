@@ -114,7 +114,7 @@ impl Transaction<'_> {
         audiences: Vec<String>,
     ) -> Result<Provider, IdentityError> {
         if keys.len() > KEYS_CHARS_MAX || !web_tokens::has_keys(keys) {
-            let message = "these are no keys of an identity provider: a JSON document with `keys` is expected, as `kubectl get --raw /openid/v1/jwks` prints it";
+            let message = "invalid identity provider key set (JWKS): expected a JSON document with `keys`, such as the output of `kubectl get --raw /openid/v1/jwks`";
             return Err(IdentityError::new(Kind::Validation, message));
         }
         let mut provider = match self.find::<Provider>(name_of(url)) {

@@ -151,7 +151,7 @@ impl<'a> Transaction<'a> {
         match serde_json::from_slice(&value?) {
             Ok(row) => Some(row),
             Err(error) => {
-                tracing::error!(kind = T::KIND, name, %error, "a value of the catalog cannot be read");
+                tracing::error!(kind = T::KIND, name, %error, "failed to decode a metadata catalog entry");
                 None
             }
         }
@@ -205,7 +205,7 @@ impl<'a> Transaction<'a> {
                     tracing::error!(
                         kind = T::KIND,
                         name,
-                        "a value of the catalog cannot be read"
+                        "failed to decode a metadata catalog entry"
                     );
                     continue;
                 };

@@ -22,5 +22,5 @@ pub use wrap::unwrapped;
 
 /// What a key cannot do. It tells nothing of why, which could tell something of the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the key cannot do this")]
+#[error("the cryptographic operation failed or is not supported by this key")]
 pub struct Refused;

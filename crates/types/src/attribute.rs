@@ -44,7 +44,7 @@ pub enum AttributeValue {
 
 /// The bytes are not an encoded value or item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("the bytes are no item of a table")]
+#[error("failed to decode a stored table item")]
 pub struct NotAnItem;
 
 impl AttributeValue {

@@ -44,7 +44,7 @@ impl fmt::Display for AccountId {
 
 /// The text is not 12 digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("an account id is 12 digits")]
+#[error("an account ID must have 12 digits")]
 pub struct NotAnAccountId;
 
 impl FromStr for AccountId {

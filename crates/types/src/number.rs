@@ -26,10 +26,10 @@ pub enum NumberError {
     #[error("too many significant digits")]
     TooPrecise,
     /// It is 1E+126 or more, or as much below zero.
-    #[error("too large")]
+    #[error("the number is too large")]
     Overflow,
     /// It is nearer to zero than 1E-130.
-    #[error("too small")]
+    #[error("the number is too close to zero")]
     Underflow,
 }
 

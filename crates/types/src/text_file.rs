@@ -20,13 +20,13 @@ pub enum NotText {
         byte: u8,
     },
     /// UTF-16 with an unpaired surrogate, or with an odd number of bytes.
-    #[error("the file is UTF-16 and damaged or cut off in line {line}: save it as UTF-8")]
+    #[error("the file has invalid or truncated UTF-16 in line {line}: save it as UTF-8")]
     DamagedUtf16 {
         /// The line, counted from 1.
         line: usize,
     },
     /// Four bytes per character. No program saves files so by default.
-    #[error("the file is UTF-32, which is not read: save it as UTF-8")]
+    #[error("the file is UTF-32, which is not supported: save it as UTF-8")]
     Utf32,
 }
 

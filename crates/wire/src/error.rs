@@ -45,7 +45,7 @@ pub struct AwsError {
 }
 
 /// What helps a program that needs services of other servers, too.
-const ADDRESS_BY_SERVICE: &str = "Give clients the address of Levada as AWS_ENDPOINT_URL_SQS, AWS_ENDPOINT_URL_SNS and so on: AWS_ENDPOINT_URL is for all services.";
+const ADDRESS_BY_SERVICE: &str = "Set Levada's endpoint per service (AWS_ENDPOINT_URL_SQS, AWS_ENDPOINT_URL_SNS and so on), because AWS_ENDPOINT_URL applies to all services.";
 
 impl AwsError {
     /// The caller is at fault.

@@ -391,14 +391,18 @@ fn lists_and_maps_are_bounded() {
     check_type(
         "SendMessageBatch",
         &list(1_025),
-        "A list of the request is too long.",
+        "A list in the request has too many items.",
     );
     let map = |n: usize| {
         let entries: Vec<String> = (0..n).map(|i| format!("\"k{i}\":\"v\"")).collect();
         format!("{{\"Tags\":{{{}}}}}", entries.join(","))
     };
     assert!(json("AmazonSQS.TagQueue", map(256)).call.is_ok());
-    check_type("TagQueue", &map(257), "A map of the request is too long.");
+    check_type(
+        "TagQueue",
+        &map(257),
+        "A map in the request has too many entries.",
+    );
 }
 
 #[test]

@@ -138,20 +138,22 @@ impl Condition {
             None => (SetOperator::Single, written),
             Some(("ForAllValues", rest)) => (SetOperator::All, rest),
             Some(("ForAnyValue", rest)) => (SetOperator::Any, rest),
-            Some((other, _)) => return Err(format!("there is no \"{other}\" before an operator")),
+            Some((other, _)) => {
+                return Err(format!("unknown condition operator prefix \"{other}\""));
+            }
         };
         let (name, if_exists) = match rest.strip_suffix("IfExists") {
             Some(name) => (name, true),
             None => (rest, false),
         };
-        let unknown = || format!("there is no operator \"{written}\"");
+        let unknown = || format!("unknown condition operator \"{written}\"");
         let operator = Operator::named(name).ok_or_else(unknown)?;
         if matches!(operator.kind, Kind::Null) && (if_exists || set_operator != SetOperator::Single)
         {
             return Err(unknown());
         }
         let texts = texts(values).ok_or_else(|| {
-            format!("{written} on {key} must have a string, or an array of strings")
+            format!("the value of {written} for {key} must be a string or an array of strings")
         })?;
         let wanted = wanted(operator.kind, &texts, variables)
             .map_err(|reason| format!("{written} on {key}: {reason}"))?;
@@ -259,7 +261,7 @@ fn wanted(kind: Kind, texts: &[&str], variables: bool) -> Result<Wanted, String>
         let parsed = texts.iter().map(|text| Pattern::parse(text, syntax));
         parsed.collect::<Result<Vec<_>, _>>()
     };
-    let no = |what: &str, text: &str| format!("\"{text}\" is no {what}");
+    let no = |what: &str, text: &str| format!("\"{text}\" is not a valid {what}");
     if texts.is_empty() {
         return Ok(Wanted::Nothing);
     }
@@ -279,15 +281,13 @@ fn wanted(kind: Kind, texts: &[&str], variables: bool) -> Result<Wanted, String>
             })?,
         ),
         Kind::Bool => Wanted::Bool(each(texts, |text| {
-            truth(text).ok_or_else(|| no("true or false", text))
+            truth(text).ok_or_else(|| no("boolean", text))
         })?),
         Kind::Address => Wanted::Address(each(texts, Cidr::parse_or_address)?),
-        Kind::Null => match each(texts, |text| {
-            truth(text).ok_or_else(|| no("true or false", text))
-        })?[..]
+        Kind::Null => match each(texts, |text| truth(text).ok_or_else(|| no("boolean", text)))?[..]
         {
             [absent] => Wanted::Absent(absent),
-            _ => return Err("there can be one value only".to_owned()),
+            _ => return Err("only one value is allowed".to_owned()),
         },
     })
 }

@@ -81,11 +81,11 @@ impl Decision {
             write!(f, "{before} statement {number}{} ", Sid(one))?;
             match &one.mismatch {
                 None => f.write_str("applies")?,
-                Some(Mismatch::Principal) => f.write_str("is for other principals")?,
-                Some(Mismatch::Action) => f.write_str("is for other actions")?,
-                Some(Mismatch::Resource) => f.write_str("is for other resources")?,
+                Some(Mismatch::Principal) => f.write_str("does not match the principal")?,
+                Some(Mismatch::Action) => f.write_str("does not match the action")?,
+                Some(Mismatch::Resource) => f.write_str("does not match the resource")?,
                 Some(Mismatch::Condition { operator, key }) => {
-                    write!(f, "has a condition that does not hold: {operator} on {key}")?;
+                    write!(f, "has a condition that is not met: {operator} on {key}")?;
                 }
             }
         }

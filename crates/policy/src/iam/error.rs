@@ -6,7 +6,7 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PolicyError {
     /// It is not JSON, or does not have the structure of a policy.
-    #[error("the policy is no policy document: {0}")]
+    #[error("malformed policy document: {0}")]
     Document(String),
     /// A statement breaks a rule of the language.
     #[error("statement {number} of the policy: {reason}")]

@@ -89,10 +89,12 @@ impl Policy {
                 reason: reason.to_owned(),
             };
             if statement.principals.is_some() {
-                return Err(refused("a policy of an identity names no principal"));
+                return Err(refused(
+                    "an identity-based policy must not specify a principal",
+                ));
             }
             if statement.resources.is_none() {
-                return Err(refused("it has neither Resource nor NotResource"));
+                return Err(refused("neither Resource nor NotResource is specified"));
             }
             // All but nobody.
             statement.principals = Some(Listed::AllBut(Principals::default()));

@@ -21,7 +21,7 @@ pub(super) fn parse(text: &str) -> Result<Policy, PolicyError> {
     let document = |reason: &str| PolicyError::Document(reason.to_owned());
     let json = tree(text, IAM_POLICY_DEPTH_MAX).map_err(PolicyError::Document)?;
     let Json::Object(elements) = json else {
-        return Err(document("it is not an object"));
+        return Err(document("expected a JSON object"));
     };
     let mut id = None;
     let mut variables = false;
@@ -37,12 +37,12 @@ pub(super) fn parse(text: &str) -> Result<Policy, PolicyError> {
             ("Statement", Json::List(list)) => statements = Some(list),
             ("Statement", one @ Json::Object(_)) => statements = Some(vec![one]),
             ("Statement", _) => return Err(document("Statement must be an object or an array")),
-            (other, _) => return Err(document(&format!("\"{other}\" is no element of a policy"))),
+            (other, _) => return Err(document(&format!("unknown policy element \"{other}\""))),
         }
     }
     let statements = statements
         .filter(|list| !list.is_empty())
-        .ok_or_else(|| document("it has no statements"))?;
+        .ok_or_else(|| document("Statement is missing or empty"))?;
     let statements = (1..)
         .zip(&statements)
         .map(|(number, json)| {
@@ -65,7 +65,7 @@ struct Parts {
 
 fn statement(json: &Json, variables: bool) -> Result<Statement, String> {
     let Json::Object(elements) = json else {
-        return Err("it is not an object".to_owned());
+        return Err("expected a JSON object".to_owned());
     };
     let mut parts = Parts::default();
     for (name, value) in elements {
@@ -73,9 +73,11 @@ fn statement(json: &Json, variables: bool) -> Result<Statement, String> {
     }
     Ok(Statement {
         sid: parts.sid,
-        denies: parts.denies.ok_or("it has no Effect")?,
+        denies: parts.denies.ok_or("Effect is missing")?,
         principals: parts.principals,
-        actions: parts.actions.ok_or("it has neither Action nor NotAction")?,
+        actions: parts
+            .actions
+            .ok_or("neither Action nor NotAction is specified")?,
         resources: parts.resources,
         conditions: parts.conditions,
     })
@@ -141,7 +143,7 @@ impl Parts {
                 )?;
             }
             ("Condition", value) => self.conditions = conditions(value, variables)?,
-            (other, _) => return Err(format!("\"{other}\" is no element of a statement")),
+            (other, _) => return Err(format!("unknown statement element \"{other}\"")),
         }
         Ok(())
     }
@@ -151,7 +153,9 @@ impl Parts {
 /// may be there.
 fn once<T>(part: &mut Option<T>, name: &str, value: T) -> Result<(), String> {
     if part.is_some() {
-        return Err(format!("{name} can't be beside its opposite"));
+        return Err(format!(
+            "{name} conflicts with an earlier element: use an element or its Not form, not both"
+        ));
     }
     *part = Some(value);
     Ok(())
@@ -163,7 +167,7 @@ fn patterns(name: &str, value: &Json, syntax: Syntax) -> Result<Vec<Pattern>, St
         _ => Err(format!("{name} must be a string, or an array of strings")),
     };
     match value {
-        Json::List(list) if list.is_empty() => Err(format!("{name} is an empty array")),
+        Json::List(list) if list.is_empty() => Err(format!("{name} must not be an empty array")),
         Json::List(list) => list.iter().map(one).collect(),
         single => Ok(vec![one(single)?]),
     }
@@ -176,7 +180,9 @@ fn conditions(value: &Json, variables: bool) -> Result<Vec<Condition>, String> {
     let mut conditions = Vec::new();
     for (operator, keys) in operators {
         let Json::Object(keys) = keys else {
-            return Err(format!("{operator} must have an object of keys and values"));
+            return Err(format!(
+                "{operator} must be an object of condition keys and values"
+            ));
         };
         for (key, values) in keys {
             conditions.push(Condition::parse(operator, key, values, variables)?);

@@ -52,7 +52,9 @@ impl Pattern {
                 && let Some(inside) = rest.strip_prefix("${")
             {
                 let Some((variable, after)) = inside.split_once('}') else {
-                    return Err(format!("a variable of \"{text}\" has no end"));
+                    return Err(format!(
+                        "a policy variable in \"{text}\" has no closing brace"
+                    ));
                 };
                 pieces.push(piece(variable, text)?);
                 rest = after;
@@ -229,7 +231,7 @@ fn piece(variable: &str, text: &str) -> Result<Piece, String> {
                 .and_then(|rest| rest.strip_suffix('\''));
             let Some(default) = quoted else {
                 return Err(format!(
-                    "the default of a variable of \"{text}\" is not in quotes"
+                    "the default value of a policy variable in \"{text}\" must be in single quotes"
                 ));
             };
             (key, Some(default.to_owned()))
@@ -237,7 +239,7 @@ fn piece(variable: &str, text: &str) -> Result<Piece, String> {
     };
     let key = key.trim().to_lowercase();
     if key.is_empty() {
-        return Err(format!("a variable of \"{text}\" has no name"));
+        return Err(format!("a policy variable in \"{text}\" has no name"));
     }
     Ok(Piece::Variable { key, default })
 }

@@ -29,7 +29,7 @@ impl Principals {
                 }
             }
             _ => {
-                return Err("Principal must be \"*\" or an object of AWS, Service, Federated or CanonicalUser".to_owned());
+                return Err("Principal must be \"*\" or an object with the keys AWS, Service, Federated or CanonicalUser".to_owned());
             }
         }
         Ok(principals)
@@ -41,7 +41,7 @@ impl Principals {
             ("Service", "*") => self.any_service = true,
             (_, name) if name.is_empty() || name.contains('*') => {
                 return Err(format!(
-                    "the principal \"{name}\" can't be: only \"*\" by itself stands for many"
+                    "invalid principal \"{name}\": a wildcard is allowed only as the whole value \"*\""
                 ));
             }
             ("AWS", name) => match account(name) {
@@ -51,7 +51,7 @@ impl Principals {
             ("CanonicalUser", name) => self.names.push(name.to_owned()),
             ("Service", name) => self.services.push(name.to_owned()),
             ("Federated", name) => self.federated.push(name.to_owned()),
-            (other, _) => return Err(format!("there are no principals of the kind \"{other}\"")),
+            (other, _) => return Err(format!("unknown principal type \"{other}\"")),
         }
         Ok(())
     }
@@ -77,11 +77,11 @@ impl Principals {
 fn names<'j>(kind: &str, listed: &'j Json) -> Result<Vec<&'j str>, String> {
     let text = |json: &'j Json| match json {
         Json::Text(text) => Ok(text.as_str()),
-        _ => Err(format!("principals of the kind \"{kind}\" must be strings")),
+        _ => Err(format!("principals of type \"{kind}\" must be strings")),
     };
     match listed {
         Json::List(list) if !list.is_empty() => list.iter().map(text).collect(),
-        Json::List(_) => Err(format!("no principals of the kind \"{kind}\" are listed")),
+        Json::List(_) => Err(format!("the list of \"{kind}\" principals is empty")),
         one => Ok(vec![text(one)?]),
     }
 }

@@ -193,8 +193,8 @@ fn what_denies_wins_and_the_reasons_are_told() {
     );
     assert_eq!(
         told(json!({"context": secure})),
-        "no statement applies: statement 1 (senders) is for other principals; statement 2 is for other actions; \
-         statement 3 (plain) has a condition that does not hold: Bool on aws:securetransport"
+        "no statement applies: statement 1 (senders) does not match the principal; statement 2 does not match the action; \
+         statement 3 (plain) has a condition that is not met: Bool on aws:securetransport"
     );
     assert_eq!(
         told(json!({"action": "sqs:GetQueueUrl", "context": {"aws:SecureTransport": "true"}})),

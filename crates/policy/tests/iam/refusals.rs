@@ -15,9 +15,9 @@ fn refused(text: &str) -> String {
 #[test]
 fn documents() {
     let cases = [
-        ("[]", "it is not an object"),
-        ("{}", "it has no statements"),
-        (r#"{"Statement": []}"#, "it has no statements"),
+        ("[]", "expected a JSON object"),
+        ("{}", "Statement is missing or empty"),
+        (r#"{"Statement": []}"#, "Statement is missing or empty"),
         (
             r#"{"Statement": "x"}"#,
             "Statement must be an object or an array",
@@ -27,17 +27,17 @@ fn documents() {
             "Version must be 2012-10-17 or 2008-10-17",
         ),
         (r#"{"Id": 5}"#, "Id must be a string"),
-        (r#"{"Rules": []}"#, "\"Rules\" is no element of a policy"),
-        (r#"{"Id": "a", "Id": "b"}"#, "\"Id\" is there twice"),
+        (r#"{"Rules": []}"#, "unknown policy element \"Rules\""),
+        (r#"{"Id": "a", "Id": "b"}"#, "duplicate key \"Id\""),
     ];
     for (text, reason) in cases {
         assert_eq!(
             refused(text),
-            format!("the policy is no policy document: {reason}")
+            format!("malformed policy document: {reason}")
         );
     }
     assert!(refused("{").contains("Unexpected end-of-input"));
-    assert!(refused(&"[".repeat(10_000)).contains("nested deeper"));
+    assert!(refused(&"[".repeat(10_000)).contains("nested too deeply"));
     let long = format!("{{\"Id\": \"{}\"}}", "x".repeat(30 * 1_024));
     assert_eq!(Policy::parse(&long), Err(PolicyError::TooLarge(30 * 1_024)));
 }
@@ -53,21 +53,24 @@ fn statements() {
         (with("Sid", json!(1)), "Sid must be a string"),
         (
             with("Extra", json!(1)),
-            "\"Extra\" is no element of a statement",
+            "unknown statement element \"Extra\"",
         ),
         (
             json!({"NotAction": "x", "Action": "y"}),
-            "can't be beside its opposite",
+            "use an element or its Not form, not both",
         ),
         (
             json!({"NotPrincipal": "*", "Principal": "*"}),
-            "can't be beside its opposite",
+            "use an element or its Not form, not both",
         ),
         (
             json!({"NotResource": "*", "Resource": "*"}),
-            "can't be beside its opposite",
+            "use an element or its Not form, not both",
         ),
-        (with("Action", json!([])), "Action is an empty array"),
+        (
+            with("Action", json!([])),
+            "Action must not be an empty array",
+        ),
         (
             with("Action", json!("")),
             "Action must be a string, or an array of strings",
@@ -78,7 +81,7 @@ fn statements() {
         ),
         (
             with("Resource", json!("${x")),
-            "a variable of \"${x\" has no end",
+            "a policy variable in \"${x\" has no closing brace",
         ),
         (
             with("Principal", json!("444455556666")),
@@ -87,56 +90,56 @@ fn statements() {
         (with("Principal", json!({})), "Principal must be"),
         (
             with("Principal", json!({"AWS": []})),
-            "no principals of the kind \"AWS\" are listed",
+            "the list of \"AWS\" principals is empty",
         ),
         (
             with("Principal", json!({"AWS": [1]})),
-            "principals of the kind \"AWS\" must be strings",
+            "principals of type \"AWS\" must be strings",
         ),
         (
             with("Principal", json!({"AWS": "arn:aws:iam::*:root"})),
-            "only \"*\" by itself stands for many",
+            "a wildcard is allowed only as the whole value",
         ),
         (
             with("Principal", json!({"User": "x"})),
-            "there are no principals of the kind \"User\"",
+            "unknown principal type \"User\"",
         ),
         (with("Condition", json!([])), "Condition must be an object"),
         (
             with("Condition", json!({"Bool": 1})),
-            "Bool must have an object of keys and values",
+            "Bool must be an object of condition keys and values",
         ),
         (
             with("Condition", json!({"Equals": {"a": "b"}})),
-            "there is no operator \"Equals\"",
+            "unknown condition operator \"Equals\"",
         ),
         (
             with("Condition", json!({"NullIfExists": {"a": "true"}})),
-            "there is no operator \"NullIfExists\"",
+            "unknown condition operator \"NullIfExists\"",
         ),
         (
             with("Condition", json!({"ForAnyValue:Null": {"a": "true"}})),
-            "there is no operator \"ForAnyValue:Null\"",
+            "unknown condition operator \"ForAnyValue:Null\"",
         ),
         (
             with("Condition", json!({"ForSomeValue:Bool": {"a": "b"}})),
-            "there is no \"ForSomeValue\" before an operator",
+            "unknown condition operator prefix \"ForSomeValue\"",
         ),
         (
             with("Condition", json!({"Bool": {"a": [{}]}})),
-            "Bool on a must have a string, or an array of strings",
+            "the value of Bool for a must be a string or an array of strings",
         ),
         (
             with("Condition", json!({"Bool": {"a": "yes"}})),
-            "Bool on a: \"yes\" is no true or false",
+            "Bool on a: \"yes\" is not a valid boolean",
         ),
         (
             with("Condition", json!({"NumericEquals": {"a": "five"}})),
-            "\"five\" is no number",
+            "\"five\" is not a valid number",
         ),
         (
             with("Condition", json!({"DateEquals": {"a": "soon"}})),
-            "\"soon\" is no date",
+            "\"soon\" is not a valid date",
         ),
         (
             with("Condition", json!({"IpAddress": {"a": "10.0.0.0/99"}})),
@@ -144,7 +147,7 @@ fn statements() {
         ),
         (
             with("Condition", json!({"Null": {"a": ["true", "false"]}})),
-            "there can be one value only",
+            "only one value is allowed",
         ),
     ];
     for (statement, reason) in cases {
@@ -157,6 +160,6 @@ fn statements() {
     let second = r#"{"Statement": [{"Effect": "Allow", "Principal": "*", "Action": "*"}, {"Effect": "Allow", "Principal": "*"}]}"#;
     assert_eq!(
         refused(second),
-        "statement 2 of the policy: it has neither Action nor NotAction"
+        "statement 2 of the policy: neither Action nor NotAction is specified"
     );
 }

@@ -52,7 +52,7 @@ impl<'a> Builder<'a> {
             Token::True => Ok(Json::Bool(true)),
             Token::False => Ok(Json::Bool(false)),
             Token::ObjectStart | Token::ArrayStart if self.depth_left == 0 => {
-                Err("it is nested deeper than a policy can be".to_owned())
+                Err("the JSON is nested too deeply".to_owned())
             }
             Token::ObjectStart => self.object(),
             Token::ArrayStart => self.list(),
@@ -65,7 +65,7 @@ impl<'a> Builder<'a> {
         let mut entries: Vec<(String, Json)> = Vec::new();
         while let Token::Field(name) = self.next()? {
             if entries.iter().any(|(known, _)| *known == name) {
-                return Err(format!("\"{name}\" is there twice"));
+                return Err(format!("duplicate key \"{name}\""));
             }
             let token = self.next()?;
             entries.push((name.into_owned(), self.value(token)?));

@@ -87,7 +87,7 @@ fn reference<'a>(
         Ok(ConsumerReference::Arn(consumer))
     } else {
         Err(KinesisError::invalid_argument(
-            "ConsumerARN, StreamARN and ConsumerName should name the same consumer.",
+            "ConsumerARN, StreamARN and ConsumerName must refer to the same consumer.",
         ))
     }
 }

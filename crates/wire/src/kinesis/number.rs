@@ -12,7 +12,7 @@ use crate::protocol::member::Absent;
 
 /// The text is not a number of the wanted kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("not a number of that kind")]
+#[error("invalid shard ID, hash key or sequence number")]
 pub struct NotANumber;
 
 /// What a sequence number begins with. AWS's do, too.

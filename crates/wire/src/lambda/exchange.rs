@@ -68,7 +68,7 @@ pub struct Given {
 
 /// What comes is no such message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("what came is no message between a supervisor and a node")]
+#[error("malformed message between a function supervisor and a node")]
 pub struct NoMessage;
 
 /// Writes a message behind its length.

@@ -115,7 +115,7 @@ impl StoredNotification {
 
 /// A payload is not a stored message: it was damaged, or a newer version wrote it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a stored message: {0}")]
+#[error("failed to decode a stored message: {0}")]
 pub struct NotAStoredMessage(#[from] prost::DecodeError);
 
 impl StoredMessage {

@@ -48,7 +48,7 @@ pub(super) fn write<T: Serialize>(value: &T, out: impl io::Write) -> Result<(), 
 
 /// The shape is none that the protocol can carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the shape cannot be encoded")]
+#[error("failed to encode the value as CBOR")]
 pub(crate) struct CannotEncode;
 
 /// Writes a time.

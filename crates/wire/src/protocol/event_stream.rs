@@ -26,7 +26,7 @@ const STRING: u8 = 7;
 
 /// A name, a value, the headers or the payload is longer than a frame can hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("too long for a frame of an event stream")]
+#[error("the data exceeds the maximum size of an event stream frame")]
 pub struct FrameTooLong;
 
 /// A frame with headers that are strings, in their order.

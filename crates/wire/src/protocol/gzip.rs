@@ -14,7 +14,7 @@ pub(crate) fn unpack(body: &[u8], bytes_max: usize) -> Result<Bytes, AwsError> {
     let mut decoder = GzDecoder::new(body).take(bytes_max as u64 + 1);
     if decoder.read_to_end(&mut unpacked).is_err() {
         return Err(AwsError::serialization(
-            "The body is not what its Content-Encoding says.",
+            "The request body does not match its Content-Encoding.",
         ));
     }
     if unpacked.len() > bytes_max {

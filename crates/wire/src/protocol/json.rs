@@ -324,7 +324,9 @@ impl<'de, T: Member<'de>> Visitor<'de> for ListVisitor<T> {
         let mut list = Vec::new();
         while let Some(element) = T::read(&mut seq)? {
             if list.len() == self.elements_max {
-                return Err(A::Error::custom("A list of the request is too long."));
+                return Err(A::Error::custom(
+                    "A list in the request has too many items.",
+                ));
             }
             list.extend(element);
         }
@@ -390,7 +392,9 @@ impl<'de, T: Member<'de>> Visitor<'de> for MapVisitor<T> {
         while let Some(key) = entries.next_key::<String>()? {
             if let Some(value) = T::read_value(&mut entries)? {
                 if map.len() == MAP_ENTRIES_MAX {
-                    return Err(A::Error::custom("A map of the request is too long."));
+                    return Err(A::Error::custom(
+                        "A map in the request has too many entries.",
+                    ));
                 }
                 map.insert(key, value);
             }

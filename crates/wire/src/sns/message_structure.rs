@@ -103,7 +103,7 @@ impl<'de> Deserialize<'de> for Texts {
                 Ok(Texts(texts))
             }
             fn visit_unit<E: Error>(self) -> Result<Texts, E> {
-                Err(E::custom("null is no object"))
+                Err(E::custom("expected a JSON object, found null"))
             }
         }
         d.deserialize_map(V)

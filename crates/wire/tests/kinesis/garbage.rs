@@ -101,7 +101,7 @@ fn lists_and_maps_are_bounded() {
     };
     assert!(records(1_024).is_ok());
     let error = records(1_025).unwrap_err();
-    assert_eq!(error.message, "A list of the request is too long.");
+    assert_eq!(error.message, "A list in the request has too many items.");
 }
 
 fn any_action() -> impl Strategy<Value = &'static str> {

@@ -480,7 +480,7 @@ fn consumers() {
         check(action, json!({}), &neither);
         check(action, json!({"ConsumerName": "c"}), &neither);
         let conflict =
-            invalid("ConsumerARN, StreamARN and ConsumerName should name the same consumer.");
+            invalid("ConsumerARN, StreamARN and ConsumerName must refer to the same consumer.");
         check(
             action,
             json!({"ConsumerName": "d", "ConsumerARN": consumer}),

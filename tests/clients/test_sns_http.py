@@ -378,7 +378,7 @@ def test_addresses_that_are_not_public_are_refused(broker, sns, topic):
 
         def is_told(shown=shown):
             lines = [line for node in broker.nodes for line in node.log_text().splitlines()]
-            return [line for line in lines if f"is at {shown}, " in line and "an operator can allow it" in line]
+            return [line for line in lines if f"resolves to {shown}, " in line and "an operator can allow it" in line]
 
         eventually(is_told, timeout_s=30)
 
@@ -399,7 +399,7 @@ def test_the_loopback_is_the_operators_to_close_and_to_open(endpoint_there):
         sns = sns_client(node.endpoint)
         topic = sns.create_topic(Name="t")["TopicArn"]
         sns.subscribe(TopicArn=topic, Protocol="http", Endpoint=endpoint_there.url)
-        eventually(lambda: "is at 127.0.0.1, this machine" in node.log_text(), timeout_s=30)
+        eventually(lambda: "resolves to 127.0.0.1, a loopback address" in node.log_text(), timeout_s=30)
         assert endpoint_there.nothing_came()
     opened = "\n[delivery]\nallow_loopback = false\nallow = [\"127.0.0.0/8\"]\n"
     with Cluster(1, extra_config=opened) as cluster:

@@ -83,7 +83,7 @@ impl Couriers {
         }
         let sending = self.send(message, standing);
         let sent = tokio::time::timeout(REQUESTS_TIME_MAX, sending).await;
-        sent.unwrap_or_else(|_| Report::retry(None, "the delivery took too long"))
+        sent.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"))
     }
 
     async fn send(&self, message: &Outbound, standing: Standing) -> Report {
@@ -93,13 +93,13 @@ impl Couriers {
             Outbound::Mail(_) => missing("mail server"),
             Outbound::Sms(text) => match &self.sms {
                 Some(gateway) => gateway.send(&self.client, text, standing).await,
-                None => missing("gateway for text messages"),
+                None => missing("SMS gateway"),
             },
             Outbound::Push(push) => self.push.send(push, standing).await,
             Outbound::Lambda(invocation) => self.functions.send(invocation, standing).await,
             Outbound::Firehose { arn, data } => match &self.streams {
                 Some(streams) => streams.put(arn, data.clone()).await,
-                None => Report::not_tried("delivery streams are not there yet"),
+                None => Report::not_tried("Firehose is not available on this node yet"),
             },
         }
     }
@@ -211,10 +211,7 @@ mod tests {
         };
         for (message, told) in [
             (invocation(), NO_FUNCTION_HERE),
-            (
-                Outbound::Sms(text),
-                "no gateway for text messages is configured",
-            ),
+            (Outbound::Sms(text), "no SMS gateway is configured"),
             (
                 Outbound::Mail(Mail::json("a@b.c", None, None, "{}")),
                 "no mail server is configured",

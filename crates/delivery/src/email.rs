@@ -56,7 +56,7 @@ pub struct MailSettings {
 #[derive(Debug, Error)]
 pub enum MailSettingsError {
     /// `from` is not an address.
-    #[error("{from} is no mail address: {error}")]
+    #[error("{from} is not a valid email address: {error}")]
     From {
         /// The setting.
         from: String,
@@ -64,7 +64,7 @@ pub enum MailSettingsError {
         error: AddressError,
     },
     /// The server's name or a certificate cannot be used.
-    #[error("TLS with the mail server cannot be set up: {0}")]
+    #[error("failed to configure TLS for the mail server: {0}")]
     Tls(lettre::transport::smtp::Error),
 }
 
@@ -197,7 +197,7 @@ impl Mailer {
         let to: Address = match mail.to.parse() {
             Ok(to) => to,
             Err(error) => {
-                let why = format!("{} is no mail address: {error}", mail.to);
+                let why = format!("{} is not a valid email address: {error}", mail.to);
                 return Report::never(None, why);
             }
         };

@@ -13,7 +13,7 @@ use crate::report::Report;
 use crate::sockets::Standing;
 
 /// Why nothing runs.
-pub const NO_FUNCTION_HERE: &str = "there is no such function here, and no endpoint for functions is configured: run it by `levada functions run`, or set [delivery.lambda]";
+pub const NO_FUNCTION_HERE: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
 
 /// The functions of this cluster.
 pub trait FunctionHost: fmt::Debug + Send + Sync {

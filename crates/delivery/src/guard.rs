@@ -42,7 +42,7 @@ pub enum Allowed {
 
 /// A text that is neither a network nor a host.
 #[derive(Debug, Error, PartialEq, Eq)]
-#[error("`{0}` is neither an address, a network such as 10.0.0.0/8, nor a host's name")]
+#[error("`{0}` is not an IP address, a CIDR range such as 10.0.0.0/8, or a host name")]
 pub struct NotAllowed(String);
 
 impl FromStr for Allowed {
@@ -85,7 +85,7 @@ pub enum Origin {
 #[derive(Debug, Error)]
 pub enum NoAddress {
     /// The name cannot be looked up now.
-    #[error("{host} cannot be looked up: {error}")]
+    #[error("failed to resolve {host}: {error}")]
     Unresolved {
         /// The name.
         host: String,
@@ -93,10 +93,12 @@ pub enum NoAddress {
         error: io::Error,
     },
     /// The name has no address.
-    #[error("{0} has no address")]
+    #[error("{0} does not resolve to any IP address")]
     Empty(String),
     /// No address of it is allowed.
-    #[error("{host} is at {address}, {why}: an operator can allow it")]
+    #[error(
+        "delivery blocked: {host} resolves to {address}, {why}; an operator can allow it in delivery.allow, unless it is a port of the cluster itself"
+    )]
     Refused {
         /// The name.
         host: String,
@@ -261,15 +263,15 @@ fn special(ip: IpAddr) -> Option<&'static str> {
 fn special_v4(ip: Ipv4Addr) -> Option<&'static str> {
     let what = match ip.octets() {
         [0, ..] => "an unspecified address",
-        [127, ..] => "this machine",
-        [10, ..] | [172, 16..=31, ..] | [192, 168, ..] => "a private network",
+        [127, ..] => "a loopback address",
+        [10, ..] | [172, 16..=31, ..] | [192, 168, ..] => "a private network address",
         // Contains a cloud's metadata service, 100.100.100.200.
-        [100, 64..=127, ..] => "a carrier's private network",
-        [169, 254, ..] => "a link-local address, as metadata services have",
+        [100, 64..=127, ..] => "a carrier-grade NAT address",
+        [169, 254, ..] => "a link-local address, as used by cloud metadata services",
         // Contains another cloud's metadata service, 192.0.0.192.
-        [192, 0, 0, _] => "a network for protocols",
-        [168, 63, 129, 16] => "a cloud's metadata service",
-        [198, 18..=19, ..] => "a network for benchmarks",
+        [192, 0, 0, _] => "an address reserved for IETF protocols",
+        [168, 63, 129, 16] => "a cloud metadata service address",
+        [198, 18..=19, ..] => "an address reserved for benchmarking",
         [224..=239, ..] => "a multicast address",
         [240..=255, ..] => "a reserved address",
         _ => return None,
@@ -281,13 +283,13 @@ fn special_v6(ip: Ipv6Addr) -> Option<&'static str> {
     let first = ip.segments()[0];
     let what = match first {
         _ if ip.is_unspecified() => "an unspecified address",
-        _ if ip.is_loopback() => "this machine",
-        _ if first & 0xfe00 == 0xfc00 => "a private network",
+        _ if ip.is_loopback() => "a loopback address",
+        _ if first & 0xfe00 == 0xfc00 => "a private network address",
         _ if first & 0xffc0 == 0xfe80 => "a link-local address",
-        _ if first & 0xffc0 == 0xfec0 => "a private network",
+        _ if first & 0xffc0 == 0xfec0 => "a private network address",
         _ if first & 0xff00 == 0xff00 => "a multicast address",
         // 2001::/23 is for protocols; Teredo, 2001::/32, is part of it and contains IPv4 addresses.
-        0x2001 if ip.segments()[1] < 0x200 => "a network for protocols",
+        0x2001 if ip.segments()[1] < 0x200 => "an address reserved for IETF protocols",
         _ => return None,
     };
     Some(what)

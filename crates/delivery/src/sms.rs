@@ -49,19 +49,21 @@ pub struct SmsSettings {
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum SmsSettingsError {
     /// The URL is invalid.
-    #[error("the URL of the SMS gateway is no URL of http or https")]
+    #[error("the SMS gateway URL is not a valid http:// or https:// URL")]
     Url,
     /// The method is invalid.
-    #[error("{0} is no method of HTTP")]
+    #[error("{0} is not a valid HTTP method")]
     Method(String),
     /// A header is invalid.
-    #[error("{0} cannot be a header, or its value cannot be sent")]
+    #[error("the HTTP header {0} has an invalid name or value")]
     Header(String),
     /// `success` is not a regular expression.
-    #[error("success is not a regular expression: {0}")]
+    #[error("the SMS gateway's `success` setting is not a valid regular expression: {0}")]
     Success(String),
     /// The template lacks `{to}` or `{message}`.
-    #[error("neither the URL nor the body of the SMS gateway has {{to}} and {{message}}")]
+    #[error(
+        "the placeholders {{to}} and {{message}} must each appear in the SMS gateway's URL or body"
+    )]
     Incomplete,
 }
 
@@ -201,7 +203,7 @@ impl SmsGateway {
         if message.message.chars().count() > SMS_LEN_MAX {
             return Report::never(
                 None,
-                format_args!("a text message has at most {SMS_LEN_MAX} characters"),
+                format_args!("the SMS message exceeds {SMS_LEN_MAX} characters"),
             );
         }
         let value = |name: &str| match name {
@@ -210,7 +212,10 @@ impl SmsGateway {
             _ => message.sender.clone().unwrap_or_default(),
         };
         let Ok(endpoint) = Endpoint::parse(&fill_url(&self.url, &value)) else {
-            return Report::never(None, "the URL of the SMS gateway is none with this number");
+            return Report::never(
+                None,
+                "the SMS gateway URL is invalid after substituting its placeholders",
+            );
         };
         let (body, content_type) = self.filled_body(&value);
         let mut headers = self.headers.clone();

@@ -25,7 +25,7 @@ pub enum Standing {
 
 /// No socket became free in time.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-#[error("no socket became free: too many deliveries are under way")]
+#[error("timed out waiting for a free socket: too many deliveries are in flight")]
 pub struct NoSocket;
 
 /// The limits.

@@ -33,7 +33,7 @@ use crate::throttle::Throttle;
 
 /// A request to the delivery queue failed, for example because it has no leader now.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("the delivery queue: {0}")]
+#[error("delivery queue error: {0}")]
 pub struct InboxError(pub String);
 
 /// A message that was claimed.
@@ -218,7 +218,7 @@ impl<I: Inbox, C: Courier<Message = I::Message>> levada_pipeline::Worker<()> for
     }
 
     async fn report(&mut self, (): &(), error: InboxError) -> Result<(), InboxError> {
-        debug!(%error, "failed to claim messages");
+        debug!(%error, "failed to receive messages from the delivery queue");
         Ok(())
     }
 }
@@ -262,7 +262,7 @@ impl<I: Inbox, C: Courier<Message = I::Message>> Worker<I, C> {
     fn note(&mut self, ended: Result<Ended, JoinError>) {
         // An attempt that panicked has reported nothing; its claim ends by itself.
         let ended = ended.unwrap_or_else(|error| {
-            warn!(%error, "an attempt to deliver a message did not end");
+            warn!(%error, "a delivery task panicked or was cancelled; the message will be retried");
             Ended {
                 verdict: Verdict::Retry,
                 wait: None,
@@ -328,14 +328,14 @@ where
         };
         let Some(report) = report else {
             let next = self.schedule.after_leaving(handover.is_open());
-            self.settle(next, &Report::not_tried("the node stops"))
+            self.settle(next, &Report::not_tried("the node is shutting down"))
                 .await;
             return Ended {
                 verdict: Verdict::NotTried,
                 wait: None,
             };
         };
-        let report = report.unwrap_or_else(|_| Report::retry(None, "the delivery took too long"));
+        let report = report.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"));
         let report = handover.judge(report);
         let behind = Behind {
             attempts: self.claimed.attempt,
@@ -357,7 +357,7 @@ where
         loop {
             tokio::time::sleep(CLAIM_RENEWED_EVERY).await;
             if let Err(error) = self.inbox.renew(&self.claimed.claim).await {
-                debug!(%error, "the claim of a message that is under way cannot be renewed");
+                debug!(%error, "failed to extend the visibility timeout of an in-flight delivery");
             }
         }
     }
@@ -374,7 +374,7 @@ where
                 Next::GiveUp(why) => self.inbox.give_up(claim, why, report).await,
             };
             let Err(error) = told else { return };
-            debug!(%error, "the delivery queue cannot be told what became of a message");
+            debug!(%error, "failed to record a delivery result in the delivery queue");
             tokio::select! {
                 () = tokio::time::sleep(pause) => pause *= 2,
                 () = self.abandon.cancelled() => return,

@@ -28,6 +28,6 @@ pub struct Unreadable(&'static str);
 
 impl From<ebml::Malformed> for Unreadable {
     fn from(_: ebml::Malformed) -> Self {
-        Self("an element of the stream is damaged")
+        Self("the stream contains a malformed Matroska element")
     }
 }

@@ -20,13 +20,13 @@ use crate::matroska::Unreadable;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unplayable {
     /// Neither pictures nor sound are in a format that is known here.
-    #[error("there is no track of H.264, H.265 or AAC, but of: {0}")]
+    #[error("the stream has no H.264, H.265 or AAC track; found: {0}")]
     Codec(String),
     /// The header has nothing for the decoder.
     #[error("track {0} has no codec private data")]
     NoCodecPrivate(u64),
     /// What the header has for the decoder is something else.
-    #[error("the codec private data of track {0} is not what its codec wants")]
+    #[error("the codec private data of track {0} is invalid for its codec")]
     CodecPrivate(u64),
     /// The fragment is damaged.
     #[error(transparent)]

@@ -37,13 +37,13 @@ pub enum Roots {
 #[derive(Debug, Error)]
 pub enum TlsSettingsError {
     /// A root certificate is invalid.
-    #[error("a certificate to trust by is none: {0}")]
+    #[error("invalid CA certificate: {0}")]
     BadRoot(rustls::Error),
     /// The certificate and the key do not belong together, or are of an unknown kind.
-    #[error("the certificate and the key cannot be used: {0}")]
+    #[error("invalid client certificate or private key: {0}")]
     BadIdentity(rustls::Error),
     /// No TLS version is available. It can't happen with the versions that are compiled in.
-    #[error("TLS cannot be set up: {0}")]
+    #[error("failed to configure TLS: {0}")]
     Unusable(rustls::Error),
 }
 
@@ -54,7 +54,7 @@ pub enum ConnectError {
     #[error(transparent)]
     NoAddress(#[from] NoAddress),
     /// The host's name can't be in a certificate.
-    #[error("{host} cannot be a name in a certificate: {error}")]
+    #[error("{host} is not a valid TLS server name: {error}")]
     BadName {
         /// The name.
         host: String,
@@ -72,7 +72,7 @@ pub enum ConnectError {
         error: io::Error,
     },
     /// TLS failed, as with a certificate that is not trusted.
-    #[error("no TLS with {host}: {error}")]
+    #[error("TLS handshake with {host} failed: {error}")]
     Tls {
         /// The host.
         host: String,
@@ -80,10 +80,10 @@ pub enum ConnectError {
         error: io::Error,
     },
     /// No server answers at any address in time.
-    #[error("{0} does not answer")]
+    #[error("timed out connecting to {0}")]
     TimedOut(String),
     /// HTTP/2 is needed, and the server does not speak it.
-    #[error("{0} does not speak HTTP/2")]
+    #[error("{0} does not support HTTP/2")]
     NoHttp2(String),
     /// The HTTP handshake failed.
     #[error("{host}: {error}")]
@@ -224,13 +224,13 @@ fn store(roots: &Roots) -> Result<RootCertStore, TlsSettingsError> {
     if platform {
         let found = rustls_native_certs::load_native_certs();
         for error in &found.errors {
-            tracing::warn!(%error, "cannot read some of the platform's certificates");
+            tracing::warn!(%error, "failed to load some of the system's CA certificates");
         }
         // Some of the platform's certificates may be unusable for rustls; the others are used.
         let (taken, _) = store.add_parsable_certificates(found.certs);
         if taken == 0 && given.is_empty() {
             tracing::warn!(
-                "the platform has no certificates to trust by: https endpoints cannot be reached"
+                "no system CA certificates were found; deliveries to HTTPS endpoints will fail"
             );
         }
     }

@@ -8,7 +8,7 @@ use thiserror::Error;
 
 /// A text that is not an HTTP URL.
 #[derive(Debug, Error, PartialEq, Eq)]
-#[error("not a URL of http or https with a host")]
+#[error("expected an http:// or https:// URL with a host")]
 pub struct BadUrl;
 
 /// A URL of `http` or `https`.

@@ -98,7 +98,10 @@ impl Answer {
             let to = to.map_or("nowhere".into(), |to| {
                 String::from_utf8_lossy(to.as_bytes())
             });
-            return Report::never(status, format_args!("redirected to {to}: not followed"));
+            return Report::never(
+                status,
+                format_args!("the endpoint redirected to {to}; redirects are not followed"),
+            );
         }
         if self.status == StatusCode::TOO_MANY_REQUESTS
             || self.status.is_server_error()
@@ -140,7 +143,7 @@ pub enum CallError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     /// The answer took too long.
-    #[error("{host} did not answer within {limit_secs} s")]
+    #[error("{host} did not respond within {limit_secs} s")]
     TimedOut {
         /// The host.
         host: String,
@@ -156,7 +159,7 @@ pub enum CallError {
         error: hyper::Error,
     },
     /// The request has an invalid header or path.
-    #[error("the request cannot be sent: {0}")]
+    #[error("failed to build the HTTP request: {0}")]
     Unsendable(#[from] http::Error),
 }
 

@@ -52,13 +52,13 @@ enum Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Greeting => "with a greeting",
+            Self::Greeting => "to the connection attempt",
             Self::Encryption => "to STARTTLS",
-            Self::Login => "to a name and a password",
-            Self::Sender => "to the sender",
-            Self::Recipient => "to the recipient",
+            Self::Login => "to AUTH",
+            Self::Sender => "to MAIL FROM",
+            Self::Recipient => "to RCPT TO",
             Self::Data => "to DATA",
-            Self::Text => "to the text",
+            Self::Text => "to the message body",
         })
     }
 }
@@ -95,7 +95,7 @@ impl Step {
             return Ok(());
         }
         let code = answer.code();
-        let why = format!("the mail server answered {code} {self}");
+        let why = format!("the mail server responded with {code} {self}");
         Err(Report::retry(Some(code.into()), why))
     }
 }
@@ -158,7 +158,8 @@ impl Server {
         if !from.to_string().is_ascii() || !to.to_string().is_ascii() {
             let server = connection.server_info();
             if !server.supports_feature(Extension::SmtpUtfEight) {
-                let why = "the mail server takes only addresses in ASCII (no SMTPUTF8)";
+                let why =
+                    "the mail server accepts only ASCII addresses (it does not support SMTPUTF8)";
                 return Err(Report::never(None, why));
             }
             options.push(MailParameter::SmtpUtfEight);
@@ -194,7 +195,7 @@ impl Server {
             Ok(done) => done.map_err(|error| step.refused(&error)),
             Err(_) => {
                 let secs = limit.as_secs_f32();
-                let why = format!("the mail server did not answer {step} within {secs} s");
+                let why = format!("the mail server did not respond {step} within {secs} s");
                 Err(Report::retry(None, why))
             }
         }

@@ -102,7 +102,7 @@ impl Post {
     #[boxed]
     pub async fn send(&self, client: &Client, standing: Standing) -> Report {
         let Ok(endpoint) = Endpoint::parse(&self.url) else {
-            return Report::never(None, "the endpoint is no URL");
+            return Report::never(None, "the endpoint is not a valid URL");
         };
         let sent = self.exchange(client, &endpoint, standing).await;
         sent.map_or_else(Report::from, |answer| answer.report())

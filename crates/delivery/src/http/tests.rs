@@ -184,7 +184,7 @@ async fn who_hangs_or_stalls_is_left_and_tried_again() {
             "{path}"
         );
         assert!(
-            report.detail.contains("did not answer within"),
+            report.detail.contains("did not respond within"),
             "{report:?}"
         );
     }
@@ -234,7 +234,9 @@ async fn certificates_are_checked() {
     let refused = send(&client(&[&theirs]), server.tls_url("/")).await;
     assert_eq!(refused.verdict, Verdict::Retry);
     assert!(
-        refused.detail.contains("no TLS with localhost"),
+        refused
+            .detail
+            .contains("TLS handshake with localhost failed"),
         "{refused:?}"
     );
     assert!(server.seen().is_empty());
@@ -259,7 +261,7 @@ async fn the_guard_stands_before_every_connection() {
     ] {
         let report = send(&strict, url).await;
         assert_eq!((report.verdict, report.status), (Verdict::Never, None));
-        assert!(report.detail.contains("this machine"), "{report:?}");
+        assert!(report.detail.contains("a loopback address"), "{report:?}");
     }
     assert_eq!(server.connections(), 0);
 

@@ -69,7 +69,9 @@ impl AccessTokens {
             answer = Some(answered);
         }
         // Both tokens were refused: the credential is not valid any more.
-        answer.ok_or_else(|| Report::retry(None, "no access token"))
+        answer.ok_or_else(|| {
+            Report::retry(None, "failed to get an access token for the push service")
+        })
     }
 
     fn slot(&self, key: [u8; 32]) -> Arc<TokenSlot> {
@@ -111,10 +113,18 @@ impl Grant<'_> {
         let answer = called.map_err(Report::from)?;
         if !answer.status.is_success() {
             let report = answer.report();
-            let detail = format!("no access token: {}", report.detail);
+            let detail = format!(
+                "failed to get an access token for the push service: {}",
+                report.detail
+            );
             return Err(Report::new(report.verdict, report.status, detail).with_wait(report.wait));
         }
-        token(&answer.body).ok_or_else(|| Report::retry(None, "an access token that is none"))
+        token(&answer.body).ok_or_else(|| {
+            Report::retry(
+                None,
+                "the push service returned an invalid access token response",
+            )
+        })
     }
 }
 

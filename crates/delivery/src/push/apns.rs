@@ -114,7 +114,7 @@ impl Apns {
         }
         answer
             .map(|answer| report(&answer))
-            .ok_or_else(|| Report::retry(None, "no token for APNs"))
+            .ok_or_else(|| Report::retry(None, "failed to create an APNs authentication token"))
     }
 }
 
@@ -123,7 +123,7 @@ fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, 
     let bad = |what: &str| Report::never(None, what);
     if !credentials.principal.contains("-----BEGIN") {
         let key = JwtKey::ecdsa(&credentials.credential)
-            .map_err(|_| bad("the PlatformCredential is not a signing key of Apple's (.p8)"))?;
+            .map_err(|_| bad("the PlatformCredential is not an Apple signing key (.p8)"))?;
         let now = client.now().duration_since(UNIX_EPOCH);
         let claims = json!({
             "iss": credentials.team_id,
@@ -131,9 +131,9 @@ fn identity(credentials: &PushCredentials, client: &Client) -> Result<Identity, 
         });
         let token = key
             .sign(&credentials.principal, &claims)
-            .map_err(|_| bad("the signing key does not sign"))?;
+            .map_err(|_| bad("failed to sign the APNs token with the signing key"))?;
         let mut bearer = HeaderValue::from_str(&format!("bearer {token}"))
-            .map_err(|_| bad("the signing key does not sign"))?;
+            .map_err(|_| bad("failed to sign the APNs token with the signing key"))?;
         bearer.set_sensitive(true);
         return Ok(Identity::Token {
             bearer,
@@ -190,8 +190,12 @@ fn headers(message: &PushMessage, document: &Map<String, Value>) -> Result<Heade
         let Some(value) = value else {
             return Ok::<(), Report>(());
         };
-        let value = HeaderValue::from_str(value)
-            .map_err(|_| Report::never(None, format_args!("{name} cannot be sent")))?;
+        let value = HeaderValue::from_str(value).map_err(|_| {
+            Report::never(
+                None,
+                format_args!("invalid value for the APNs header {name}"),
+            )
+        })?;
         headers.insert(HeaderName::from_static(name), value);
         Ok(())
     };

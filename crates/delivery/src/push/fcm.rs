@@ -43,7 +43,7 @@ pub(super) async fn send(
     let account: ServiceAccount = serde_json::from_str(credential).map_err(|_| {
         Report::never(
             None,
-            "the PlatformCredential is not the JSON of a service account; Google ended the interface that took a server's key",
+            "the PlatformCredential must be the JSON key of a service account; FCM no longer supports legacy server keys",
         )
     })?;
     let document = message.text.document(plain_data)?;
@@ -83,7 +83,12 @@ fn grant_form(
     account: &ServiceAccount,
     audience: &str,
 ) -> Result<Vec<(&'static str, String)>, Report> {
-    let bad = || Report::never(None, "the key in the service account cannot sign");
+    let bad = || {
+        Report::never(
+            None,
+            "failed to sign with the service account's private key",
+        )
+    };
     let now = now.duration_since(UNIX_EPOCH);
     let now_secs = now.map_or(0, |since| since.as_secs());
     let claims = json!({

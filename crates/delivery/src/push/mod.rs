@@ -90,7 +90,7 @@ impl PushText {
     /// The platform's document; for a plain text the one that `plain` makes of it.
     fn document(&self, plain: fn(&str) -> Value) -> Result<Map<String, Value>, Report> {
         let bad =
-            |why: &str| Report::never(None, format_args!("the message for the platform {why}"));
+            |why: &str| Report::never(None, format_args!("the push notification payload {why}"));
         let document = match self {
             Self::Plain(text) => plain(text),
             Self::Structured(text) => serde_json::from_str(text).map_err(|_| bad("is not JSON"))?,
@@ -176,7 +176,9 @@ impl Push {
         if text.len() > PUSH_PAYLOAD_BYTES_MAX {
             return Report::never(
                 None,
-                format_args!("a message for a platform has at most {PUSH_PAYLOAD_BYTES_MAX} bytes"),
+                format_args!(
+                    "the push notification payload exceeds {PUSH_PAYLOAD_BYTES_MAX} bytes"
+                ),
             );
         }
         let inner = &*self.0;
@@ -187,7 +189,7 @@ impl Push {
             | "MACOS_SANDBOX" => inner.apns.send(message, standing).await,
             other => Err(Report::never(
                 None,
-                format_args!("the platform {other} is not served"),
+                format_args!("the push platform {other} is not supported"),
             )),
         };
         sent.unwrap_or_else(|report| report)

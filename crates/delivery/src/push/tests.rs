@@ -187,7 +187,7 @@ async fn google_gets_signed_claims_and_messages_in_its_newer_form() {
         (PushText::Structured("{".to_owned()), "is not JSON"),
         (structured(json!([1])), "is not a JSON object"),
         (structured(json!({"fcmV1Message": 1})), "fcmV1Message"),
-        (plain(&"x".repeat(PUSH_PAYLOAD_BYTES_MAX + 1)), "at most"),
+        (plain(&"x".repeat(PUSH_PAYLOAD_BYTES_MAX + 1)), "exceeds"),
     ] {
         let report = send(&push, &with(bad)).await;
         assert_eq!(report.verdict, Verdict::Never);
@@ -219,7 +219,10 @@ async fn a_credential_that_is_refused_is_for_good_and_a_server_that_fails_is_not
         let message = message("ADM", PushCredentials::default(), plain("x"));
         let report = send(&at(&addresses, &[]), &message).await;
         assert_eq!((report.verdict, report.status), (verdict, Some(status)));
-        assert!(report.detail.contains("no access token"), "{report:?}");
+        assert!(
+            report.detail.contains("failed to get an access token"),
+            "{report:?}"
+        );
         assert!(adm.seen().is_empty());
     }
 }

@@ -40,24 +40,24 @@ pub enum SigningError {
     #[error(transparent)]
     File(#[from] FileError),
     /// A key cannot be made.
-    #[error("cannot make a signing key: {0}")]
+    #[error("failed to generate the SNS signing key: {0}")]
     Unmade(String),
     /// The key's file holds something else.
     #[error(
-        "{0} is not an RSA key in PKCS#8 form; remove it, and the certificate beside it, and new ones are made"
+        "{0} is not an RSA key in PKCS#8 format; delete it and its certificate, then restart to generate new ones"
     )]
     NotAKey(String),
     /// The certificate's file holds something else.
-    #[error("{0} is not a certificate; remove it, and a new one is made for the key")]
+    #[error("{0} is not a certificate; delete it, then restart to generate a new one")]
     NotACertificate(String),
     /// The certificate cannot be made.
-    #[error("cannot make the certificate of the signing key: {0}")]
+    #[error("failed to generate the SNS signing certificate: {0}")]
     Uncertified(#[from] rcgen::Error),
 }
 
 /// A string could not be signed, which happens only if the system provides no random bytes.
 #[derive(Debug, Error, PartialEq, Eq)]
-#[error("cannot sign a message")]
+#[error("failed to sign the SNS message")]
 pub struct Unsigned;
 
 /// How a message is signed: a topic's `SignatureVersion`.

@@ -94,7 +94,7 @@ impl Fragment {
 
     /// An element begins.
     pub(super) fn enter(&mut self, head: &Head, size: u64) -> Result<(), SplitError> {
-        let damaged = SplitError::Malformed("an element is larger than what it stands in");
+        let damaged = SplitError::Malformed("an element is larger than its parent element");
         let whole = size.checked_add(head.bytes as u64).ok_or(damaged.clone())?;
         let left = self
             .group
@@ -106,7 +106,9 @@ impl Fragment {
         }
         if head.id == id::BLOCK_GROUP {
             if self.group.is_some() {
-                return Err(SplitError::Malformed("a group of blocks stands in another"));
+                return Err(SplitError::Malformed(
+                    "a BlockGroup is nested in another BlockGroup",
+                ));
             }
             self.group = Some(Group {
                 left: size,
@@ -134,9 +136,11 @@ impl Fragment {
         let ms = u64::try_from(ms)
             .ok()
             .filter(|ms| i64::try_from(*ms).is_ok())
-            .ok_or(SplitError::Malformed("a time is out of range"))?;
+            .ok_or(SplitError::Malformed("a timestamp is out of range"))?;
         if self.lead.is_none() || self.timecode_ms.is_some() {
-            return Err(SplitError::Malformed("a cluster has a second time"));
+            return Err(SplitError::Malformed(
+                "a Cluster element has more than one timestamp",
+            ));
         }
         self.timecode_ms = Some(ms);
         self.scale_ns = scale_ns;
@@ -150,11 +154,13 @@ impl Fragment {
         track: usize,
     ) -> Result<Option<(u64, Bytes)>, SplitError> {
         let timecode_ms = self.timecode_ms.ok_or(SplitError::Malformed(
-            "a cluster has frames before its time",
+            "a Cluster element has frames before its timestamp",
         ))?;
         match &mut self.group {
             Some(Group { frame: Some(_), .. }) => {
-                return Err(SplitError::Malformed("a group has two blocks"));
+                return Err(SplitError::Malformed(
+                    "a BlockGroup contains more than one Block",
+                ));
             }
             Some(group) => group.frame = Some((frame, track)),
             None => self.add(frame, track, None),
@@ -200,7 +206,7 @@ impl Fragment {
         };
         if lead.len() + bytes.len() > bytes_max {
             return Err(SplitError::Malformed(
-                "a cluster has too much before its first frame",
+                "a Cluster element has too much data before its first frame",
             ));
         }
         lead.extend_from_slice(bytes);

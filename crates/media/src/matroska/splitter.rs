@@ -52,7 +52,7 @@ pub enum Piece {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SplitError {
     /// It ended, and more should have come.
-    #[error("the stream ended within a fragment")]
+    #[error("the video stream ended in the middle of a fragment")]
     Truncated,
     /// More than the splitter was made for.
     #[error("a fragment has more than {bytes_max} bytes")]
@@ -64,25 +64,27 @@ pub enum SplitError {
     #[error("a fragment is longer than {} seconds", super::fragment::SPAN_MS_MAX / 1000)]
     TooLong,
     /// Fragments come in the order of their times.
-    #[error("a fragment begins at {timecode_ms} ms, before the one in front of it")]
+    #[error(
+        "fragments are out of order: the fragment at {timecode_ms} ms starts before the previous one"
+    )]
     OutOfOrder {
         /// Where it begins.
         timecode_ms: u64,
     },
     /// Not what a producer may send.
-    #[error("this is not Matroska as it is needed here: {0}")]
+    #[error("invalid or unsupported Matroska (MKV) data: {0}")]
     Malformed(&'static str),
     /// Tags of more than 64 KiB for one fragment.
     #[error("a fragment has too many tags")]
     TooManyTags,
     /// Nobody could play it.
-    #[error("a frame is of track {track}, which the header does not name")]
+    #[error("a frame references track {track}, which is not declared in the Matroska header")]
     UnknownTrack {
         /// Its number.
         track: u64,
     },
     /// More than AWS takes.
-    #[error("there are more than {TRACKS_MAX} tracks")]
+    #[error("the video stream has more than {TRACKS_MAX} tracks")]
     TooManyTracks,
 }
 
@@ -104,7 +106,7 @@ impl SplitError {
 
 impl From<Malformed> for SplitError {
     fn from(_: Malformed) -> Self {
-        Self::Malformed("an element is damaged")
+        Self::Malformed("an element is malformed")
     }
 }
 
@@ -269,7 +271,7 @@ impl Splitter {
     fn between(&mut self, head: Head, raw: &[u8]) -> Result<(), SplitError> {
         if self.header.is_none() && self.tracks.is_empty() && head.id != id::EBML {
             return Err(SplitError::Malformed(
-                "it does not begin with an EBML header",
+                "the stream does not begin with an EBML header",
             ));
         }
         let before = self.header.is_some();
@@ -297,7 +299,7 @@ impl Splitter {
             }
             id::INFO | id::TRACKS if before => self.keep(head),
             id::TRACKS => Err(SplitError::Malformed(
-                "tracks change behind the first fragment",
+                "the tracks changed after the first fragment",
             )),
             id::TAGS => self.keep(head),
             // Places in a file, and what no player of a live stream needs.
@@ -358,7 +360,7 @@ impl Splitter {
         if let Some(header) = self.header.take() {
             if self.tracks.is_empty() {
                 return Err(SplitError::Malformed(
-                    "there are no tracks before the first cluster",
+                    "no tracks are declared before the first Cluster element",
                 ));
             }
             if self.header_given != header {
@@ -374,9 +376,9 @@ impl Splitter {
         let Some(fragment) = &mut self.fragment else {
             return Ok(false);
         };
-        let size = head
-            .size
-            .ok_or(SplitError::Malformed("an element in a cluster has no size"))?;
+        let size = head.size.ok_or(SplitError::Malformed(
+            "an element inside a Cluster element has no size",
+        ))?;
         let wanted = match head.id {
             id::TIMESTAMP | id::BLOCK_DURATION => size.min(8),
             id::SIMPLE_BLOCK | id::BLOCK => size.min(12),

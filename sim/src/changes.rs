@@ -257,7 +257,7 @@ fn is_stranger(world: &World, machine: MachineId) -> bool {
 fn done_before(answer: Result<(), OperationError>, tries: u32) -> Result<(), OperationError> {
     match answer {
         Err(OperationError::Refused(why)) if tries > 0 && why.contains("expected at") => Ok(()),
-        Err(OperationError::Refused(why)) if tries > 0 && why.contains("still being taken out") => {
+        Err(OperationError::Refused(why)) if tries > 0 && why.contains("still being removed") => {
             Ok(())
         }
         other => other,

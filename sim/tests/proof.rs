@@ -60,7 +60,8 @@ fn followers_trail_and_every_promise_holds() {
         let args = ["--seed", &seed.to_string(), "--fault-secs", "5"];
         let ran = simulate_with_log(&args, Some("levada_replica::session=debug"));
         assert!(ran.succeeded, "{}", ran.said);
-        ran.log.contains("a follower trails")
+        ran.log
+            .contains("batching replication to a slower follower")
     };
     assert!((1..=30).any(trails), "no seed has such a load");
 }

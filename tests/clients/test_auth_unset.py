@@ -53,7 +53,7 @@ def test_who_says_open_has_it_open(node):
     reachable(node).environment["LEVADA_AUTH"] = "open"
     node.start()
     sqs_client(node.endpoint).create_queue(QueueName="everybodys")
-    assert "auth is open, and other machines reach this node" in node.log_text()
+    assert "auth mode is open and this node is reachable from other machines" in node.log_text()
 
 
 def test_a_node_that_was_away_lets_nobody_in_before_it_has_asked():
@@ -83,6 +83,6 @@ def test_an_upgrade_locks_nobody_out(node):
         archive.extractall(node.directory, filter="data")
     reachable(node).start()
     assert sqs_client(node.endpoint).list_queues()["QueueUrls"]
-    assert "auth is report: everybody is let in" in node.log_text()
+    assert "auth mode is report: all requests are allowed" in node.log_text()
     page = node.text("/metrics")
     assert 'levada_auth_reported_total 1\n' in page, page

@@ -57,7 +57,7 @@ def test_what_is_stored_opens_with_its_master_key_alone(node, key, tmp_path):
     for text in (SECRET, "hidden-name"):
         assert not shows(node.data_dir, text) and not shows(backup, text)
     doctor = operate.levada("doctor", "--data", node.data_dir, check=False, environment={"LEVADA_ENCRYPTION_KEY_FILE": str(key)})
-    assert "encrypted under the master key" in doctor.stdout and "have a checkpoint" in doctor.stdout, doctor.stdout
+    assert "encrypted with the master key" in doctor.stdout and "have checkpoints" in doctor.stdout, doctor.stdout
     node.environment = {}
     assert "LEVADA_ENCRYPTION_KEY_FILE" in refusal(node)
     other = tmp_path / "other.key"
@@ -82,7 +82,7 @@ def test_a_backup_is_restored_elsewhere_with_its_master_key(node, key, tmp_path)
     backup, elsewhere = tmp_path / "backup", tmp_path / "elsewhere"
     operate.levada("backup", backup, endpoint=node.endpoint)
     node.stop()
-    assert "is encrypted under the master key" in operate.refused("restore", backup, "--data", elsewhere)
+    assert "is encrypted with the master key" in operate.refused("restore", backup, "--data", elsewhere)
     assert not elsewhere.exists()
     operate.levada("restore", backup, "--data", elsewhere, environment={"LEVADA_ENCRYPTION_KEY": key.read_text()})
     assert not shows(elsewhere, SECRET)

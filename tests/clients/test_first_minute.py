@@ -136,10 +136,10 @@ def test_what_is_taken_or_forbidden_is_said_in_a_sentence(tmp_path):
     port, other = free_ports(2)
     with serving(tmp_path, port, "--port", str(port)):
         said = refused(tmp_path, "serve", "--port", port)
-        assert f"port {port} is taken" in said and "--listen" in said
+        assert f"port {port} is already in use" in said and "--listen" in said
         said = refused(tmp_path, "serve", "--port", other)
-        assert "./levada-data is in use by another process" in said and "a directory of its own" in said
-    assert "this machine has no address 192.0.2.1" in refused(tmp_path, "serve", "--listen", f"192.0.2.1:{other}")
+        assert "./levada-data is in use by another process" in said and "use a different data directory" in said
+    assert "192.0.2.1 is not an address of this machine" in refused(tmp_path, "serve", "--listen", f"192.0.2.1:{other}")
     (tmp_path / "file").write_text("")
     assert "check that it is a directory" in refused(tmp_path, "serve", "--port", other, "--data", "file")
     assert '--listen is "here:there": expected' in refused(tmp_path, "serve", "--listen", "here:there")
@@ -156,7 +156,7 @@ def test_a_directory_of_somebody_else_is_said_in_a_sentence():
         nobody = {"user": 65534, "group": 65534, "extra_groups": []}
         done = subprocess.run(command, env=CLEAN, capture_output=True, text=True, timeout=60, check=False, **nobody)
     last = done.stderr.strip().splitlines()[-1]
-    assert "Permission denied" in last and "this user may write" in last, done.stderr
+    assert "Permission denied" in last and "writable by this user" in last, done.stderr
 
 
 # ---- variables
@@ -166,16 +166,16 @@ def test_a_misspelt_variable_is_named_once_with_the_one_that_was_meant(tmp_path)
     (port,) = free_ports(1)
     with serving(tmp_path, port, "--port", str(port), environment={"LEVADA_HTTP_LISTN": "x", "LEVADA_DATADIR": "y"}) as node:
         # A busy machine gives a node other things to warn of.
-        (said,) = (line for line in node.said().splitlines() if "are no settings" in line)
+        (said,) = (line for line in node.said().splitlines() if "unknown environment variables" in line)
         assert "WARN" in said
-        assert "LEVADA_HTTP_LISTN (perhaps LEVADA_HTTP_LISTEN?)" in said
-        assert "LEVADA_DATADIR (perhaps LEVADA_DATA_DIR?)" in said
+        assert "LEVADA_HTTP_LISTN (did you mean LEVADA_HTTP_LISTEN?)" in said
+        assert "LEVADA_DATADIR (did you mean LEVADA_DATA_DIR?)" in said
 
 
 def test_a_misspelt_level_does_not_silence_the_log(tmp_path):
     (port,) = free_ports(1)
     with serving(tmp_path, port, "--port", str(port), environment={"LEVADA_LOG_LEVEL": "verbose"}) as node:
-        assert "log.level is none of off, error, warn, info, debug, trace" in node.said()
+        assert "log.level is not one of off, error, warn, info, debug, trace" in node.said()
         assert "INFO started" in node.said()
 
 
@@ -192,7 +192,7 @@ def test_what_kubernetes_sets_for_a_service_of_that_name_is_no_setting(tmp_path)
         "LEVADA_PORT_4566_TCP_ADDR": "10.96.0.7",
     }
     with serving(tmp_path, port, "--port", str(port), environment=links) as node:
-        assert "are no settings" not in node.said()
+        assert "unknown environment variables" not in node.said()
 
 
 # ---- files as people save them
@@ -302,7 +302,7 @@ def test_a_node_that_is_not_there_is_said_in_words(tmp_path, stranger, command):
         ("streams peek nope", "stream nope does not exist"),
         ("topics show nope", "topic nope does not exist"),
         ("lease show nope", "there is no application nope in us-east-1; `levada lease list` shows"),
-        ("cluster drain nope", 'no member is "nope"; the members are n'),
+        ("cluster drain nope", 'unknown cluster member "nope"; the members are n'),
         ("backup /dev/null", "cannot write the backup to /dev/null"),
     ],
 )

@@ -338,7 +338,7 @@ def test_a_node_in_order_ends_with_deliveries_under_way():
         sns.publish(TopicArn=topic, Message="m")
         eventually(lambda: begun, timeout_s=30)
         assert node.stop()
-        assert "stopped at once" not in node.log_text()
+        assert "stopped without a graceful shutdown" not in node.log_text()
         node.start()
         # The one that hung, to its end, and the one that was put back.
         came = [endpoint.next(timeout_s=60).document for _ in range(2)]

@@ -146,7 +146,7 @@ def test_a_certificate_is_renewed_without_a_restart(tmp_path):
         # Half of a change is no change.
         shutil.copy(new[0], certificate)
         node.signal(signal.SIGHUP)
-        _await(lambda: "the old certificate stays" in node.log_text())
+        _await(lambda: "still using the previous one" in node.log_text())
         assert _shown(node) == old[0].read_text()
         shutil.copy(new[1], key)
         node.signal(signal.SIGHUP)
@@ -179,11 +179,11 @@ def test_files_that_cannot_be_used_are_said_in_words(tmp_path):
             node.start()
         assert node.process.returncode == 1
         assert words in _doctor(node, 1)
-    assert "and its key fit" in _doctor(_configured(tmp_path / "good", certificate, key), 0)
+    assert "is valid and matches its key" in _doctor(_configured(tmp_path / "good", certificate, key), 0)
     own_key = tmp_path / "other-key.pem"
-    assert "good for less than 14 days" in _doctor(_configured(tmp_path / "soon", other, own_key), 3)
+    assert "expires in less than 14 days" in _doctor(_configured(tmp_path / "soon", other, own_key), 3)
     own_key.chmod(0o644)
-    assert "can read the private key" in _doctor(_configured(tmp_path / "open", other, own_key), 3)
+    assert "is world-readable" in _doctor(_configured(tmp_path / "open", other, own_key), 3)
 
 
 def _doctor(node, code):

@@ -91,7 +91,7 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
         assert "is complete" in said.stdout and "the catalog" in said.stderr
         wrong = load.drain()
         assert not wrong, wrong
-    assert "nothing is ever written over" in refused("backup", "--to", backup, endpoint=cluster.endpoints[1])
+    assert "will not be overwritten" in refused("backup", "--to", backup, endpoint=cluster.endpoints[1])
     manifest = json.loads((backup / "manifest.json").read_text())
     assert manifest["format_version"] == 1 and len(manifest["partitions"]) == 25
     assert sum(p["blocks"] for p in manifest["partitions"]) > 0
@@ -123,7 +123,7 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
     file = backup / largest["file"]
     whole = file.read_bytes()
     file.write_bytes(whole[:-10] + bytes([whole[-10] ^ 1]) + whole[-9:])
-    assert "is not a whole backup" in refused("restore", "--from", backup, "--data", tmp_path / "damaged")
+    assert "is incomplete or unreadable" in refused("restore", "--from", backup, "--data", tmp_path / "damaged")
     assert not (tmp_path / "damaged").exists()
     file.write_bytes(whole)
 

@@ -101,7 +101,7 @@ def test_a_backup_goes_to_a_bucket_over_tls_and_comes_back(node, tmp_path, place
             "backup", "--to", place, endpoint=node.endpoint, environment=store.environment
         )
         occupied = refused("restore", place, "--data", node.data_dir, environment=store.environment)
-        assert "is not empty" in occupied and "give a directory that does not exist" in occupied
+        assert "is not empty" in occupied and "specify a new directory" in occupied
         restored = Node(tmp_path / "restored", free_ports(1)[0])
         levada("restore", "--from", place, "--data", restored.data_dir, environment=store.environment)
         # Without the authority the store is a stranger.
@@ -131,7 +131,7 @@ def test_a_backup_that_was_killed_is_none(node, store, place, tmp_path):
         killed.kill()
         killed.wait()
         go_on.set()
-    assert "has no manifest.json, which is written when all else is there" in restore_is_refused(store, place, tmp_path)
+    assert "manifest.json is missing (a backup writes this file last)" in restore_is_refused(store, place, tmp_path)
     if store.objects(place.removeprefix(f"s3://{BUCKET}/")):
         reason = refused("backup", place, endpoint=node.endpoint, environment=store.environment)
         assert "an interrupted backup" in reason, reason
@@ -158,7 +158,7 @@ def test_a_store_that_refuses_a_part_keeps_none(node, store, place, tmp_path):
     said = back_up(node, store, place, check=False)
     assert said.returncode == 1 and "403" in said.stderr, said.stderr
     assert not store.open_uploads()
-    assert "has no manifest.json" in restore_is_refused(store, place, tmp_path)
+    assert "manifest.json is missing" in restore_is_refused(store, place, tmp_path)
 
 
 @pytest.mark.slow
@@ -171,11 +171,11 @@ def test_what_is_not_whole_any_more_is_recognized(node, store, place, tmp_path):
     whole = bucket.get_object(Bucket=BUCKET, Key=key)["Body"].read()
 
     bucket.put_object(Bucket=BUCKET, Key=key, Body=whole[:-100])
-    assert "it is cut off" in restore_is_refused(store, place, tmp_path)
+    assert "the file is truncated" in restore_is_refused(store, place, tmp_path)
     bucket.put_object(Bucket=BUCKET, Key=key, Body=whole[:-100] + bytes([whole[-100] ^ 1]) + whole[-99:])
-    assert "a checksum does not fit" in restore_is_refused(store, place, tmp_path)
+    assert "checksum mismatch" in restore_is_refused(store, place, tmp_path)
     bucket.delete_object(Bucket=BUCKET, Key=key)
-    assert f"{largest} is not a whole backup" in restore_is_refused(store, place, tmp_path)
+    assert f"{largest} is incomplete or unreadable" in restore_is_refused(store, place, tmp_path)
 
 
 @pytest.mark.slow

@@ -145,5 +145,5 @@ def test_a_newer_format_is_refused_and_left_as_it_is(tmp_path):
     (node.data_dir / "node.json").write_text(json.dumps(newer))
     node.launch()
     assert node.process.wait(30) == 1
-    assert f"has format version {WRITTEN + 1} and this version reads up to {WRITTEN}" in node.log_text()
+    assert f"has format version {WRITTEN + 1}, but this release supports up to {WRITTEN}" in node.log_text()
     assert json.loads((node.data_dir / "node.json").read_text()) == newer

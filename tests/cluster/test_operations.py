@@ -46,8 +46,8 @@ def test_leaders_are_handed_over_and_spread_again(cluster, load):
     time.sleep(4)  # the balance looks every second, and must leave them there
     led = {p["partition"]: p["leader"] for p in status(second)["partitions"]}
     assert all(led[partition] == name(third) for partition in (1, 2, 3))
-    assert "there is no" in refused("cluster", "transfer", "--partition", 999, "--to", name(third), endpoint=one)
-    assert "no member is" in refused("cluster", "transfer", "--partition", 1, "--to", "n5", endpoint=one)
+    assert "does not exist" in refused("cluster", "transfer", "--partition", 999, "--to", name(third), endpoint=one)
+    assert "unknown cluster member" in refused("cluster", "transfer", "--partition", 1, "--to", "n5", endpoint=one)
     assert "leaders would move" in levada("cluster", "rebalance", "--dry-run", endpoint=one).stdout
     said = levada("cluster", "rebalance", endpoint=one)
     assert " -> " in said.stderr, said.stderr
@@ -63,7 +63,7 @@ def test_a_drained_node_leads_nothing_until_it_is_undrained(cluster, load):
     assert "leads no partitions" in said.stdout
     assert "still leads" in said.stderr
     assert leads(second, asked=first) == 0
-    assert "should lead nothing" in refused(
+    assert "cannot become a leader" in refused(
         "cluster", "transfer", "--partition", 1, "--to", name(second), endpoint=first.endpoint
     )
     # A failover must not bring it back, and neither must a restart of everything.
@@ -105,12 +105,12 @@ def test_a_cluster_grows_and_shrinks_under_load(cluster, load):
 
     third = cluster.nodes[2]
     gone = name(third)
-    assert "ask another member" in refused("cluster", "remove", gone, endpoint=third.endpoint)
+    assert "send the request to another member" in refused("cluster", "remove", gone, endpoint=third.endpoint)
     said = levada("cluster", "remove", gone, endpoint=first.endpoint)
     assert "Remaining nodes: 3; node failures tolerated: 1" in said.stdout
     third.process.wait(30)
     assert third.process.returncode == 1
-    assert "was taken out of its cluster" in third.log_text()
+    assert "was removed from its cluster" in third.log_text()
     cluster.nodes.remove(third)
     cluster.wait_whole()
     # Its directory is refused from now on, in words.
@@ -130,7 +130,7 @@ def test_a_node_that_was_down_when_it_was_removed_hears_of_it_later(cluster, loa
     levada("cluster", "remove", gone, endpoint=first.endpoint)
     third.launch()
     third.process.wait(60)
-    assert "was taken out of its cluster" in third.log_text()
+    assert "was removed from its cluster" in third.log_text()
     cluster.nodes.remove(third)
     cluster.wait_whole()
     # Down to one, which keeps everything.
@@ -178,7 +178,7 @@ def test_two_operators_and_interrupted_commands_strand_nothing(cluster):
     assert sorted(code for _, code in results) == [0, 1], results
     assert "new member is expected at" in refused("cluster", "remove", name(third), endpoint=first.endpoint)
     levada("cluster", "cancel", endpoint=third.endpoint)
-    assert "no change" in refused("cluster", "cancel", endpoint=first.endpoint)
+    assert "no membership change" in refused("cluster", "cancel", endpoint=first.endpoint)
 
     # A removal whose operator, and then whose leader of the catalog, is gone half way.
     removal = subprocess.Popen(
@@ -198,12 +198,12 @@ def test_what_makes_no_sense_is_refused_with_the_safe_way(cluster):
     first, second, _ = cluster.nodes
     with Cluster(1) as foreign:
         alone = foreign.nodes[0]
-        assert "listens for no peers" in refused("cluster", "add", "127.0.0.1:1", endpoint=alone.endpoint)
+        assert "standalone node" in refused("cluster", "add", "127.0.0.1:1", endpoint=alone.endpoint)
     with Cluster(2) as foreign:
         said = refused("cluster", "add", address(foreign.nodes[0]), endpoint=first.endpoint)
-        assert "belongs to cluster" in said and "empty directory" in said
-    assert "joins in its old place" in refused("cluster", "add", address(second), endpoint=first.endpoint)
-    assert "no member is" in refused("cluster", "remove", "10.9.9.9:7100", endpoint=first.endpoint)
+        assert "belongs to cluster" in said and "empty data directory" in said
+    assert "will rejoin automatically" in refused("cluster", "add", address(second), endpoint=first.endpoint)
+    assert "unknown cluster member" in refused("cluster", "remove", "10.9.9.9:7100", endpoint=first.endpoint)
     # Strangers' pages and proxies do not operate.
     import http.client
 
@@ -233,7 +233,7 @@ def test_the_doctor_finds_no_problem_while_leaders_move(cluster):
         while not moving.done():
             said.append(levada("doctor", endpoint=first.endpoint, check=False).stdout)
         moving.result()
-    assert any("not led as preferred" in words for words in said)
+    assert any("not on their preferred leader" in words for words in said)
     assert [words for words in said if "PROBLEM" in words] == []
 
 
@@ -253,10 +253,10 @@ def test_the_doctor_says_what_is_wrong_and_what_to_do(cluster):
     first, second, third = cluster.nodes
     eventually(lambda: balanced(first))
     well = levada("doctor", "--endpoint", first.endpoint, check=False)
-    assert "PROBLEM" not in well.stdout and "are led" in well.stdout, well.stdout
+    assert "PROBLEM" not in well.stdout and "have a leader" in well.stdout, well.stdout
     config = second.directory / "node.toml"
     of_file = levada("doctor", "--config", config, check=False)
-    assert "the configuration is right" in of_file.stdout and "a process uses the directory" in of_file.stdout
+    assert "the configuration is valid" in of_file.stdout and "the data directory is in use" in of_file.stdout
     config.write_text(config.read_text() + "\nno_such_key = 1\n")
     broken = levada("doctor", "--config", config, check=False)
     assert broken.returncode == 1 and "no_such_key" in broken.stdout
@@ -264,11 +264,11 @@ def test_the_doctor_says_what_is_wrong_and_what_to_do(cluster):
     eventually(lambda: first.status("/health/ready") == 200)
     ill = levada("doctor", "--json", "--endpoint", first.endpoint, check=False)
     assert ill.returncode == 1
-    assert "does not answer" in ill.stdout and "levada cluster replace" in ill.stdout
+    assert "is not responding" in ill.stdout and "levada cluster replace" in ill.stdout
     # Its directory can be looked into while it is down, and is the same afterwards.
     before = sorted(p.name for p in third.directory.iterdir())
     stopped = levada("doctor", "--data", third.data_dir, check=False)
-    assert "have a checkpoint" in stopped.stdout and "PROBLEM" not in stopped.stdout, stopped.stdout
+    assert "have checkpoints" in stopped.stdout and "PROBLEM" not in stopped.stdout, stopped.stdout
     assert sorted(p.name for p in third.directory.iterdir()) == before
     third.start()
     cluster.wait_whole()

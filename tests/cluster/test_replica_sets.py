@@ -152,7 +152,7 @@ def test_nodes_come_and_go_and_partitions_are_added_under_load(cluster, load):
     cluster.wait_whole()
     assert spread(first)
 
-    assert "there can only be more" in refused("cluster", "partitions", "12", endpoint=first.endpoint)
+    assert "can only be increased" in refused("cluster", "partitions", "12", endpoint=first.endpoint)
     said = levada("cluster", "partitions", "30", endpoint=first.endpoint).stdout
     assert "30 partitions (previously 24)" in said
     cluster.wait_whole()

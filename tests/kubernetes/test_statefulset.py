@@ -59,14 +59,14 @@ def test_scaling_from_three_to_five_and_back(pods, load):
     gone = pods.scale(3)
     print(f"five to three, hooks included: {time.monotonic() - began:.1f} s")
     for pod in gone:
-        assert "was taken out of its cluster" in pod.log_path.read_text(), pod.log_tail()
+        assert "was removed from its cluster" in pod.log_path.read_text(), pod.log_tail()
     # Both were let go while they still ran: nothing is left to be done afterwards.
     pods.wait_whole()
     # Their volumes were kept, and are of no use: they come back as newcomers.
     old = {member["node"] for member in pods.status()["members"]}
     pods.scale(4)
     pods.wait_whole()
-    assert "the directory is emptied" in pods.pods[3].log_path.read_text()
+    assert "clearing the data directory" in pods.pods[3].log_path.read_text()
     assert old < {member["node"] for member in pods.status()["members"]}
     check(load, pods)
 
@@ -92,7 +92,7 @@ def test_pods_are_let_in_and_out_where_keys_are_asked_for(world, api, tmp_path):
         pods.wait_whole()
         assert pods.pods[0].exec("cluster", "status").returncode == 0
         (gone,) = pods.scale(3)
-        assert "was taken out of its cluster" in gone.log_path.read_text(), gone.log_tail()
+        assert "was removed from its cluster" in gone.log_path.read_text(), gone.log_tail()
         pods.wait_whole()
     finally:
         pods.close()

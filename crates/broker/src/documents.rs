@@ -30,13 +30,13 @@ pub enum DocumentError<E> {
     #[error(transparent)]
     Route(#[from] RouteError),
     /// There is no more room for values.
-    #[error("there is no more room in the catalog")]
+    #[error("the cluster's metadata store is full; delete unused resources")]
     Full,
 }
 
 fn parsed<T: Document>(name: &str, value: &[u8]) -> Option<T> {
     let row = serde_json::from_slice(value);
-    row.inspect_err(|error| tracing::error!(kind = T::KIND, name, %error, "a row cannot be read"))
+    row.inspect_err(|error| tracing::error!(kind = T::KIND, name, %error, "failed to decode a stored metadata record"))
         .ok()
 }
 

@@ -43,7 +43,9 @@ pub(crate) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
     duties.answer(method::HOME, homes, |router, homes, question| async move {
         let mut body = question.body;
         if body.is_empty() {
-            return Err(malformed("no kind of home"));
+            return Err(malformed(
+                "the request to a resource's owner node has an empty body",
+            ));
         }
         let kind = body.split_to(1)[0];
         // A node that is starting leads nothing that anybody could have a home in yet.

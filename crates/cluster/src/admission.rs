@@ -24,7 +24,7 @@ pub async fn answer_join(
     let request = proto::JoinRequest::decode(body).map_err(malformed)?;
     let reply = match router {
         Some(router) => admit(bootstrap, router, request).await,
-        None => refused("this member is starting"),
+        None => refused("the contacted member is still starting"),
     };
     Ok(reply.encode_to_vec().into())
 }
@@ -40,18 +40,24 @@ async fn admit(
     match bootstrap.hello(&request.address).await {
         Some(hello) if hello.node == request.node && hello.cluster == 0 => {}
         Some(hello) if hello.node == request.node => {
-            return refused("the node belongs to a cluster already");
+            return refused("the joining node already belongs to a cluster");
         }
-        _ => return refused("the node does not answer at the address that it gives"),
+        _ => {
+            return refused(
+                "the joining node is not responding at its advertised address; check peers.address",
+            );
+        }
     }
     if router.catch_up_catalog().await.is_err() {
-        return refused("the cluster has no leader for its catalog; are most of its nodes up?");
+        return refused(
+            "the cluster's metadata partition has no leader; check that a majority of the nodes are running",
+        );
     }
     if router
         .catalog()
         .read(|catalog| catalog.members().next().is_none())
     {
-        return refused("the cluster is being made");
+        return refused("the cluster is still being created");
     }
     let members = router.members().all();
     let new = NodeId(request.node);
@@ -62,7 +68,7 @@ async fn admit(
         .collect();
     if old.is_empty() && !members.contains_key(&new) && !is_expected(router, &request.address) {
         return refused(&format!(
-            "no member has this address, and none is expected there; run `levada cluster add {}` at a member",
+            "the joining node's address has not been added to the cluster; run `levada cluster add {}` on an existing member",
             request.address
         ));
     }
@@ -80,11 +86,11 @@ async fn admit(
     );
     for change in changes {
         if router.change(change).await.is_err() {
-            return refused("the change of members did not reach a majority");
+            return refused("the membership change was not confirmed by a majority of the nodes");
         }
     }
     if router.catch_up_catalog().await.is_err() {
-        return refused("the change of members is not visible yet");
+        return refused("the membership change has not been applied on the contacted member yet");
     }
     let rows: BTreeMap<u64, String> = router.catalog().read(|c| {
         c.members()

@@ -103,7 +103,7 @@ impl Bootstrap {
         };
         let membership = serde_json::from_str(&file.members).map_err(|e| {
             format!(
-                "{}: the members in node.json cannot be read: {e}",
+                "{}: invalid member list in node.json: {e}",
                 dir.path().display()
             )
         })?;
@@ -138,7 +138,7 @@ impl Bootstrap {
         if !first_members.contains(&self.address) {
             tracing::info!(
                 address = self.address,
-                "not among the first members: this node asks them to be let in"
+                "this node is not an initial member; requesting to join the cluster"
             );
         }
         let mut refusal = String::new();
@@ -183,7 +183,7 @@ impl Bootstrap {
         tracing::info!(
             cluster = format!("{cluster:016x}"),
             members = membership.members.len(),
-            "made a cluster"
+            "created a cluster"
         );
         Ok((cluster, membership))
     }
@@ -235,11 +235,14 @@ impl Bootstrap {
         if reply.address.is_empty() || reply.address == address {
             return Some(reply);
         }
-        let mismatch = format!("{} answers at {address}", reply.address);
+        let mismatch = format!(
+            "the node at {address} identifies itself as {}",
+            reply.address
+        );
         let mut said = self.mismatch.lock().unwrap_or_else(|e| e.into_inner());
         if *said != mismatch {
             tracing::warn!(
-                "{mismatch}: its name leads to another node, or the nodes are not configured with the same addresses"
+                "{mismatch}; check DNS, and that all nodes are configured with the same addresses"
             );
             *said = mismatch;
         }
@@ -271,7 +274,7 @@ impl Bootstrap {
         };
         if !reply.refusal.is_empty() {
             if *refusal != reply.refusal {
-                tracing::info!(%address, refusal = reply.refusal, "not taken into the cluster yet");
+                tracing::info!(%address, refusal = reply.refusal, "the request to join the cluster was rejected; retrying");
                 *refusal = reply.refusal;
             }
             return Ok(());
@@ -363,7 +366,7 @@ impl Bootstrap {
             .map(|m| (m.node, m.address))
             .collect();
         if !members.contains_key(&self.node.0) {
-            return Err("this node is not among the members".into());
+            return Err("this node is not in the cluster's member list".into());
         }
         let membership = Membership {
             partitions: request.partitions,

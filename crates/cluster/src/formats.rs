@@ -93,9 +93,9 @@ async fn raise(router: &Router, partitions: Vec<PartitionId>, format: u32) {
     let raised = partitions.into_iter().map(|partition| async move {
         let command = command::Kind::RaiseFormat(RaiseFormat { format });
         match router.write(partition, command).await {
-            Ok(_) => tracing::debug!(%partition, format, "the partition has a newer format"),
+            Ok(_) => tracing::debug!(%partition, format, "upgraded the partition's data format"),
             Err(error) => {
-                tracing::debug!(%partition, %error, "the partition's format is raised later")
+                tracing::debug!(%partition, %error, "failed to upgrade the partition's data format; will retry")
             }
         }
     });

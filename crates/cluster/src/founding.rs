@@ -33,7 +33,7 @@ pub async fn settle(cluster: Cluster, bootstrap: Arc<Bootstrap>, membership: Mem
                 continue;
             }
             if let Err(error) = group.initialize(&members).await {
-                tracing::error!(partition = %group.id(), %error, "the partition could not be begun");
+                tracing::error!(partition = %group.id(), %error, "failed to initialize the partition");
             }
         }
     }

@@ -60,20 +60,22 @@ async fn change_members(router: &Router, group: &Group) -> bool {
     }
     if !leaves_majority(router, &status.voters, &step) {
         let (goes, comes) = (step.goes, step.comes);
-        tracing::debug!(%partition, ?goes, ?comes, "those who would be left to vote are no majority that lives");
+        tracing::debug!(%partition, ?goes, ?comes, "postponing a membership change because a majority of the remaining voters would not be reachable");
         return false;
     }
     if step.goes == Some(router.node()) {
         // This node leads, and can't remove itself: another leader has to.
         if let Some(successor) = successors(router, group).into_iter().next() {
-            tracing::debug!(%partition, heir = %successor, "another leader takes this node out");
+            tracing::debug!(%partition, heir = %successor, "transferring leadership so that this node can be removed from the partition");
             group.transfer_leader(successor).await;
         }
         return false;
     }
     match carry_out(group, &status, &members, &step).await {
-        Ok(()) => tracing::info!(%partition, ?step, "the partition's members have changed"),
-        Err(error) => tracing::warn!(%partition, %error, "the change of members is tried again"),
+        Ok(()) => tracing::info!(%partition, ?step, "changed the partition's membership"),
+        Err(error) => {
+            tracing::warn!(%partition, %error, "failed to change the partition's membership; will retry")
+        }
     }
     // Even after a success: the loop ends with a pass that finds nothing to change.
     false
@@ -210,7 +212,7 @@ async fn carry_out(
     let partition = group.id();
     for new in step.learns.iter().chain(&step.comes) {
         if let Some(address) = members.get(new) {
-            tracing::info!(%partition, node = %new, "a member gets a copy");
+            tracing::info!(%partition, node = %new, "adding a replica of the partition on a member");
             group.learn(*new, address).await?;
         }
     }

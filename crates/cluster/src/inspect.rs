@@ -30,7 +30,7 @@ const SYNC_SLOW: Duration = Duration::from_millis(20);
 const SYNC_UNFIT: Duration = Duration::from_millis(200);
 
 /// What AWS's answers about encryption would let one think otherwise.
-pub const IN_CLEAR: &str = "what is stored is not encrypted, whatever a queue's or a topic's attributes say: where that matters, set encryption.key_file, or encrypt the disk";
+pub const IN_CLEAR: &str = "data at rest is not encrypted, regardless of queue or topic encryption attributes; to encrypt it, set encryption.key_file or use an encrypted disk";
 
 /// How bad something is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,15 +88,15 @@ pub fn judge_space(free_bytes: u64, whose: &str) -> Finding {
     let mib = free_bytes / (1024 * 1024);
     if free_bytes < FREE_SPACE_RESERVE_BYTES {
         Finding::problem(format!(
-            "{whose}: {mib} MiB are free, so that sends are refused; receive and delete, or make room"
+            "{whose}: only {mib} MiB free, so sends are rejected; free up disk space, or receive and delete messages"
         ))
     } else if free_bytes < FREE_SPACE_LOW_BYTES {
         Finding::warning(format!(
-            "{whose}: {mib} MiB are free; below {} MiB sends are refused. Make room",
+            "{whose}: only {mib} MiB free; sends are rejected below {} MiB. Free up disk space",
             FREE_SPACE_RESERVE_BYTES / (1024 * 1024)
         ))
     } else {
-        Finding::fine(format!("{whose}: {mib} MiB are free"))
+        Finding::fine(format!("{whose}: {mib} MiB free"))
     }
 }
 
@@ -107,7 +107,7 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
         Ok(Some(node)) => node,
         Ok(None) => {
             return vec![Finding::fine(format!(
-                "{} is empty: a node that starts there is a newcomer",
+                "{} is empty: it will be initialized as a new node",
                 dir.display()
             ))];
         }
@@ -117,13 +117,13 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
     match Space::of(dir) {
         Ok(space) => findings.push(judge_space(space.free_bytes, "disk")),
         Err(error) => findings.push(Finding::problem(format!(
-            "the disk's free space cannot be read: {error}"
+            "failed to determine free disk space: {error}"
         ))),
     }
     findings.push(judge_syncs(dir));
     if DataDir::is_in_use(dir) {
         findings.push(Finding::fine(
-            "a process uses the directory, so that its files are not looked into; `levada doctor --endpoint URL` asks the node itself",
+            "the data directory is in use, so its files were not checked; run `levada doctor --endpoint URL` to check the running node",
         ));
     } else {
         match MasterKeys::seal(keys, node.encryption.as_ref()) {
@@ -139,7 +139,7 @@ fn judge_encryption(node: &NodeFile) -> Finding {
     match &node.encryption {
         None => Finding::note(IN_CLEAR),
         Some(key) => Finding::fine(format!(
-            "encrypted under the master key {}. Is it kept elsewhere too? Without it nobody can read this, nor its backups",
+            "data is encrypted with the master key {}. Keep a copy of the key elsewhere: the data and its backups cannot be read without it",
             key.master
         )),
     }
@@ -148,7 +148,7 @@ fn judge_encryption(node: &NodeFile) -> Finding {
 fn judge_node(node: &NodeFile) -> Finding {
     let id = NodeId(node.node_id);
     let Some(cluster) = node.cluster_id else {
-        return Finding::fine(format!("{id} belongs to no cluster yet"));
+        return Finding::fine(format!("{id} has not joined a cluster yet"));
     };
     match serde_json::from_str::<Membership>(&node.members) {
         Ok(Membership {
@@ -161,7 +161,7 @@ fn judge_node(node: &NodeFile) -> Finding {
             membership.partitions
         )),
         Err(error) => Finding::problem(format!(
-            "the members in node.json cannot be read ({error}); restore the file from a backup, or start on an empty directory"
+            "invalid member list in node.json ({error}); restore the file from a backup, or start with an empty data directory"
         )),
     }
 }
@@ -174,22 +174,22 @@ fn judge_syncs(dir: &Path) -> Finding {
     let _ = std::fs::remove_file(&path);
     match timed {
         Err(error) => Finding::problem(format!(
-            "{} cannot be written: {error}; check who owns it, and the disk",
+            "cannot write to {}: {error}; check its owner and permissions, and the disk",
             dir.display()
         )),
         Ok(mut times) => {
             times.sort_unstable();
             let (middle, longest) = (times[times.len() / 2], times[times.len() - 1]);
             let said = format!(
-                "a write reaches the disk in {:.1} ms, the slowest of {SYNCS} in {:.1} ms",
+                "fsync latency: median {:.1} ms, slowest of {SYNCS} samples {:.1} ms",
                 middle.as_secs_f64() * 1e3,
                 longest.as_secs_f64() * 1e3
             );
             if middle > SYNC_UNFIT {
-                Finding::problem(format!("{said}; such a disk is not fit for a node"))
+                Finding::problem(format!("{said}; this disk is too slow to run a node"))
             } else if middle > SYNC_SLOW {
                 Finding::warning(format!(
-                    "{said}; every message waits for that. A faster disk helps"
+                    "{said}; every send waits for an fsync, so a faster disk would reduce latency"
                 ))
             } else {
                 Finding::fine(said)
@@ -233,7 +233,7 @@ impl Copies {
 impl Drop for Copies {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(path = %self.0.display(), %error, "a copy could not be deleted");
+            tracing::warn!(path = %self.0.display(), %error, "failed to delete a temporary copy");
         }
     }
 }
@@ -258,7 +258,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
         Ok(copies) => copies,
         Err(error) => {
             return vec![Finding::warning(format!(
-                "log and checkpoints could not be copied, so that they are not looked into: {error}; there must be room beside {}",
+                "the Raft log and checkpoints were not checked because creating a temporary copy failed: {error}; check free space and permissions in the parent directory of {}",
                 dir.display()
             ))];
         }
@@ -268,7 +268,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
         Ok(blocks) => blocks,
         Err(error) => {
             return vec![Finding::problem(format!(
-                "the blocks cannot be read: {error}; look at the disk"
+                "failed to read the data blocks: {error}; check the disk"
             ))];
         }
     };
@@ -278,7 +278,7 @@ fn judge_files(dir: &Path, seal: Option<Arc<Seal>>) -> Vec<Finding> {
     };
     let partitions = held_by(&log);
     let mut findings = vec![Finding::fine(format!(
-        "the log holds {} partitions",
+        "the Raft log contains {} partitions",
         partitions.len()
     ))];
     match CheckpointStore::open(&checkpoints) {
@@ -323,7 +323,7 @@ fn judge_checkpoints(
     let damaged = blocks.damaged.iter().filter(|(id, _)| named.contains(id));
     for (_, what) in damaged {
         findings.push(Finding::problem(format!(
-            "{what}; in a cluster it is put back from a peer when it is read, a single node is restored from a backup"
+            "{what}; a cluster repairs the block from another replica when it is read; restore a single node from a backup"
         )));
     }
     let is_damaged = |id: &BlockId| blocks.damaged.iter().any(|(damaged, _)| damaged == id);
@@ -333,18 +333,18 @@ fn judge_checkpoints(
     let lost = lost.count();
     if lost > 0 {
         findings.push(Finding::problem(format!(
-            "{lost} blocks that the checkpoints name are gone; {REFILL}"
+            "{lost} data blocks referenced by checkpoints are missing; {REFILL}"
         )));
     }
     findings.push(Finding::fine(format!(
-        "{saved} partitions have a checkpoint, which name {} blocks; {} blocks are whole",
+        "{saved} partitions have checkpoints, which reference {} data blocks; {} blocks are intact",
         named.len(),
         blocks.whole.len()
     )));
     findings
 }
 
-const REFILL: &str = "in a cluster, move the directory aside and start with an empty one; a single node is restored from a backup";
+const REFILL: &str = "in a cluster, move the data directory aside and restart with an empty one; restore a single node from a backup";
 
 fn block_ids(partition: PartitionId, state: &Partition) -> Vec<BlockId> {
     let blocks = state.blocks().into_iter();

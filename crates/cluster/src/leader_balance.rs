@@ -43,7 +43,7 @@ pub async fn balance_leaders(router: Router) {
             .filter(|group| group.is_leader())
             .filter_map(|group| Some((group, successor(&router, group, &rounds_up)?)));
         for (group, successor) in due.take(HANDED_OVER_AT_ONCE) {
-            tracing::debug!(partition = %group.id(), heir = %successor, "another node should lead");
+            tracing::debug!(partition = %group.id(), heir = %successor, "transferring leadership to rebalance the cluster");
             group.transfer_leader(successor).await;
         }
     }

@@ -23,16 +23,18 @@ const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(), String> {
     let status = group.status();
     if !status.voters.contains(&node) {
-        return Err(format!("{node} has no vote in it yet"));
+        return Err(format!(
+            "{node} is not yet a voting member of the partition"
+        ));
     }
     if router.members().state(node) != Some(PeerState::Up) {
-        return Err(format!("{node} does not answer {}", router.node()));
+        return Err(format!("{node} is not reachable from {}", router.node()));
     }
     let matched = status.matched.get(&node).copied().unwrap_or(0);
     let lag = status.last_log_index.saturating_sub(matched);
     if lag > LAG_MAX {
         return Err(format!(
-            "{node} lags {lag} entries behind; wait until `levada cluster status` shows less than {LAG_MAX}"
+            "{node} is {lag} log entries behind the leader; wait until `levada cluster status` shows a lag below {LAG_MAX}"
         ));
     }
     Ok(())
@@ -90,7 +92,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
         (Some(leader), _) => ask(router, leader, partition, to).await?,
         (None, _) => {
             return Err(format!(
-                "{partition} has no leader now; are most of its nodes up?"
+                "{partition} currently has no leader; check that a majority of its nodes are running"
             ));
         }
     }
@@ -104,7 +106,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
         .await
         .map_err(|_| {
             format!(
-                "{to} did not take {partition} over within {} s; `levada cluster status` shows who leads it",
+                "{to} did not become the leader of {partition} within {} s; run `levada cluster status` to see the current leader",
                 HAND_OVER_TIMEOUT.as_secs()
             )
         })
@@ -125,7 +127,7 @@ async fn ask(
     let peer = router
         .members()
         .peer(leader)
-        .ok_or_else(|| format!("the leader {leader} is not a member any more"))?;
+        .ok_or_else(|| format!("the leader {leader} is no longer a cluster member"))?;
     let body = proto::HandOverRequest { to: to.0 }.encode_to_vec().into();
     let reply = peer
         .call(
@@ -136,9 +138,9 @@ async fn ask(
             ASK_TIMEOUT,
         )
         .await
-        .map_err(|e| format!("the leader {leader} could not be asked: {e}"))?;
+        .map_err(|e| format!("the request to the leader {leader} failed: {e}"))?;
     let reply = proto::HandOverReply::decode(reply)
-        .map_err(|e| format!("the answer of {leader} cannot be read: {e}"))?;
+        .map_err(|e| format!("invalid response from {leader}: {e}"))?;
     if reply.refusal.is_empty() {
         Ok(())
     } else {
@@ -156,7 +158,7 @@ pub(crate) async fn answer_hand_over(
     let refusal = match router.route(partition).and_then(|r| r.led_group()) {
         Some(group) => begin(router, &group, NodeId(request.to)).await.err(),
         None => Some(format!(
-            "{} does not lead {partition} any more; try again",
+            "{} is no longer the leader of {partition}; try again",
             router.node()
         )),
     };

@@ -61,7 +61,7 @@ pub async fn watch_members(
             membership.members = now;
             membership.partitions = partitions;
             if let Err(error) = bootstrap.store(router.members().cluster(), &membership) {
-                tracing::error!(error, "the members could not be written down");
+                tracing::error!(error, "failed to save the member list");
             }
         }
         router.look_at_health();
@@ -89,7 +89,7 @@ async fn watch_peer(router: Router, address: String) {
     let mut attempts = 0;
     loop {
         let now = *state.borrow_and_update();
-        tracing::debug!(%address, state = ?now, "a peer");
+        tracing::debug!(%address, state = ?now, "peer connection state");
         let members = router.members().all();
         for node in members
             .into_iter()

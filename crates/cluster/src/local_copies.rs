@@ -91,12 +91,12 @@ async fn open(router: &Router, route: &Arc<Route>) -> bool {
     let partition = route.partition();
     match router.replicas().open(partition).await {
         Ok(group) => {
-            tracing::info!(%partition, "this node gets a copy");
+            tracing::info!(%partition, "opened a new replica on this node");
             begin_copy(router, route, &group);
             initialize(router, &group).await
         }
         Err(error) => {
-            tracing::error!(%partition, %error, "a copy cannot be opened; it is tried again");
+            tracing::error!(%partition, %error, "failed to open a replica; will retry");
             false
         }
     }
@@ -123,7 +123,7 @@ async fn initialize(router: &Router, group: &Group) -> bool {
     match group.initialize(&first).await {
         Ok(()) => true,
         Err(error) => {
-            tracing::error!(%partition, %error, "the partition could not be begun");
+            tracing::error!(%partition, %error, "failed to initialize the partition");
             false
         }
     }
@@ -143,11 +143,11 @@ async fn give_away(router: &Router, route: &Arc<Route>) -> bool {
     router.waiters().wake_all();
     match router.replicas().give_away(partition).await {
         Ok(()) => {
-            tracing::info!(%partition, "this node's copy is given away");
+            tracing::info!(%partition, "removed a replica that is no longer assigned to this node");
             true
         }
         Err(error) => {
-            tracing::error!(%partition, %error, "a copy that was given away could not be deleted");
+            tracing::error!(%partition, %error, "failed to delete a replica that is no longer assigned to this node");
             true
         }
     }

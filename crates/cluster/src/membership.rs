@@ -63,10 +63,10 @@ pub async fn see_changes_through(cluster: Cluster) {
             continue;
         };
         let Some(step) = next_step(&change, &report) else {
-            tracing::debug!(left = ?report.unfinished(), members = ?report.members.keys(), "a change of members waits");
+            tracing::debug!(left = ?report.unfinished(), members = ?report.members.keys(), "the membership change is not ready for its next step");
             continue;
         };
-        tracing::info!(?step, "a change of members goes on");
+        tracing::info!(?step, "starting the next step of the membership change");
         let kind = catalog::Kind::ChangeMembers(ChangeMembers {
             if_version: version,
             kind: Some(step),
@@ -74,7 +74,7 @@ pub async fn see_changes_through(cluster: Cluster) {
         // If there is no answer, or the step is refused as the members have changed meanwhile, the next round tries
         // again.
         if let Err(error) = router.change(kind).await {
-            tracing::warn!(%error, "a step of a change of members is tried again");
+            tracing::warn!(%error, "a step of the membership change failed; will retry");
         }
     }
 }

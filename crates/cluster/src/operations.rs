@@ -41,7 +41,7 @@ pub enum OperationError {
     Refused(String),
     /// The members changed between the check and the change. Nothing was changed; it can be tried again at once.
     #[error(
-        "the members were changed by somebody else in this moment; look at `levada cluster status` and try again"
+        "another operation changed the cluster membership at the same time; check `levada cluster status` and try again"
     )]
     Raced,
     /// It names something that does not exist.
@@ -49,7 +49,7 @@ pub enum OperationError {
     Unknown(String),
     /// The catalog did not answer: the operation may still take effect.
     #[error(
-        "{0}: the operation may or may not take effect; look at `levada cluster status` before you repeat it"
+        "{0}: the operation may or may not take effect; check `levada cluster status` before you retry"
     )]
     Unavailable(#[from] RouteError),
 }
@@ -81,7 +81,7 @@ impl Operator {
         let router = &self.cluster.router;
         let route = router.route(partition).ok_or_else(|| {
             OperationError::Unknown(format!(
-                "there is no {partition}; this cluster has partitions 0 to {}",
+                "{partition} does not exist; this cluster has partitions 0 to {}",
                 router.partition_count().saturating_sub(1)
             ))
         })?;
@@ -94,7 +94,7 @@ impl Operator {
         }
         if router.passive().contains(&to) {
             return refused(format!(
-                "{to} is drained or being taken out, and should lead nothing; `levada cluster undrain {to}` first, or choose another node"
+                "{to} cannot become a leader because it is drained or being removed; run `levada cluster undrain {to}` first, or choose another node"
             ));
         }
         let wish = SetLeader {
@@ -105,7 +105,7 @@ impl Operator {
         if !set.contains(&to) {
             let names: Vec<String> = set.iter().map(ToString::to_string).collect();
             return refused(format!(
-                "{to} has no copy of {partition}; it can be led by {}",
+                "{to} has no replica of {partition}; choose one of {}",
                 names.join(", ")
             ));
         }
@@ -143,7 +143,7 @@ impl Operator {
             let up = self.report().await.up();
             if !up.iter().any(|n| *n != node && !passive.contains(n)) {
                 return refused(format!(
-                    "no other member that is up may lead: drain {node} when another one is back, or undrain another one first"
+                    "cannot drain {node}: no other running member can take over leadership; start or undrain another member first"
                 ));
             }
         }
@@ -168,17 +168,17 @@ impl Operator {
             .is_none_or(|own| own.is_empty())
         {
             return refused(
-                "this node is alone and listens for no peers, so that nobody can join it. Back it up and restore it as the first node of a cluster: `levada backup`, then `levada restore --peers-address HOST:PORT`".into(),
+                "cannot add a member to a standalone node (peers.listen is not set). To convert the node to a cluster, run `levada backup`, then `levada restore --peers-address HOST:PORT`".into(),
             );
         }
         if let Some((node, _)) = members.iter().find(|(_, at)| *at == address) {
             return refused(format!(
-                "{address} is the address of {node} already. If its directory was emptied, just start it: it joins in its old place"
+                "{address} is already the address of {node}. If its data directory was emptied, start the node and it will rejoin automatically"
             ));
         }
         if members.len() >= MEMBERS_MAX {
             return refused(format!(
-                "the cluster has {} members, and {MEMBERS_MAX} is the most; remove one first",
+                "the cluster has {} members and the limit is {MEMBERS_MAX}; remove a member first",
                 members.len()
             ));
         }
@@ -186,14 +186,14 @@ impl Operator {
             && hello.cluster != 0
         {
             let whose = if hello.cluster == router.members().cluster() {
-                "this cluster under another address: start it with the address that its members know".to_owned()
+                "this cluster under another address; start it with the address that `levada cluster status` lists".to_owned()
             } else {
                 format!(
-                    "cluster {:016x}: stop it, and start it on an empty directory, with this cluster's members and its own address in peers.members",
+                    "cluster {:016x}; restart it with an empty data directory, and list this cluster's members and its own address in peers.members",
                     hello.cluster
                 )
             };
-            return refused(format!("the node at {address} belongs to {whose}"));
+            return refused(format!("the node at {address} already belongs to {whose}"));
         }
         self.expect_no_change(&self.settled_report().await)?;
         self.change(version, change_members::Kind::Expect(address.to_owned()))
@@ -209,12 +209,12 @@ impl Operator {
         let report = self.settled_report().await;
         if report.members.len() == 1 {
             return refused(format!(
-                "{node} is the only member, and holds the only copy of every message; to end the cluster, stop its process"
+                "cannot remove {node}: it is the only member and has the only replica of all data; to shut down the cluster, stop its process"
             ));
         }
         if node == self.cluster.router.node() {
             return refused(format!(
-                "{node} is the node that was asked, and would end before it could say how it went; ask another member, by --endpoint"
+                "{node} cannot remove itself; use --endpoint to send the request to another member"
             ));
         }
         expect_majority_without(&report, node)?;
@@ -235,7 +235,7 @@ impl Operator {
         let report = self.settled_report().await;
         if report.members.len() == 1 {
             return refused(format!(
-                "{node} is the only member: without its directory every message is gone. Add a second node first, or make a backup"
+                "cannot replace {node}: it is the only member, so all data would be lost. Add a second node first, or create a backup"
             ));
         }
         expect_majority_without(&report, node)?;
@@ -255,12 +255,12 @@ impl Operator {
         let now = known.saturating_sub(1);
         if count <= now {
             return refused(format!(
-                "the cluster has {now} partitions, and there can only be more: queues have their messages in those that there are"
+                "the cluster has {now} partitions, and the count can only be increased"
             ));
         }
         if count >= PARTITIONS_MAX {
             return refused(format!(
-                "{} is the most that a cluster can have",
+                "a cluster can have at most {} partitions",
                 PARTITIONS_MAX - 1
             ));
         }
@@ -289,7 +289,7 @@ impl Operator {
         }
         caught_up.map_err(|e| {
             OperationError::Refused(format!(
-                "the catalog cannot be read ({e}), and nothing was changed; `levada doctor` says what is in the way"
+                "failed to read the cluster metadata ({e}); nothing was changed. Run `levada doctor` to find the cause"
             ))
         })?;
         let copy = self.cluster.router.catalog();
@@ -330,14 +330,14 @@ impl Operator {
         let own = report::own_version();
         if let Some((node, other)) = answered.find(|(_, r)| r.version != own) {
             return refused(format!(
-                "{node} runs version {} and this node {own}; finish the upgrade first",
+                "{node} runs version {} but this node runs {own}; finish the upgrade first",
                 other.version
             ));
         }
         match report.unfinished() {
             None => Ok(()),
             Some(what) => refused(format!(
-                "{what}; wait until `levada doctor` finds nothing to do, then try again"
+                "{what}; wait until `levada doctor` reports no problems, then try again"
             )),
         }
     }
@@ -360,7 +360,7 @@ impl Operator {
                 });
             let known: Vec<String> = known.collect();
             OperationError::Unknown(format!(
-                "no member is {text:?}; the members are {}",
+                "unknown cluster member {text:?}; the members are {}",
                 known.join(", ")
             ))
         })
@@ -377,16 +377,16 @@ impl Operator {
         refused(match refusal {
             CatalogRefusal::Changed => return Err(OperationError::Raced),
             CatalogRefusal::ChangeUnderWay => self.current_change().map_or_else(
-                || "another change of members is under way; try again when it is over".into(),
+                || "another membership change is in progress; try again when it has finished".into(),
                 |change| under_way(&change),
             ),
             CatalogRefusal::NoSuchChange => self.current_change().map_or_else(
-                || "no change of members is under way".into(),
-                |change| format!("{}. It cannot be called off any more: who came has come, who went has gone", under_way(&change)),
+                || "no membership change is in progress".into(),
+                |change| format!("the membership change can no longer be cancelled because a node has already joined or left: {}", under_way(&change)),
             ),
-            CatalogRefusal::NoSuchMember => "the node is not a member any more".into(),
-            CatalogRefusal::AlreadyMember => "a member has this address already".into(),
-            other => format!("the catalog refused the change: {other:?}"),
+            CatalogRefusal::NoSuchMember => "the node is no longer a cluster member".into(),
+            CatalogRefusal::AlreadyMember => "a cluster member already has this address".into(),
+            other => format!("the cluster rejected the change: {other:?}"),
         })
     }
 }
@@ -420,7 +420,7 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             .map(ToString::to_string)
             .collect();
         return refused(format!(
-            "without {node} only {have} of {remaining} members would answer, and {needed} are needed for a majority; bring {} back first, or take that one out instead",
+            "without {node}, only {have} of {remaining} members would be reachable, but a majority requires {needed}; bring {} back online first, or remove the unreachable member instead",
             down.join(", ")
         ));
     }
@@ -431,18 +431,18 @@ fn under_way(change: &MembersChange) -> String {
     let (node, address) = (NodeId(change.node), &change.address);
     match change.kind() {
         MembersChangeKind::Add if change.node == 0 => format!(
-            "a new member is expected at {address}: start an empty node there, or call it off with `levada cluster cancel`"
+            "a new member is expected at {address}; start a node with an empty data directory there, or run `levada cluster cancel`"
         ),
         MembersChangeKind::Add => format!(
-            "{node} at {address} is still getting its copies; wait for it (`levada cluster status`), or take it out again with `levada cluster remove {node}`"
+            "{node} at {address} is still receiving its replicas; wait for it to finish (see `levada cluster status`), or run `levada cluster remove {node}`"
         ),
         MembersChangeKind::Remove => {
             format!(
-                "{node} at {address} is still being taken out; wait for it (`levada cluster status`)"
+                "{node} at {address} is still being removed; wait for the removal to finish (see `levada cluster status`)"
             )
         }
         MembersChangeKind::Replace | MembersChangeKind::Unspecified => format!(
-            "{node} at {address} is being replaced: start an empty node there, or call it off with `levada cluster cancel` while {node} is still the member"
+            "{node} at {address} is being replaced; start a node with an empty data directory there, or run `levada cluster cancel` before the replacement joins"
         ),
     }
 }
@@ -487,6 +487,9 @@ mod tests {
         assert!(allowed(&[1, 2, 3, 4], &[5], 1));
         assert!(!allowed(&[1, 2, 3], &[4, 5], 1));
         let said = expect_majority_without(&report(&[1, 2], &[3]), NodeId(2)).unwrap_err();
-        assert!(said.to_string().contains("bring n3 back first"), "{said}");
+        assert!(
+            said.to_string().contains("bring n3 back online first"),
+            "{said}"
+        );
     }
 }

@@ -32,9 +32,7 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The text for the operator of a node that was taken out.
 pub fn farewell(node: NodeId, removed_at: u64) -> String {
     format!(
-        "{node} was taken out of its cluster (at {removed_at} ms since 1970) and serves no more. Its directory is \
-         of no use to the cluster: keep it or delete it. To let this machine join again, give it an empty \
-         directory and run `levada cluster add ADDRESS` at a member"
+        "{node} was removed from its cluster (at Unix time {removed_at} ms) and no longer serves requests. Its data directory is no longer needed. To rejoin, start the node with an empty data directory and run `levada cluster add ADDRESS` on an existing member"
     )
 }
 
@@ -51,7 +49,7 @@ pub fn empty_directory(path: &Path) -> Result<(), StartError> {
         .is_ok_and(|membership| membership.removed_at.is_some());
     if !taken_out {
         return Err(StartError::DataDir(format!(
-            "{} is not the directory of a node that was taken out of its cluster, and stays as it is",
+            "refusing to clear the data directory {}: its node has not been removed from the cluster",
             path.display()
         )));
     }
@@ -110,7 +108,7 @@ pub async fn watch_standing(
     if let Err(error) = bootstrap.store(router.members().cluster(), &gone) {
         tracing::error!(
             error,
-            "that this node was taken out could not be written down"
+            "failed to record this node's removal from the cluster"
         );
     }
     state.gone.cancel();
@@ -138,7 +136,7 @@ async fn ask_until_removed(cluster: &Cluster, configured: &[String]) -> u64 {
         for reply in futures::future::join_all(asked).await.into_iter().flatten() {
             if reply.cluster != 0 && reply.cluster != router.members().cluster() {
                 tracing::error!(
-                    "a node that this one is configured with is of cluster {:016x}, and this directory of {:016x}: give each node the directory of its own cluster, or an empty one",
+                    "a configured peer belongs to cluster {:016x}, but this data directory belongs to cluster {:016x}; start each node with a data directory from the same cluster, or an empty one",
                     reply.cluster,
                     router.members().cluster()
                 );

@@ -50,7 +50,7 @@ fn leader_swap(router: &Router, watch: &mut Watch) -> Option<(RowVersions, Vec<P
     let (leader, other) = (changed[0].leader, changed[1].leader);
     changed[0].leader = other;
     changed[1].leader = leader;
-    tracing::info!(%busy, %quiet, "two partitions change leaders, as one node has too much to do");
+    tracing::info!(%busy, %quiet, "swapping the leaders of two partitions to balance load");
     Some((read, changed.to_vec()))
 }
 
@@ -118,7 +118,7 @@ pub(crate) async fn step(router: &Router, plan: &Plan, report: &ClusterReport) -
     if rows.is_empty() {
         return false;
     }
-    tracing::info!(rows = rows.len(), "copies of partitions are placed");
+    tracing::info!(rows = rows.len(), "updating replica placement");
     place(router, plan.versions, rows).await
 }
 
@@ -132,11 +132,11 @@ async fn place(router: &Router, versions: RowVersions, rows: Vec<PartitionRow>) 
     match router.change(change).await {
         Ok(Ok(_) | Err(CatalogRefusal::Changed)) => true,
         Ok(Err(refusal)) => {
-            tracing::error!(?refusal, "the catalog does not take where copies should be");
+            tracing::error!(?refusal, "the replica placement update was rejected");
             false
         }
         Err(error) => {
-            tracing::warn!(%error, "where copies should be could not be written; it is tried again");
+            tracing::warn!(%error, "failed to save the replica placement; will retry");
             false
         }
     }

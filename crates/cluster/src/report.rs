@@ -87,7 +87,7 @@ impl ClusterReport {
         for number in 0..self.partition_count {
             let partition = PartitionId(u32::try_from(number).unwrap_or(u32::MAX));
             let Some(report) = self.partitions.get(&partition) else {
-                return Some(format!("{partition} has no leader that answers"));
+                return Some(format!("{partition} has no reachable leader"));
             };
             let set = self.sets.get(&partition).unwrap_or(&members);
             // Members without a vote on the catalog are its learners.
@@ -98,13 +98,15 @@ impl ClusterReport {
             };
             let missing = set.difference(&report.voters).next();
             if let Some(missing) = missing.or(learns.difference(&report.learners).next()) {
-                return Some(format!("{missing} has yet to get its copy of {partition}"));
+                return Some(format!(
+                    "{missing} has not yet received its replica of {partition}"
+                ));
             }
             if let Some(gone) = report.voters.difference(set).next() {
-                return Some(format!("{gone} still votes in {partition}"));
+                return Some(format!("{gone} is still a voting member of {partition}"));
             }
             if !report.settled || report.learners != learns {
-                return Some(format!("the members of {partition} are changing"));
+                return Some(format!("the membership of {partition} is changing"));
             }
         }
         self.unplaced.clone()
@@ -254,7 +256,7 @@ async fn ask(router: &Router, node: NodeId) -> Result<(proto::ReportReply, i64, 
     let peer = router
         .members()
         .peer(node)
-        .ok_or("it is not a member any more")?;
+        .ok_or("the node is no longer a cluster member")?;
     let before_ms = router.replicas().clock().now_or_wall().as_millis();
     let began = Instant::now();
     let body = proto::ReportRequest::default().encode_to_vec().into();
@@ -266,7 +268,7 @@ async fn ask(router: &Router, node: NodeId) -> Result<(proto::ReportReply, i64, 
     let reply = proto::ReportReply::decode(reply).map_err(|e| e.to_string())?;
     if reply.node != node.0 {
         return Err(format!(
-            "another node answers at its address: {}",
+            "a different node responded at the member's address: {}",
             NodeId(reply.node)
         ));
     }
@@ -344,15 +346,15 @@ mod tests {
     fn whole_is_when_every_member_votes_and_nothing_changes() {
         assert_eq!(report(&[1, 2], true).unfinished(), None);
         for (report, what) in [
-            (report(&[1], true), "n2 has yet to get its copy"),
-            (report(&[1, 2, 3], true), "n3 still votes"),
-            (report(&[1, 2], false), "are changing"),
+            (report(&[1], true), "n2 has not yet received its replica"),
+            (report(&[1, 2, 3], true), "n3 is still a voting member"),
+            (report(&[1, 2], false), "is changing"),
             (
                 ClusterReport {
                     partition_count: 2,
                     ..report(&[1, 2], true)
                 },
-                "has no leader",
+                "has no reachable leader",
             ),
         ] {
             let said = report.unfinished().unwrap_or_default();

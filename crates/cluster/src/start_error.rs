@@ -20,7 +20,7 @@ pub enum StartError {
     },
     /// What the disk holds cannot be read.
     #[error(
-        "{0}. In a cluster, move the data directory aside and start again: the node comes back as a new member and gets its copy from the others. A single node is restored from a backup"
+        "{0}. In a cluster, move the data directory aside and restart: the node rejoins as a new member and replicates its data from the other nodes. Restore a single node from a backup"
     )]
     Damaged(String),
     /// The node was taken out of its cluster.

@@ -14,8 +14,7 @@ use crate::proto::{Proposal, command};
 /// A message was written by a newer version, or is no message at all.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "a command of a newer version, which this version does not know: start this node with the version that the \
-     other nodes run, or a newer one ({0})"
+    "the Raft log contains an unsupported command from a newer version of Levada; upgrade this node to at least the version that the other nodes run ({0})"
 )]
 pub struct NotKnown(String);
 
@@ -31,13 +30,15 @@ pub fn read_proposal(encoded: Bytes) -> Result<Proposal, NotKnown> {
         _ => None,
     });
     if let Some(format) = raised {
-        return Err(NotKnown(format!("it begins format {format}")));
+        return Err(NotKnown(format!(
+            "the command enables data format {format}"
+        )));
     }
     if is_whole(&proposal, length) {
         return Ok(proposal);
     }
     Err(NotKnown(format!(
-        "{} of its {length} bytes are known",
+        "recognized {} of the command's {length} bytes",
         proposal.encoded_len()
     )))
 }

@@ -126,6 +126,6 @@ async fn checkpoint(router: Router) {
 
 fn report(group: &Group, written: std::io::Result<()>) {
     if let Err(error) = written {
-        tracing::error!(partition = %group.id(), %error, "the checkpoint was not written");
+        tracing::error!(partition = %group.id(), %error, "failed to write a checkpoint");
     }
 }

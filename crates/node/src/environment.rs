@@ -120,7 +120,7 @@ fn open_when_free<T, E: std::fmt::Display>(
         std::thread::sleep(LOCK_PAUSE);
     }
     Err(StartError::DataDir(format!(
-        "{} is in use by another process; stop that one first",
+        "{} is in use by another process; stop that process first",
         path.display()
     )))
 }

@@ -96,11 +96,11 @@ impl Node {
             .filter(|r| !r.is_healthy() || self.leads_a_minority(r));
         let leaderless: Vec<PartitionId> = leaderless.map(|r| r.partition()).collect();
         if self.router.is_leaving() {
-            return Err("this node is going down".into());
+            return Err("this node is shutting down".into());
         }
         if !leaderless.is_empty() {
             return Err(format!(
-                "{} of {} partitions have no leader that answers: {}",
+                "{} of {} partitions have no reachable leader: {}",
                 leaderless.len(),
                 routes.len(),
                 names(&leaderless)
@@ -110,12 +110,12 @@ impl Node {
             return Err("waiting for a majority of members whose clocks agree; check NTP, and start the members that are down".into());
         }
         if !self.caught_up.load(Ordering::Relaxed) {
-            return Err("this node has yet to catch up with the others since its start".into());
+            return Err("this node is still catching up with the cluster after starting".into());
         }
         let voteless = routes.iter().filter(|r| self.waits_for(r)).count();
         if voteless > 0 {
             return Err(format!(
-                "this node is a new member, and has yet to get its copy of {voteless} partitions"
+                "this node is a new member and is still receiving replicas of {voteless} partitions"
             ));
         }
         let hosted = self.router.hosted();
@@ -134,7 +134,7 @@ impl Node {
         let changing: Vec<PartitionId> = changing.map(|s| s.partition).collect();
         if !changing.is_empty() {
             return Err(format!(
-                "the members of {} partitions are changing: {}",
+                "the membership of {} partitions is changing: {}",
                 changing.len(),
                 names(&changing)
             ));
@@ -165,7 +165,7 @@ impl Node {
         }
         self.replicas().clock().wait_until_known().await;
         while self.router.catch_up_catalog().await.is_err() {
-            tracing::info!("waiting for the catalog's leader");
+            tracing::info!("waiting for the metadata partition (catalog) to have a leader");
         }
     }
 
@@ -179,7 +179,7 @@ impl Node {
         self.stop.cancel();
         self.router.tasks_ended().await;
         if self.server.await.is_err() {
-            tracing::warn!("the peers' listener did not stop cleanly");
+            tracing::warn!("the peer listener did not stop cleanly");
         }
     }
 }

@@ -29,7 +29,7 @@ impl Handler {
         // 0: the caller opened its links before it was adopted; its node id is checked by Raft.
         if from.cluster != 0 && from.cluster != cluster {
             let message = format!(
-                "this node is of cluster {cluster:016x}, not {:016x}",
+                "this node belongs to cluster {cluster:016x}, not {:016x}",
                 from.cluster
             );
             return Err(RemoteError::new(NOT_A_MEMBER, message));

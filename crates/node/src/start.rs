@@ -46,17 +46,19 @@ pub(crate) async fn start(
 ) -> Result<Node, StartError> {
     match start_once(environment, &options).await {
         Err(StartError::Damaged(damage)) if !options.members.is_empty() => {
-            tracing::error!(damage, "this node's directory is damaged");
+            tracing::error!(damage, "this node's data directory is damaged");
             if !can_be_spared(environment, &options).await {
                 return Err(StartError::Damaged(format!(
-                    "{damage}; and the other members have had no majority without this node for {} s, or have not answered",
+                    "{damage}; automatic recovery was not attempted because the other members did not confirm within {} s that they have a majority without this node",
                     SPARE_PATIENCE.as_secs()
                 )));
             }
             let aside = set_aside(&options.data_dir).await.map_err(|e| {
-                StartError::Damaged(format!("{damage}; and it could not be set aside: {e}"))
+                StartError::Damaged(format!(
+                    "{damage}; failed to move the damaged data aside: {e}"
+                ))
             })?;
-            tracing::error!(aside = %aside.display(), "set aside what the damaged directory held; this node comes back as a new member");
+            tracing::error!(aside = %aside.display(), "moved the damaged data aside; this node will rejoin as a new member");
             start_once(environment, &options).await
         }
         other => other,
@@ -110,7 +112,9 @@ async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool
         if Instant::now() >= deadline {
             break;
         }
-        tracing::warn!("no other member says yet that it has a majority without this node");
+        tracing::warn!(
+            "waiting for another member to confirm that the cluster has a majority without this node"
+        );
         tokio::time::sleep(SPARE_PAUSE).await;
     }
     false
@@ -121,7 +125,7 @@ async fn open_again(path: &Path) -> Option<DataDir> {
     for _ in 0..LOCK_TRIES_MAX {
         match DataDir::open(path) {
             Ok(dir) => return Some(dir),
-            Err(error) => tracing::debug!(%error, "the directory cannot be opened yet"),
+            Err(error) => tracing::debug!(%error, "cannot open the data directory yet; retrying"),
         }
         tokio::time::sleep(LOCK_PAUSE).await;
     }
@@ -131,7 +135,7 @@ async fn open_again(path: &Path) -> Option<DataDir> {
 async fn set_aside(path: &Path) -> Result<PathBuf, String> {
     match open_again(path).await {
         Some(dir) => dir.set_aside().map_err(|error| error.to_string()),
-        None => Err("it cannot be opened".to_owned()),
+        None => Err("cannot open the data directory".to_owned()),
     }
 }
 
@@ -192,7 +196,7 @@ async fn start_once(environment: &Environment, options: &NodeOptions) -> Result<
 async fn close(early: EarlyParts, error: StartError) -> StartError {
     early.stop.cancel();
     if early.server.await.is_err() {
-        tracing::warn!("the peers' listener did not stop cleanly");
+        tracing::warn!("the peer listener did not stop cleanly");
     }
     error
 }
@@ -353,7 +357,7 @@ async fn open_node(
 
 fn unreadable(partition: PartitionId, error: &std::io::Error) -> StartError {
     StartError::Damaged(format!(
-        "what the disk holds of {partition} cannot be read: {error}"
+        "failed to read the stored data of {partition}: {error}"
     ))
 }
 

@@ -50,8 +50,8 @@ fn a_command_of_a_newer_version_ends_the_node_in_words() {
             .expect("it runs");
         let said = String::from_utf8_lossy(&done.stderr).into_owned();
         assert!(!done.status.success(), "it went on\n{said}");
-        assert!(said.contains("the process ends"), "{said}");
-        assert!(said.contains("a command of a newer version"), "{said}");
+        assert!(said.contains("aborting the process"), "{said}");
+        assert!(said.contains("command from a newer version"), "{said}");
     };
     meet();
     // The entry is in the log: started again, the same version meets it again.

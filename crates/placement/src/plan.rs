@@ -127,12 +127,12 @@ impl Plan {
     pub fn unfinished(&self) -> Option<String> {
         if let Some((partition, _)) = self.rows.iter().find(|(_, row)| row.is_none()) {
             return Some(format!(
-                "it is not decided yet where the copies of {partition} will be"
+                "the replicas of {partition} have not been assigned to nodes yet"
             ));
         }
         if let Some(row) = self.rows().find(|row| !row.begun) {
             let partition = PartitionId(row.partition);
-            return Some(format!("{partition} is being made"));
+            return Some(format!("{partition} is being created"));
         }
         let now = self.sets();
         let then = self.planned(&now);
@@ -140,7 +140,7 @@ impl Plan {
             .iter()
             .filter(|(p, set)| now.get(p) != Some(set))
             .count();
-        (moves > 0).then(|| format!("copies of {moves} partitions have yet to move"))
+        (moves > 0).then(|| format!("replicas of {moves} partitions still need to be moved"))
     }
 
     fn rows(&self) -> impl Iterator<Item = &PartitionRow> {
@@ -342,7 +342,7 @@ mod tests {
         assert!(
             then.unfinished()
                 .unwrap_or_default()
-                .contains("copies of 6")
+                .contains("replicas of 6")
         );
         let next = then.next_rows(&report(4, &[old; 8]));
         let moved: Vec<_> = next.iter().filter(|row| row.nodes != old).collect();
@@ -422,7 +422,7 @@ mod tests {
         assert!(
             plan.unfinished()
                 .unwrap_or_default()
-                .contains("is being made")
+                .contains("is being created")
         );
         assert!(plan.next_rows(&report(3, &[])).is_empty());
         assert!(plan.next_rows(&report(3, &[set]))[0].begun);

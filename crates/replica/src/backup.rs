@@ -95,5 +95,5 @@ fn put(log: &LogStore, partition: PartitionId, key: StateKey, value: Vec<u8>) ->
     };
     log.put_state(partition, key, value.into(), Box::new(done));
     rx.recv()
-        .unwrap_or_else(|_| Err(io::Error::other("the log's writer has stopped")))
+        .unwrap_or_else(|_| Err(io::Error::other("the Raft log writer has stopped")))
 }

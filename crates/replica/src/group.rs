@@ -39,17 +39,19 @@ pub use events::{Events, Pending};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
     /// This node does not lead the partition; nothing was written. The leader, as far as is known.
-    #[error("this node does not lead the partition")]
+    #[error("this node is not the partition's leader")]
     NotLeader(Option<NodeId>),
     /// Leadership was lost before the entry was committed: it may still be applied. Propose it again with
     /// the same origin and sequence.
-    #[error("leadership was lost while the entry was on its way")]
+    #[error(
+        "this node lost leadership before the write was committed; the write may still be applied"
+    )]
     Unknown,
     /// This node has no verified time to stamp the entry with; nothing was written.
     #[error("this node has not compared its clock with a majority of the members")]
     ClockUnverified,
     /// A new member has received nothing more of the partition for a while.
-    #[error("the newcomer has learned nothing more for {} s", LEARNING_STALL.as_secs())]
+    #[error("replication to the new replica has made no progress for {} s", LEARNING_STALL.as_secs())]
     Stalled,
     /// The replica has stopped.
     #[error("the replica has stopped: {0}")]
@@ -489,8 +491,8 @@ impl Group {
         let state = group.raft.metrics().borrow_watched().running_state.clone();
         let why = state
             .err()
-            .map_or_else(|| "its task ended".to_owned(), |e| e.to_string());
-        tracing::error!(partition = %group.id, why, "a replica stopped, the process ends");
+            .map_or_else(|| "the Raft task exited".to_owned(), |e| e.to_string());
+        tracing::error!(partition = %group.id, why, "a replica stopped unexpectedly; aborting the process");
         (host.end_process)();
     }
 

@@ -85,7 +85,7 @@ impl Incoming {
         for block in part.blocks {
             let name = block
                 .name
-                .ok_or_else(|| codec::malformed("snapshot part: a block without a name"))?;
+                .ok_or_else(|| codec::malformed("snapshot part: a block has no ID"))?;
             let records = block
                 .records
                 .into_iter()
@@ -119,7 +119,7 @@ impl Incoming {
             .find(|id| !self.blocks.contains(**id))
         {
             return Err(codec::malformed(&format!(
-                "snapshot: block {missing:?} did not come"
+                "snapshot: block {missing:?} was not received"
             )));
         }
         Ok((
@@ -137,7 +137,7 @@ impl Incoming {
 }
 
 fn unknown() -> io::Error {
-    codec::malformed("snapshot part: its transfer was not begun, or another took its place")
+    codec::malformed("snapshot part: the transfer was never started, or was superseded by another")
 }
 
 fn expect(transfer: Option<&mut Transfer>, number: u64) -> io::Result<&mut Transfer> {

@@ -103,7 +103,7 @@ fn done(tx: oneshot::Sender<io::Result<()>>) -> Done {
 
 async fn flushed(rx: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     rx.await
-        .unwrap_or_else(|_| Err(io::Error::other("the log's writer has stopped")))
+        .unwrap_or_else(|_| Err(io::Error::other("the Raft log writer has stopped")))
 }
 
 impl RaftLogReader<TypeConfig> for GroupLog {

@@ -138,7 +138,9 @@ pub(crate) fn unreadable(error: io::Error) -> RpcError {
 }
 
 pub(crate) fn lost() -> RpcError {
-    RPCError::Unreachable(Unreachable::from_string("the link to the peer broke"))
+    RPCError::Unreachable(Unreachable::from_string(
+        "the connection to the peer was lost",
+    ))
 }
 
 impl Connection {

@@ -95,7 +95,7 @@ pub(crate) async fn has_reached(
             Ok(true) => return true,
             Ok(false) => {}
             Err(error) => {
-                tracing::error!(%partition, %error, "the log cannot be read");
+                tracing::error!(%partition, %error, "failed to read the Raft log");
                 return false;
             }
         }
@@ -130,7 +130,7 @@ pub(crate) async fn give_away(
     };
     log.remove_partition(partition, Box::new(done));
     rx.await
-        .unwrap_or_else(|_| Err(io::Error::other("the log's writer has stopped")))?;
+        .unwrap_or_else(|_| Err(io::Error::other("the Raft log writer has stopped")))?;
     checkpoints.remove(partition).map_err(io::Error::other)?;
     blocks.retain(partition, &std::collections::BTreeSet::new());
     Ok(())

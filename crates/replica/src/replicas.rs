@@ -348,7 +348,7 @@ impl Replicas {
             return Ok(());
         }
         let message = format!(
-            "this is node {}, not {to}, which had this address before",
+            "this is node {}, not node {to}, which previously had this address",
             self.node.0
         );
         Err(RemoteError::new(refusal::NOT_FOR_THIS_NODE, message))
@@ -425,7 +425,7 @@ impl Replicas {
             }
             other => Err(RemoteError::new(
                 refusal::MALFORMED,
-                format!("no such method: {other}"),
+                format!("unknown RPC method: {other}"),
             )),
         }
     }
@@ -434,7 +434,10 @@ impl Replicas {
         let request: proto::VoteRequest = codec::decode(body, "vote request").map_err(malformed)?;
         self.expect_me(request.to)?;
         if self.must_not_vote(group.id()).map_err(malformed)? {
-            let message = format!("{} has yet to get its copy back", group.id());
+            let message = format!(
+                "this node cannot vote until its replica of {} has been restored",
+                group.id()
+            );
             return Err(RemoteError::new(refusal::NO_SUCH_PARTITION, message));
         }
         let mut rpc = VoteRequest::<TypeConfig>::new(
@@ -489,7 +492,7 @@ impl Replicas {
                 let meant = match request {
                     Ok((_, to)) => *to == node.0,
                     Err(error) => {
-                        tracing::warn!(%partition, %error, "ended a peer's stream");
+                        tracing::warn!(%partition, %error, "closed a peer's replication stream after an invalid request");
                         false
                     }
                 };

@@ -28,7 +28,7 @@ impl Router {
             method::LED => leader_gossip::answer(self, question.body).await,
             other => match self.shared.duties.answers.get(&other) {
                 Some(answer) => answer(self.clone(), question).await,
-                None => Err(malformed(format!("no such method: {other}"))),
+                None => Err(malformed(format!("unknown RPC method: {other}"))),
             },
         }
     }
@@ -74,7 +74,7 @@ async fn spare(router: &Router) -> Result<Bytes, RemoteError> {
         Ok(()) => Ok(Bytes::new()),
         Err(error) => Err(RemoteError::new(
             NO_REPLICA,
-            format!("there is no majority: {error}"),
+            format!("cannot reach a majority of the nodes: {error}"),
         )),
     }
 }

@@ -7,13 +7,13 @@ use thiserror::Error;
 pub enum RouteError {
     /// No leader of the partition could be reached before the deadline. What was asked may or may
     /// not happen; a send that is retried can be delivered twice on a standard queue.
-    #[error("no leader of the partition answered before the deadline")]
+    #[error("timed out waiting for a response from the partition's leader")]
     Unavailable,
     /// A bounded queue in this process is full; nothing was done.
-    #[error("too many requests are waiting")]
+    #[error("too many requests are pending")]
     Overloaded,
     /// The disk has less free space than the node keeps in reserve; nothing was done.
-    #[error("the disks are nearly full")]
+    #[error("the server's disk is nearly full")]
     DiskFull,
     /// The queue was deleted meanwhile.
     #[error("the queue does not exist")]

@@ -276,7 +276,7 @@ fn propose(
                 tracing::error!(
                     expected = replies.len(),
                     got = answered.outcomes.len(),
-                    "a proposal was answered with another number of outcomes"
+                    "the number of results for a Raft proposal does not match its number of commands"
                 );
                 for reply in replies {
                     let _ = reply.send(Err(RouteError::Unavailable));

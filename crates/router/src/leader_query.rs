@@ -127,7 +127,7 @@ fn final_error(error: CallError) -> Option<RouteError> {
             UNREADABLE => Some(RouteError::Unreadable(refusal.message)),
             _ => {
                 // The node is starting, is of another version, or is not the leader: another one may answer.
-                tracing::debug!(%refusal, "a leader refused a question");
+                tracing::debug!(%refusal, "the partition's leader rejected a query");
                 None
             }
         },

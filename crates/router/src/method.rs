@@ -70,5 +70,5 @@ pub fn malformed(error: impl std::fmt::Display) -> RemoteError {
 
 /// Refuses a request that only the leader can answer.
 pub fn not_leader() -> RemoteError {
-    RemoteError::new(NOT_LEADER, "this node does not lead the partition")
+    RemoteError::new(NOT_LEADER, "this node is not the partition's leader")
 }

@@ -166,7 +166,7 @@ impl Proposer {
             Ok(body) => match proto::ProposeReply::decode(body) {
                 Ok(reply) => Ok((reply.outcomes, reply.applied_index)),
                 Err(error) => {
-                    tracing::error!(%error, %leader, "a peer's answer cannot be read");
+                    tracing::error!(%error, %leader, "failed to decode a peer's response");
                     Err(NoAnswer)
                 }
             },

@@ -85,7 +85,7 @@ impl Records {
         match read.ok()? {
             Ok(bytes) => Some(bytes),
             Err(error @ BlockError::NoRecord { .. }) => {
-                tracing::error!(%error, "a block lacks a message that the queue holds");
+                tracing::error!(%error, "a queued message is missing from its data block");
                 None
             }
             Err(error) => {
@@ -148,11 +148,11 @@ impl Records {
             let Some(records) = self.fetch(node, id).await else {
                 continue;
             };
-            tracing::warn!(%error, from = %node, "a block was put back from a peer");
+            tracing::warn!(%error, from = %node, "repaired a data block from a peer's replica");
             self.blocks.put(id, records.clone());
             return Some(records);
         }
-        tracing::error!(%error, "a stored message cannot be read, and no peer has it");
+        tracing::error!(%error, "failed to read a stored message from the local disk or from any peer");
         None
     }
 

@@ -49,15 +49,15 @@ pub async fn watch_space(router: Router, dir: PathBuf, ask: Arc<AskSpace>) {
                 let was = router.shared.disk_full.swap(!room, Ordering::Relaxed);
                 if was == room {
                     if room {
-                        tracing::info!("there is room on the disk again: sends are taken");
+                        tracing::info!("disk space is available again; accepting sends");
                     } else {
                         tracing::error!(
-                            "the disk is nearly full: sends are refused until there is room"
+                            "the disk is nearly full; sends are rejected until space is freed"
                         );
                     }
                 }
             }
-            Err(error) => tracing::warn!(%error, "the disk's free space cannot be read"),
+            Err(error) => tracing::warn!(%error, "failed to determine free disk space"),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }

@@ -430,7 +430,7 @@ pub fn unexpected<T>(outcome: Result<catalog_outcome::Kind, CatalogRefusal>) -> 
         Ok(kind) => {
             tracing::error!(
                 ?kind,
-                "the catalog answered with an outcome of another kind"
+                "a metadata change returned an unexpected result type"
             );
             Err(RouteError::Unavailable)
         }

@@ -23,7 +23,7 @@ impl Router {
             // Answered once the member's copy has caught up.
             let call = peer.call(Class::Request, method::SPARE, 0, Bytes::new(), time_max);
             if let Err(error) = call.await {
-                tracing::debug!(%node, %error, "a member hears of a change of the catalog later");
+                tracing::debug!(%node, %error, "a member did not confirm a metadata change; it will catch up later");
             }
         });
         join_all(told).await;

@@ -128,7 +128,7 @@ async fn load(
                 // It was dropped with its queue or topic, or cannot be read.
                 if group.read(|p| p.locate(item.from_queue, item.position).is_some()) {
                     tracing::error!(partition = %group.id(), queue = %item.from_queue, position = item.position,
-                        "a message on its way to another queue cannot be read; it is tried again");
+                        "failed to read a message that is being moved to another queue; will retry");
                 }
                 return Some(shipment).filter(|shipment| shipment.through() > 0);
             }
@@ -190,7 +190,7 @@ async fn configure_queue(router: &Router, destination: PartitionId, queue: Queue
     }
     let made = match router.configure(queue, destination).await {
         Err(RouteError::NoSuchQueue) => {
-            tracing::warn!(partition = %destination, %queue, "messages for a deleted queue are dropped");
+            tracing::warn!(partition = %destination, %queue, "dropping messages because their destination queue was deleted");
             let drop = command::Kind::DropQueue(DropQueue { queue: queue.0 });
             router.write(destination, drop).await.map(|_| ())
         }

@@ -77,7 +77,7 @@ impl Connections {
     async fn make_room(&self) -> io::Result<OwnedSemaphorePermit> {
         match self.linkless().pop_first() {
             Some((_, oldest)) => oldest.cancel(),
-            None => tracing::warn!("the peer port has as many connections as it may have"),
+            None => tracing::warn!("the peer port has reached its connection limit"),
         }
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         permit.map_err(io::Error::other)

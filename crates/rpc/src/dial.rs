@@ -32,15 +32,15 @@ pub(crate) const CLUSTER_KEY: &str = "levada-cluster";
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DialError {
-    #[error("the port refuses")]
+    #[error("connection refused")]
     Refused,
     #[error("cannot connect: {0}")]
     Connect(String),
-    #[error("no connection in time")]
+    #[error("connection timed out")]
     TimedOut,
-    #[error("connected, but the peer says nothing")]
+    #[error("connected, but the peer did not respond")]
     Silent,
-    #[error("connected, but the link was not opened: {0}")]
+    #[error("connected, but failed to open the RPC stream: {0}")]
     Link(tonic::Status),
 }
 

@@ -18,7 +18,7 @@ pub mod code {
 
 /// An answer that is an error, given by the peer's handler or by the peer's side of the link.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the peer answered with error {code}: {message}")]
+#[error("the peer returned error {code}: {message}")]
 pub struct RemoteError {
     /// What the handler chose, or one of [`code`].
     pub code: u32,
@@ -46,15 +46,13 @@ pub enum CallError {
         sent: bool,
     },
     /// No answer came in the time that was given. The peer may still have received the call.
-    #[error("the peer did not answer in time")]
+    #[error("the request to the peer timed out")]
     TimedOut,
     /// This side's queue, or the peer, is full. The peer has surely not begun the call.
-    #[error("too many calls to this peer are waiting")]
+    #[error("too many requests to this peer are pending")]
     Overloaded,
     /// The body is larger than a frame may be. Nothing was sent.
-    #[error(
-        "a body of {bytes} bytes is larger than the {BODY_BYTES_MAX} bytes that a frame may carry"
-    )]
+    #[error("the RPC request body ({bytes} bytes) exceeds the limit of {BODY_BYTES_MAX} bytes")]
     TooLarge {
         /// The body's size.
         bytes: usize,
@@ -68,12 +66,10 @@ pub enum CallError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Closed {
     /// The peer takes no more items, or the link broke.
-    #[error("the stream has ended")]
+    #[error("the RPC stream is closed")]
     Ended,
     /// The item is larger than a frame may be. It was not sent; the stream goes on.
-    #[error(
-        "an item of {bytes} bytes is larger than the {BODY_BYTES_MAX} bytes that a frame may carry"
-    )]
+    #[error("the RPC stream item ({bytes} bytes) exceeds the limit of {BODY_BYTES_MAX} bytes")]
     TooLarge {
         /// The item's size.
         bytes: usize,

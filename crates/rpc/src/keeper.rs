@@ -97,7 +97,7 @@ pub(crate) async fn keep(shared: Arc<Shared>) {
                 if since.elapsed() >= STABLE_AFTER {
                     backoff = Duration::ZERO;
                 }
-                tracing::info!(peer = %shared.address, why, "the connection to a peer broke");
+                tracing::info!(peer = %shared.address, why, "lost the connection to a peer");
                 // A silent peer stays silent until something arrives from it.
                 shared.state.send_if_modified(|state| {
                     let up = *state == PeerState::Up;
@@ -203,7 +203,7 @@ impl<'a> Live<'a> {
                 Some(Err(error)) => error.to_string(),
                 None => String::new(),
             },
-            () = self.watch() => "it was silent for too long".to_owned(),
+            () = self.watch() => "the peer stopped responding".to_owned(),
         }
     }
 
@@ -292,7 +292,7 @@ async fn read(
                     link.take(frame.kind(), frame);
                 }
             }
-            Ok(None) => return "the peer ended it".to_owned(),
+            Ok(None) => return "the peer closed the connection".to_owned(),
             Err(status) => return status.to_string(),
         }
     }

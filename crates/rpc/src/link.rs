@@ -150,7 +150,7 @@ impl Link {
         if overrun {
             tracing::warn!(
                 call,
-                "a peer sent more on a stream than its window; stream ended"
+                "closed an RPC stream because the peer exceeded its flow control window"
             );
             let _ = self.outbox.push_small(frame(call, FrameKind::StreamStop));
         }

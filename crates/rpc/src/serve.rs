@@ -75,15 +75,17 @@ impl Served {
     pub(crate) async fn run(self, inbound: Streaming<Frames>, ending: CancellationToken) {
         let Caller { node, class, .. } = self.from;
         let class = class.name();
-        tracing::debug!(%node, class, "a peer opened a link");
+        tracing::debug!(%node, class, "a peer opened a connection");
         match ending.run_until_cancelled(self.read(inbound)).await {
             None => {
                 self.link.outbox.finish();
                 self.link.end_streams();
                 return;
             }
-            Some(Ok(())) => tracing::debug!(%node, class, "a peer closed its link"),
-            Some(Err(status)) => tracing::debug!(%node, class, %status, "a peer's link broke"),
+            Some(Ok(())) => tracing::debug!(%node, class, "a peer closed its connection"),
+            Some(Err(status)) => {
+                tracing::debug!(%node, class, %status, "a peer's connection failed")
+            }
         }
         self.link.end();
     }
@@ -121,12 +123,14 @@ impl Served {
     async fn call(&self, request: Frame) -> Result<(), Ended> {
         let call = request.call;
         if request.body.len() > BODY_BYTES_MAX {
-            let error =
-                RemoteError::new(code::TOO_LARGE, "the body is larger than a frame may carry");
+            let error = RemoteError::new(
+                code::TOO_LARGE,
+                "the RPC request body exceeds the size limit",
+            );
             return self.send(answer(call, Err(error))).await;
         }
         let Some(permit) = self.permit().await else {
-            let error = RemoteError::new(code::OVERLOADED, "too many calls are under way");
+            let error = RemoteError::new(code::OVERLOADED, "too many RPC requests are in progress");
             return self.send(answer(call, Err(error))).await;
         };
         let answered =
@@ -173,7 +177,7 @@ impl Served {
             (self.handler).stream(self.from, open.method, open.partition, inbound, outbound);
         tokio::spawn(async move {
             if AssertUnwindSafe(served).catch_unwind().await.is_err() {
-                tracing::error!("the handler of a peer's stream panicked");
+                tracing::error!("an RPC stream handler panicked");
             }
             drop(permit);
         });
@@ -216,8 +220,11 @@ fn flatten(
     result: Result<Result<Bytes, RemoteError>, Box<dyn std::any::Any + Send>>,
 ) -> Result<Bytes, RemoteError> {
     result.unwrap_or_else(|_panic| {
-        tracing::error!("the handler of a peer's call panicked");
-        Err(RemoteError::new(code::HANDLER_FAILED, "the handler failed"))
+        tracing::error!("an RPC request handler panicked");
+        Err(RemoteError::new(
+            code::HANDLER_FAILED,
+            "the RPC request handler failed",
+        ))
     })
 }
 
@@ -233,7 +240,7 @@ fn answer(call: u64, result: Result<Bytes, RemoteError>) -> Frame {
         Ok(body) => RemoteError::new(
             code::TOO_LARGE,
             format!(
-                "an answer of {} bytes is larger than the {BODY_BYTES_MAX} bytes that a frame may carry",
+                "the RPC response ({} bytes) exceeds the limit of {BODY_BYTES_MAX} bytes",
                 body.len()
             ),
         ),

@@ -143,9 +143,9 @@ async fn serve<C>(
     };
     tokio::select! {
         served = serving => if let Err(error) = served {
-            tracing::error!(%error, "the peer port is closed");
+            tracing::error!(%error, "the peer listener failed and no longer accepts connections");
         },
-        () = end => tracing::warn!("links to peers did not end in time"),
+        () = end => tracing::warn!("timed out waiting for peer connections to close"),
     }
 }
 
@@ -160,7 +160,7 @@ async fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
             },
             Err(error) => error,
         };
-        tracing::warn!(%error, "cannot accept a peer's connection");
+        tracing::warn!(%error, "failed to accept a peer connection");
         tokio::time::sleep(ACCEPT_PAUSE).await;
     }
 }
@@ -181,7 +181,9 @@ impl Peer for Service {
             admission.has_link();
         }
         let Ok(permit) = Arc::clone(&self.links).try_acquire_owned() else {
-            return Err(Status::resource_exhausted("too many links are open"));
+            return Err(Status::resource_exhausted(
+                "too many peer connections are open",
+            ));
         };
         let (served, replies) = Served::new(from, Arc::clone(&self.handler));
         let ending = self.ending.clone();
@@ -198,14 +200,18 @@ impl Peer for Service {
 fn caller(metadata: &MetadataMap) -> Result<Caller, Status> {
     let text = |key: &str| {
         (metadata.get(key).and_then(|value| value.to_str().ok()))
-            .ok_or_else(|| Status::invalid_argument(format!("the metadata lacks {key}")))
+            .ok_or_else(|| Status::invalid_argument(format!("the gRPC metadata is missing {key}")))
     };
     let number = |key: &str| {
-        (text(key)?.parse::<u64>())
-            .map_err(|_| Status::invalid_argument(format!("{key} is not a number")))
+        (text(key)?.parse::<u64>()).map_err(|_| {
+            Status::invalid_argument(format!("the gRPC metadata value {key} is not a number"))
+        })
     };
-    let class = Class::from_name(text(CLASS_KEY)?)
-        .ok_or_else(|| Status::invalid_argument(format!("{CLASS_KEY} is not a class")))?;
+    let class = Class::from_name(text(CLASS_KEY)?).ok_or_else(|| {
+        Status::invalid_argument(format!(
+            "the gRPC metadata value {CLASS_KEY} is not a valid traffic class"
+        ))
+    })?;
     Ok(Caller {
         node: NodeId(number(NODE_KEY)?),
         cluster: number(CLUSTER_KEY)?,

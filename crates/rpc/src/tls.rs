@@ -86,7 +86,10 @@ impl PeerTls {
             parsed.is_ok_and(|parsed| verify_server_name(&parsed, &self.name).is_ok())
         });
         if !is_of_cluster {
-            let why = format!("its certificate is not for {}", self.name.to_str());
+            let why = format!(
+                "the peer's certificate is not valid for {}",
+                self.name.to_str()
+            );
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         Ok(Box::new(accepted))

@@ -39,7 +39,7 @@ async fn errors_and_panics_of_a_handler_are_answers() {
         let answer = peer
             .call(Class::Request, method, 0, Bytes::new(), PATIENCE)
             .await;
-        let wanted = RemoteError::new(code::HANDLER_FAILED, "the handler failed");
+        let wanted = RemoteError::new(code::HANDLER_FAILED, "the RPC request handler failed");
         assert_eq!(answer, Err(CallError::Remote(wanted)));
     }
     let body = Bytes::from_static(b"still here");
@@ -62,13 +62,12 @@ async fn the_largest_body_passes_and_a_larger_one_is_refused_in_words() {
         .await
         .expect_err("too large");
     assert_eq!(refused, CallError::TooLarge { bytes });
-    let words = "a body of 16777217 bytes is larger than the 16777216 bytes that a frame may carry";
+    let words = "the RPC request body (16777217 bytes) exceeds the limit of 16777216 bytes";
     assert_eq!(refused.to_string(), words);
 
     let size = u32::try_from(bytes).expect("fits");
     let answer = peer.call(Class::Bulk, GROW, size, Bytes::new(), PATIENCE);
-    let words =
-        "an answer of 16777217 bytes is larger than the 16777216 bytes that a frame may carry";
+    let words = "the RPC response (16777217 bytes) exceeds the limit of 16777216 bytes";
     let wanted = RemoteError::new(code::TOO_LARGE, words);
     assert_eq!(answer.await, Err(CallError::Remote(wanted)));
 

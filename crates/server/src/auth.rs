@@ -34,7 +34,7 @@ pub(crate) fn let_operators_in(gateway: &Gateway, config: &Config) {
     match write_private(&file, &format!("{token}\n")) {
         Ok(()) => gateway.trust_operators_with(token),
         Err(error) => {
-            warn!(file = %file.display(), %error, "operators need the key of a user: their token cannot be written")
+            warn!(file = %file.display(), %error, "failed to write the admin token file; admin commands will need an access key")
         }
     }
 }
@@ -47,27 +47,27 @@ pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     let is_kept = identity.settle(host.now_ms()).await;
     let mode = identity.mode();
     if let Some(configured) = config.auth.filter(|configured| *configured != mode) {
-        warn!(cluster = %mode, %configured, "the cluster has a mode of its own, and the configuration's is not looked at; `levada auth mode` changes it");
+        warn!(cluster = %mode, %configured, "ignoring the auth setting because the cluster has a stored auth mode; change the mode with `levada auth mode`");
     }
     match (mode, config.is_reachable) {
         (AuthMode::Open, false) => {
-            info!("auth is open: whoever reaches this port is whoever he says he is");
+            info!("auth mode is open: requests are not authenticated");
         }
         (AuthMode::Open, true) => warn!(
-            "auth is open, and other machines reach this node: whoever does may read, change and delete everything"
+            "auth mode is open and this node is reachable from other machines: anyone who can connect can read, change and delete all data"
         ),
         (AuthMode::Report, _) => warn!(
-            "auth is report: everybody is let in, and calls that would be refused are logged; give callers keys, then say `levada auth mode enforce`"
+            "auth mode is report: all requests are allowed, and those that enforce mode would reject are logged; give clients access keys, then run `levada auth mode enforce`"
         ),
         (AuthMode::Enforce, _) => info!(
-            "auth is enforce: callers need a key and a permission; `levada auth mode open` on this machine lets everybody in"
+            "auth mode is enforce: clients need an access key and IAM permissions; to disable authentication, run `levada auth mode open` on this machine"
         ),
     }
     if mode == AuthMode::Enforce
         && config.root_key.is_none()
         && let Err(error) = make_first_key(host, config).await
     {
-        warn!(%error, "there is no first key: `levada auth root-key` on this machine makes one");
+        warn!(%error, "failed to create the initial root access key; run `levada auth root-key` on this machine to create one");
     }
     is_kept
 }
@@ -99,11 +99,11 @@ async fn make_first_key(host: &Host, config: &Config) -> Result<(), IdentityErro
     match write_private(&file, &text) {
         Ok(()) => info!(
             file = %file.display(),
-            "the first key of this cluster is in this file: AWS_SHARED_CREDENTIALS_FILE can name it. Keep it elsewhere, and delete the file"
+            "wrote the initial root access key to this file; use it with AWS_SHARED_CREDENTIALS_FILE. Store the key somewhere safe, then delete the file"
         ),
         Err(error) => warn!(
             file = %file.display(), %error,
-            "the first key could not be written: `levada auth root-key` on this machine makes another one"
+            "failed to write the initial root access key; run `levada auth root-key` on this machine to create a new one"
         ),
     }
     Ok(())
@@ -168,13 +168,13 @@ async fn run(
     now_ms: u64,
 ) -> Result<Value, String> {
     let request: Request = serde_json::from_slice(body)
-        .map_err(|e| format!("the body is not what {name} takes: {e}"))?;
+        .map_err(|e| format!("invalid request body for {name}: {e}"))?;
     match name {
         "auth/mode" => {
             if let Some(mode) = &request.mode {
                 let mode = mode.parse::<AuthMode>();
                 let mode =
-                    mode.map_err(|()| "the mode must be open, report or enforce".to_owned())?;
+                    mode.map_err(|()| "the auth mode must be open, report or enforce".to_owned())?;
                 identity
                     .set_mode(mode, now_ms)
                     .await
@@ -190,7 +190,7 @@ async fn run(
                 None => default,
                 Some(account) => account
                     .parse()
-                    .map_err(|_| format!("{account:?} is no account: 12 digits are expected"))?,
+                    .map_err(|_| format!("invalid account ID {account:?}: expected 12 digits"))?,
             };
             let made = identity
                 .change(account, now_ms, |of| of.create_key(None))
@@ -203,7 +203,7 @@ async fn run(
             }))
         }
         "auth/issuer" => {
-            let missing = |what: &str| format!("{name} needs {what}");
+            let missing = |what: &str| format!("operation {name} requires {what}");
             let url = request.url.as_deref().ok_or_else(|| missing("a url"))?;
             let keys = request.keys.as_deref().ok_or_else(|| missing("keys"))?;
             let trust = |of: &mut Transaction<'_>| {
@@ -215,6 +215,6 @@ async fn run(
                 arn: arn.map_err(|e| e.to_string())?
             }))
         }
-        _ => Err(format!("there is no operation {name}")),
+        _ => Err(format!("unknown admin operation {name}")),
     }
 }

@@ -30,12 +30,10 @@ pub enum CertsError {
         error: io::Error,
     },
     /// The library cannot make one, or read the authority's key.
-    #[error("cannot make a certificate: {0}")]
+    #[error("failed to create a certificate: {0}")]
     Unmade(#[from] rcgen::Error),
     /// Nothing is overwritten.
-    #[error(
-        "{0} is there already: a node keeps its certificate; remove the file to make another one"
-    )]
+    #[error("{0} already exists; remove the file to create a new certificate")]
     Exists(PathBuf),
 }
 

@@ -34,7 +34,7 @@ pub fn check_config(
         Err(error) => return (vec![Finding::problem(error.to_string())], None),
     };
     let mut findings = vec![Finding::fine(format!(
-        "the configuration is right: clients at {}, data in {}",
+        "the configuration is valid: client address {}, data directory {}",
         config.http_listen,
         config.data_dir.display()
     ))];
@@ -42,7 +42,7 @@ pub fn check_config(
         findings.push(who_may_call(&config));
         if config.admin_callers == AdminCallers::All {
             findings.push(Finding::warning(
-                "admin.callers is \"all\": whoever reaches http.listen can take nodes out of the cluster and read every message; prefer \"loopback\"",
+                "admin.callers is \"all\": anyone who can reach http.listen can remove nodes and read every message; prefer \"loopback\"",
             ));
         }
     }
@@ -61,13 +61,13 @@ fn who_may_call(config: &Config) -> Finding {
     let listen = config.http_listen;
     match config.auth {
         Some(AuthMode::Open) => Finding::warning(format!(
-            "http.listen is {listen} and auth is \"open\": nobody who reaches it has to prove who he is; let strangers not reach it"
+            "http.listen is {listen} and auth is \"open\": requests are not authenticated; restrict network access to this address"
         )),
         Some(AuthMode::Report) => Finding::warning(format!(
-            "http.listen is {listen} and auth is \"report\": everybody who reaches it is let in; say `levada auth mode enforce` once callers have keys"
+            "http.listen is {listen} and auth is \"report\": all requests are allowed; run `levada auth mode enforce` once all clients have access keys"
         )),
         Some(AuthMode::Enforce) | None => Finding::fine(format!(
-            "http.listen is {listen}: callers of a new cluster need a key and a permission"
+            "http.listen is {listen}: a new cluster will require access keys and IAM permissions"
         )),
     }
 }
@@ -75,14 +75,14 @@ fn who_may_call(config: &Config) -> Finding {
 /// Says what stays in the house. That is no mistake: who has no topics sends no mail.
 fn check_ways_out(delivery: &Delivery) -> Option<Finding> {
     let ways = [
-        (delivery.mail.is_some(), "mails", "[delivery.mail]"),
-        (delivery.sms.is_some(), "text messages", "[delivery.sms]"),
+        (delivery.mail.is_some(), "emails", "[delivery.mail]"),
+        (delivery.sms.is_some(), "SMS messages", "[delivery.sms]"),
     ];
     let missing = ways.iter().filter(|(is_set, ..)| !is_set);
     let (kinds, settings): (Vec<_>, Vec<_>) = missing.map(|(_, k, s)| (*k, *s)).unzip();
     (!kinds.is_empty()).then(|| {
         Finding::fine(format!(
-            "{} of topics do not leave this broker, but are kept in its outbox for a day: to send them, set {}",
+            "{} from SNS are not sent; they are stored in the outbox for one day. To send them, configure {}",
             kinds.join(" and "),
             settings.join(" and ")
         ))
@@ -92,7 +92,7 @@ fn check_ways_out(delivery: &Delivery) -> Option<Finding> {
 fn check_tls(tls: &Tls) -> Vec<Finding> {
     if tls.self_signed && !tls.certificate.exists() && !tls.key.exists() {
         return vec![Finding::fine(format!(
-            "TLS at {}: a self-signed certificate will be made in {}",
+            "TLS at {}: a self-signed certificate will be created at {}",
             tls.listen,
             tls.certificate.display()
         ))];
@@ -111,24 +111,24 @@ fn check_certificate(certificate: &Path, key: &Path, whom: &str) -> Vec<Finding>
     let mut findings = vec![
         match (loaded.validity(now), loaded.validity(now + RENEWED_BEFORE)) {
             (Validity::Ended, _) => Finding::problem(format!(
-                "the certificate {named} is no longer good: {whom} refuse it; renew it"
+                "the certificate {named} has expired, so {whom} will reject it; renew it"
             )),
             (Validity::NotYet, _) => Finding::problem(format!(
-                "the certificate {named} is not good yet: {whom} refuse it; is this machine's clock right?"
+                "the certificate {named} is not yet valid, so {whom} will reject it; check this machine's clock"
             )),
             (Validity::Good, Validity::Ended) => Finding::warning(format!(
-                "the certificate {named} is good for less than {} days: renew it; the node takes the new one without a restart",
+                "the certificate {named} expires in less than {} days; renew it (the node reloads certificates without a restart)",
                 RENEWED_BEFORE.as_secs() / 86_400
             )),
             (Validity::Good, _) => Finding::fine(format!(
-                "the certificate {named} for {whom} and its key fit"
+                "the certificate {named} for {whom} is valid and matches its key"
             )),
         },
     ];
     let mode = std::fs::metadata(key).map(|key| key.permissions().mode());
     if mode.is_ok_and(|mode| mode & 0o004 != 0) {
         findings.push(Finding::warning(format!(
-            "everybody on this machine can read the private key {}: chmod o-r",
+            "the private key {} is world-readable; restrict it with chmod o-r",
             key.display()
         )));
     }
@@ -143,21 +143,21 @@ fn check_peers(peers: &Peers) -> Vec<Finding> {
             .map(|mut addresses| addresses.next());
         if !matches!(found, Ok(Some(_))) {
             findings.push(Finding::problem(format!(
-                "the member {member} has no address: its name is not known here; check the name and the DNS"
+                "cannot resolve the address of member {member}; check the host name and DNS"
             )));
         }
     }
     let count = peers.members.len();
     if count.is_multiple_of(2) {
         findings.push(Finding::warning(format!(
-            "{count} members survive no more failures than {}: use 3 or 5",
+            "{count} members tolerate no more node failures than {} would; use 3 or 5 members",
             count - 1
         )));
     }
     match &peers.tls {
         Some(tls) => findings.extend(check_certificate(&tls.certificate, &tls.key, "nodes")),
         None if !peers.listen.ip().is_loopback() => findings.push(Finding::warning(format!(
-            "peers.listen is {} and the nodes speak no TLS to each other: let nobody else reach it, or set peers.tls (`levada certs create`)",
+            "peers.listen is {} and traffic between nodes is not encrypted; restrict network access to this address, or set peers.tls (see `levada certs create`)",
             peers.listen
         ))),
         None => {}
@@ -194,11 +194,11 @@ mod tests {
         );
         let both = said("").unwrap();
         assert!(
-            both.contains("set [delivery.mail] and [delivery.sms]"),
+            both.contains("configure [delivery.mail] and [delivery.sms]"),
             "{both}"
         );
         let texts = said(mail).unwrap();
-        assert!(texts.starts_with("text messages of topics"), "{texts}");
+        assert!(texts.starts_with("SMS messages from SNS"), "{texts}");
         assert_eq!(said(&format!("{mail}{sms}")), None);
     }
 
@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(worst("dta_dir = \"x\"").0, Severity::Problem);
         let (severity, said) = worst("auth = \"open\"\n[http]\nlisten = \"0.0.0.0:4566\"");
         assert_eq!(severity, Severity::Warning);
-        assert!(said.contains("nobody who reaches it"), "{said}");
+        assert!(said.contains("requests are not authenticated"), "{said}");
         let two = "[peers]\nlisten = \"127.0.0.1:1\"\nmembers = [\"127.0.0.1:1\", \"127.0.0.1:2\"]";
         assert!(worst(two).1.contains("use 3 or 5"));
         let none = "[http.tls]\ncertificate = \"/nowhere/c.pem\"\nkey = \"/nowhere/k.pem\"";

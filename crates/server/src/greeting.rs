@@ -43,18 +43,18 @@ fn greeting(config: &Config, http: SocketAddr, auth: AuthMode) -> String {
         format!(" --endpoint {own}")
     };
     let console = if config.console.enabled {
-        format!("  see    {own}/console\n")
+        format!("  Console  {own}/console\n")
     } else {
         String::new()
     };
     format!(
         "
 Levada {version} is ready: SQS, SNS and Kinesis at {endpoint}
-  data   {data}
-  try    export {keys} AWS_DEFAULT_REGION={region}
-         aws --endpoint-url {endpoint} sqs create-queue --queue-name orders
-  look   levada queues list{asked}
-{console}  end    Ctrl-C
+  Data     {data}
+  Try it   export {keys} AWS_DEFAULT_REGION={region}
+           aws --endpoint-url {endpoint} sqs create-queue --queue-name orders
+  Inspect  levada queues list{asked}
+{console}  Stop     Ctrl-C
 
 ",
         version = env!("CARGO_PKG_VERSION"),
@@ -83,9 +83,9 @@ mod tests {
             said.contains("--endpoint-url http://127.0.0.1:4566 sqs"),
             "{said}"
         );
-        assert!(said.contains("  see    http://127.0.0.1:4566/console\n  end"));
+        assert!(said.contains("  Console  http://127.0.0.1:4566/console\n  Stop"));
         assert!(
-            said.contains("/levada-data\n") && said.contains("look   levada queues list\n"),
+            said.contains("/levada-data\n") && said.contains("Inspect  levada queues list\n"),
             "{said}"
         );
         let said = greeting(&config, "0.0.0.0:80".parse().unwrap(), AuthMode::Enforce);

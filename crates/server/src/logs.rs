@@ -34,12 +34,12 @@ pub fn start_logs(log: &Log) -> Result<(), ConfigError> {
             .try_init(),
         LogFormat::Json => lines.json().flatten_event(true).try_init(),
     };
-    started.map_err(|e| ConfigError::Together(format!("cannot start the log: {e}")))?;
+    started.map_err(|e| ConfigError::Together(format!("failed to initialize logging: {e}")))?;
     if is_module(&log.filter) {
         let levels = LEVELS.join(", ");
         tracing::warn!(
             level = log.filter,
-            "log.level is none of {levels}, and is taken for the name of a module"
+            "log.level is not one of {levels}; treating it as a module name"
         );
     }
     Ok(())

@@ -45,10 +45,7 @@ pub(crate) fn operate(
         let request = match serde_json::from_slice::<Request>(&body) {
             Ok(request) => request,
             Err(e) => {
-                return AdminAnswer::failed(
-                    400,
-                    &format!("the body is not what {name} takes: {e}"),
-                );
+                return AdminAnswer::failed(400, &format!("invalid request body for {name}: {e}"));
             }
         };
         if name == "backup/read" {
@@ -68,7 +65,7 @@ pub(crate) fn operate(
         match outcome {
             Some(Ok(document)) => AdminAnswer::json(200, &document),
             Some(Err(e)) => AdminAnswer::failed(status_of(&e), &e.to_string()),
-            None => AdminAnswer::failed(404, &format!("there is no operation {name}")),
+            None => AdminAnswer::failed(404, &format!("unknown admin operation {name}")),
         }
     })
 }
@@ -117,7 +114,7 @@ async fn run(
     name: &str,
     request: &Request,
 ) -> Option<Result<Value, OperationError>> {
-    let missing = |what: &str| OperationError::Unknown(format!("{name} needs {what}"));
+    let missing = |what: &str| OperationError::Unknown(format!("operation {name} requires {what}"));
     let node = || request.node.as_deref().ok_or_else(|| missing("a node"));
     let named = |node: levada_types::NodeId| {
         json!(cluster::AffectedNode {

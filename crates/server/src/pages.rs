@@ -154,7 +154,7 @@ impl Admin for Pages {
         if self.settled.get().is_some() {
             Ok(())
         } else {
-            Err("asking the cluster who may call".to_owned())
+            Err("loading the auth mode from the cluster".to_owned())
         }
     }
 

@@ -38,10 +38,10 @@ pub enum PeerTlsError {
     #[error(transparent)]
     Files(#[from] TlsError),
     /// The name is none.
-    #[error("peers.tls.name is {0:?}, which no certificate can be for")]
+    #[error("peers.tls.name is {0:?}: expected a DNS name or an IP address")]
     Name(String),
     /// The library refuses the whole.
-    #[error("TLS cannot be had: {0}")]
+    #[error("invalid TLS configuration: {0}")]
     Library(String),
 }
 
@@ -93,7 +93,7 @@ impl PeerTlsFiles {
             Ok(connection) => Ok(connection),
             // A node that speaks no TLS yet takes the handshake for nonsense, and hangs up.
             Err(error) if self.settings.allow_plain => {
-                debug!(address, %error, "a node is spoken to in clear text");
+                debug!(address, %error, "TLS connection to a peer failed; falling back to plaintext");
                 Ok(Box::new(plain(address).await?))
             }
             Err(error) => Err(error),
@@ -158,7 +158,7 @@ async fn accept(
             connected = listener.accept() => match connected {
                 Ok(connected) => connected,
                 Err(error) => {
-                    warn!(%error, "cannot accept a peer's connection");
+                    warn!(%error, "failed to accept a peer connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
@@ -168,8 +168,10 @@ async fn accept(
         tokio::spawn(async move {
             match tokio::time::timeout(HANDSHAKE_MAX, tls.greet(stream)).await {
                 Ok(Ok(connection)) => drop(accepted.send(Ok(connection)).await),
-                Ok(Err(error)) => warn!(%from, %error, "a connection to peers.listen is refused"),
-                Err(_elapsed) => debug!(%from, "a connection to peers.listen said nothing"),
+                Ok(Err(error)) => warn!(%from, %error, "rejected a connection to peers.listen"),
+                Err(_elapsed) => {
+                    debug!(%from, "handshake timed out on a connection to peers.listen")
+                }
             }
             drop(permit);
         });
@@ -312,6 +314,6 @@ mod tests {
         make(dir.path(), &["a"], PEER_NAME_DEFAULT);
         assert!(tls.reload().unwrap());
         let again = certs::create(dir.path(), &["a".to_owned()], PEER_NAME_DEFAULT, 10);
-        assert!(again.unwrap_err().to_string().contains("is there already"));
+        assert!(again.unwrap_err().to_string().contains("already exists"));
     }
 }

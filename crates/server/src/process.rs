@@ -94,7 +94,7 @@ pub(crate) fn raise_file_limit() {
         limit.current = Some(most.min(MACOS_OPEN_FILES_MAX));
     }
     if let Err(e) = setrlimit(Resource::Nofile, limit) {
-        tracing::warn!(error = %e, "cannot raise the limit of open files");
+        tracing::warn!(error = %e, "failed to raise the open file limit");
     }
 }
 

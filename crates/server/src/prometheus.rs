@@ -31,7 +31,11 @@ pub(crate) fn page(
     up: Duration,
 ) -> String {
     let mut page = Page(String::with_capacity(16 * 1024));
-    page.family("levada_build_info", "gauge", "1, with the version");
+    page.family(
+        "levada_build_info",
+        "gauge",
+        "Always 1; the version label gives the Levada version",
+    );
     page.line(
         "levada_build_info",
         &[("version", &env!("CARGO_PKG_VERSION"))],
@@ -40,13 +44,13 @@ pub(crate) fn page(
     page.single(
         "levada_ready",
         "gauge",
-        "Whether clients can be served here",
+        "1 if this node is ready to serve requests, otherwise 0",
         u8::from(ready),
     );
     page.single(
         "levada_uptime_seconds",
         "gauge",
-        "Time since the start",
+        "Time since this node started, in seconds",
         up.as_secs(),
     );
     write_process(&mut page);
@@ -58,7 +62,7 @@ pub(crate) fn page(
         page.family(
             "levada_auth_mode",
             "gauge",
-            "1 for the mode that the cluster has: open, report or enforce",
+            "1 for the cluster's current auth mode: open, report or enforce",
         );
         for one in AuthMode::ALL {
             page.line(
@@ -71,13 +75,13 @@ pub(crate) fn page(
     page.single(
         "levada_auth_refused_total",
         "counter",
-        "Calls that were refused because the caller had no good key or signature",
+        "Requests rejected because of a missing or invalid access key or signature",
         requests.unproved(),
     );
     page.single(
         "levada_auth_reported_total",
         "counter",
-        "Calls that were let in although auth = \"enforce\" would refuse them",
+        "Requests allowed in report mode that enforce mode would reject",
         host.map_or(0, |host| host.access.reports.count()),
     );
     if let Some(node) = node {
@@ -101,7 +105,7 @@ fn write_process(page: &mut Page) {
         page.single(
             "process_resident_memory_bytes",
             "gauge",
-            "Memory of the process that is in use",
+            "Resident memory of the process, in bytes",
             bytes,
         );
     }
@@ -109,18 +113,23 @@ fn write_process(page: &mut Page) {
         page.single(
             "process_cpu_seconds_total",
             "counter",
-            "CPU time since the start",
+            "CPU time used by the process, in seconds",
             seconds,
         );
     }
     if let Some(files) = process.open_files {
-        page.single("process_open_fds", "gauge", "Open files and sockets", files);
+        page.single(
+            "process_open_fds",
+            "gauge",
+            "Open file descriptors, including sockets",
+            files,
+        );
     }
     if let Some(files) = process.open_files_max {
         page.single(
             "process_max_fds",
             "gauge",
-            "How many files and sockets may be open",
+            "Maximum number of open file descriptors",
             files,
         );
     }
@@ -128,7 +137,7 @@ fn write_process(page: &mut Page) {
         page.single(
             "process_start_time_seconds",
             "gauge",
-            "When the process started, since the epoch",
+            "Start time of the process, in seconds since the Unix epoch",
             seconds,
         );
     }
@@ -138,27 +147,27 @@ fn write_requests(page: &mut Page, requests: &RequestMetrics) {
     page.single(
         "levada_http_connections",
         "gauge",
-        "Open connections of clients",
+        "Open client connections",
         requests.connections(),
     );
     let refused = requests.connections_refused();
     page.single(
         "levada_http_connections_refused_total",
         "counter",
-        "Connections that were one too many",
+        "Client connections rejected because the connection limit was reached",
         refused,
     );
     let overdue = requests.connections_overdue();
     page.single(
         "levada_http_connections_overdue_total",
         "counter",
-        "Connections cut off for being slow or idle",
+        "Client connections closed because they were too slow or idle",
         overdue,
     );
     page.single(
         "levada_tls_handshakes_failed_total",
         "counter",
-        "TLS handshakes that failed or took too long",
+        "TLS handshakes that failed or timed out",
         requests.handshakes_failed(),
     );
     let actions = requests.actions();
@@ -180,7 +189,7 @@ fn write_requests(page: &mut Page, requests: &RequestMetrics) {
     page.family(
         "levada_request_duration_seconds",
         "histogram",
-        "Time from a request's head to its answer, waits of long polls included",
+        "Time from receiving the request headers to the response, including long-poll waits",
     );
     for action in &actions {
         let label: (&str, &dyn Display) = ("action", &action.action);
@@ -215,7 +224,7 @@ fn write_queues(page: &mut Page, node: &NodeFigures) {
     page.family(
         name,
         "gauge",
-        "Messages in the parts of a queue that this node leads",
+        "Messages in the queue, counting only partitions that this node leads",
     );
     for (queue, (_, counts, _)) in &named {
         for (state, count) in [
@@ -236,7 +245,7 @@ fn write_queues(page: &mut Page, node: &NodeFigures) {
     page.family(
         name,
         "gauge",
-        "Age of the oldest message that can be received, in the parts that this node leads",
+        "Age of the oldest available message in the queue, counting only partitions that this node leads",
     );
     for (queue, (_, _, age_ms)) in &named {
         let labels: [(&str, &dyn Display); 3] = [
@@ -253,7 +262,7 @@ fn write_stream_queues(page: &mut Page, node: &NodeFigures) {
     page.family(
         name,
         "gauge",
-        "Records that expired before a queue had them acknowledged, of the shards that this node leads",
+        "Stream records that expired before a stream queue's consumers acknowledged them, counting only shards that this node leads",
     );
     for (id, expired) in &node.stats.expired_in_stream_queues {
         let Some(queue) = node.broker.stream_queue(id.0) else {
@@ -296,38 +305,41 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
             }
         }
     };
-    of_each(page, "levada_partition_term", "Raft term", &|p| {
-        Some(p.copy.as_ref()?.term)
-    });
+    of_each(
+        page,
+        "levada_partition_term",
+        "Current Raft term of the partition",
+        &|p| Some(p.copy.as_ref()?.term),
+    );
     of_each(
         page,
         "levada_partition_is_leader",
-        "Whether this node leads the partition",
+        "1 if this node is the partition's leader, otherwise 0",
         &|p| Some(u64::from(p.leader == Some(status.node))),
     );
     of_each(
         page,
         "levada_partition_has_leader",
-        "Whether this node knows a leader",
+        "1 if the partition has a leader known to this node, otherwise 0",
         &|p| Some(u64::from(p.leader.is_some())),
     );
     of_each(
         page,
         "levada_partition_last_log_index",
-        "The last entry in this node's log",
+        "Index of the partition's last Raft log entry on this node",
         &|p| Some(p.copy.as_ref()?.last_log_index),
     );
     of_each(
         page,
         "levada_partition_applied_index",
-        "The last entry applied on this node",
+        "Index of the partition's last Raft log entry applied on this node",
         &|p| Some(p.copy.as_ref()?.applied_index),
     );
     let name = "levada_partition_lag_entries";
     page.family(
         name,
         "gauge",
-        "At the leader: by how many entries a member lags",
+        "Replication lag of a member in Raft log entries, reported by the partition's leader",
     );
     for partition in &status.partitions {
         for (node, lag) in &partition.lag {
@@ -339,7 +351,11 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
         }
     }
     let name = "levada_member_up";
-    page.family(name, "gauge", "Whether this node can reach a member");
+    page.family(
+        name,
+        "gauge",
+        "1 if this node can reach the cluster member, otherwise 0",
+    );
     for member in &status.members {
         let up = u8::from(matches!(member.state, "up" | "self"));
         page.line(
@@ -354,7 +370,7 @@ fn write_clock(page: &mut Page, stats: &NodeStats) {
     let help = "How far this node's wall clock is ahead of cluster time";
     let offset = stats.clock_offset_ms as f64 / 1e3;
     page.single("levada_clock_offset_seconds", "gauge", help, offset);
-    let help = "Whether this node's wall clock disagrees with the majority";
+    let help = "1 if this node's wall clock disagrees with the majority of members, otherwise 0";
     let skewed = u8::from(stats.clock_skewed);
     page.single("levada_clock_skewed", "gauge", help, skewed);
 }
@@ -368,23 +384,23 @@ fn write_disk(page: &mut Page, stats: &NodeStats) {
     page.single(
         "levada_log_bytes",
         "gauge",
-        "Bytes of the Raft log's files",
+        "Size of the Raft log files, in bytes",
         stats.log_disk_bytes,
     );
     page.single(
         "levada_segment_bytes",
         "gauge",
-        "Bytes of the segment files",
+        "Size of the segment files that store message payloads, in bytes",
         stats.segment_disk_bytes,
     );
     summary(
         page,
         "levada_fsync_duration_seconds",
-        "Syncs of the Raft log",
+        "Duration of Raft log fsync calls, in seconds",
         stats.fsyncs,
         stats.fsync_micros_sum,
     );
-    let help = "Time from a proposal to its commit, of proposals made here";
+    let help = "Time to commit Raft proposals made on this node, in seconds";
     summary(
         page,
         "levada_commit_duration_seconds",

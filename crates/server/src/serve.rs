@@ -51,22 +51,22 @@ pub enum ServeError {
     #[error("{0}")]
     Listen(ListenError),
     /// The certificate cannot be used.
-    #[error("no TLS for clients: {0}")]
+    #[error("failed to set up TLS for clients: {0}")]
     Tls(#[from] TlsStartError),
     /// The certificate for the other nodes cannot be used.
-    #[error("no TLS between nodes: {0}")]
+    #[error("failed to set up TLS between nodes: {0}")]
     PeerTls(#[from] PeerTlsError),
     /// What is to leave the broker cannot.
     #[error(transparent)]
     Transports(#[from] TransportsError),
     /// There is no key for signatures.
-    #[error("no signatures of what topics send: {0}")]
+    #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_delivery::SigningError),
     /// The node was taken out of its cluster while it served.
     #[error("{0}")]
     Removed(String),
     /// The system gives no threads, or no signals.
-    #[error("the system refuses what a node needs: {0}")]
+    #[error("operating system error while starting the node: {0}")]
     System(#[from] io::Error),
 }
 
@@ -88,15 +88,15 @@ impl fmt::Display for ListenError {
         match self.error.kind() {
             io::ErrorKind::AddrInUse => write!(
                 f,
-                "port {port} is taken, perhaps by another node or by LocalStack: end that process, or choose another port with {setting}"
+                "port {port} is already in use, perhaps by another node or by LocalStack; stop that process, or choose another port with {setting}"
             ),
             io::ErrorKind::PermissionDenied => write!(
                 f,
-                "this user may not listen on port {port}: choose one from 1024 on with {setting}"
+                "permission denied to listen on port {port}; choose port 1024 or higher with {setting}"
             ),
             io::ErrorKind::AddrNotAvailable => write!(
                 f,
-                "this machine has no address {ip}: name one that it has with {setting}, or 0.0.0.0 for all of them"
+                "{ip} is not an address of this machine; specify a local address with {setting}, or 0.0.0.0 for all interfaces"
             ),
             _ => write!(
                 f,
@@ -176,7 +176,9 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     };
     match ending {
         Ending::Graceful => info!("stopped"),
-        Ending::Forced => warn!("stopped at once; what was acknowledged is on disk"),
+        Ending::Forced => {
+            warn!("stopped without a graceful shutdown; all acknowledged writes are on disk")
+        }
     }
     Ok(ending)
 }
@@ -284,7 +286,7 @@ async fn say_if_it_waits<T>(config: &Config, start: impl Future<Output = T>) -> 
     }
     info!(
         members = peers.members.join(","),
-        "waiting for the other nodes: the first start of a cluster needs all of them, a later one a majority"
+        "waiting for the other nodes: a new cluster needs all members to start, and an existing cluster needs a majority"
     );
     start.await
 }
@@ -317,7 +319,7 @@ async fn start(config: &Config, environment: Environment) -> Result<Node, StartE
         Err(StartError::Removed(farewell)) if may_come_back => {
             warn!("{farewell}");
             warn!(
-                "peers.rejoin is set: the directory is emptied, and this node asks to be let in again"
+                "peers.rejoin is set: clearing the data directory and requesting to rejoin the cluster"
             );
             levada_cluster::empty_directory(&config.data_dir)?;
             Node::start_in(environment, options).await

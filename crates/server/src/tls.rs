@@ -30,7 +30,7 @@ pub enum TlsStartError {
     Files(#[from] TlsError),
     /// A self-signed certificate was wanted, and one of the files is there.
     #[error(
-        "{there} is there and {missing} is not: a certificate is made when both are missing; put the other file back, or remove this one"
+        "{there} exists but {missing} does not; restore the missing file, or remove the existing one to generate a new self-signed certificate"
     )]
     HalfThere {
         /// The file that is there.
@@ -47,7 +47,7 @@ pub enum TlsStartError {
         error: io::Error,
     },
     /// A self-signed certificate cannot be made.
-    #[error("cannot make a self-signed certificate: {0}")]
+    #[error("failed to create a self-signed certificate: {0}")]
     Unmade(#[from] rcgen::Error),
 }
 
@@ -63,10 +63,10 @@ pub(crate) fn start(
     match loaded.validity(SystemTime::now()) {
         Validity::Good => {}
         Validity::NotYet => {
-            warn!(certificate = %tls.certificate.display(), "the certificate is not good yet: clients will refuse it");
+            warn!(certificate = %tls.certificate.display(), "the TLS certificate is not yet valid; clients will reject it");
         }
         Validity::Ended => {
-            warn!(certificate = %tls.certificate.display(), "the certificate is no longer good: clients will refuse it");
+            warn!(certificate = %tls.certificate.display(), "the TLS certificate has expired; clients will reject it");
         }
     }
     Ok(loaded)
@@ -106,12 +106,12 @@ pub(crate) async fn look_again<E: Display + Send + 'static>(
         let reloaded = tokio::task::spawn_blocking(reload.clone()).await;
         let Ok(reloaded) = reloaded else { continue };
         match reloaded {
-            Ok(true) => info!("{whom} are shown another certificate from now on"),
-            Ok(false) if is_asked => info!("the certificate's files have not changed"),
+            Ok(true) => info!("reloaded the TLS certificate for {whom}"),
+            Ok(false) if is_asked => info!("the TLS certificate files have not changed"),
             Ok(false) => {}
             // Said once, and not every half minute until somebody comes.
             Err(e) if is_asked || told != e.to_string() => {
-                warn!(whom, error = %e, "the old certificate stays");
+                warn!(whom, error = %e, "failed to reload the TLS certificate; still using the previous one");
                 told = e.to_string();
                 continue;
             }
@@ -144,7 +144,7 @@ fn make_if_missing(tls: &Tls, public_url: Option<&str>) -> Result<(), TlsStartEr
     let (certificate_pem, key_pem) = self_signed(names.clone())?;
     write(key, &key_pem, 0o600)?;
     write(certificate, &certificate_pem, 0o644)?;
-    info!(certificate = %certificate.display(), names = names.join(","), "made a self-signed certificate; clients are to trust that file");
+    info!(certificate = %certificate.display(), names = names.join(","), "created a self-signed certificate; configure clients to trust this file");
     Ok(())
 }
 
@@ -246,7 +246,7 @@ mod tests {
         std::fs::remove_file(&tls.key).unwrap();
         let said = start(&tls, None).unwrap_err().to_string();
         assert!(
-            said.contains("c.pem is there and") && said.contains("k.pem is not"),
+            said.contains("c.pem exists but") && said.contains("k.pem does not"),
             "{said}"
         );
     }

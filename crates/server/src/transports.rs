@@ -34,7 +34,7 @@ pub enum TransportsError {
         error: String,
     },
     /// TLS cannot be set up.
-    #[error("deliveries over TLS: {0}")]
+    #[error("failed to set up TLS for outbound deliveries: {0}")]
     Tls(#[from] TlsSettingsError),
     /// The mail server cannot be used.
     #[error("delivery.mail: {0}")]
@@ -157,7 +157,7 @@ fn roots(trust: Option<PathBuf>) -> Result<Roots, TransportsError> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match certificates {
         Ok(certificates) if !certificates.is_empty() => Ok(Roots::PlatformAnd(certificates)),
-        Ok(_) => Err(bad("there is no certificate in it".to_owned())),
+        Ok(_) => Err(bad("the file contains no certificate".to_owned())),
         Err(error) => Err(bad(error.to_string())),
     }
 }

@@ -102,6 +102,6 @@ fn free_name(dir: &Path) -> io::Result<PathBuf> {
         }
     }
     Err(io::Error::other(format!(
-        "it holds {KEPT_MAX} damaged contents that were set aside; delete what nobody needs"
+        "the data directory already contains {KEPT_MAX} damaged-* directories from earlier recoveries; delete those you no longer need"
     )))
 }

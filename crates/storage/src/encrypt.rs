@@ -39,12 +39,12 @@ pub(crate) fn copy(dir: &Path, parts: &[PathBuf; 3], seal: &Arc<Seal>) -> io::Re
     let free = Space::of(dir)?.free_bytes;
     if free < used {
         return Err(io::Error::other(format!(
-            "encrypting what is there needs {} MiB beside it, and {} MiB are free; make room",
+            "encrypting the existing data requires {} MiB of free disk space, but only {} MiB is available; free up disk space",
             used / MIB,
             free / MIB
         )));
     }
-    tracing::info!(mib = used / MIB, dir = %dir.display(), "encrypting what the data directory holds");
+    tracing::info!(mib = used / MIB, dir = %dir.display(), "encrypting the existing data in the data directory");
     private::create_dir_within(dir, WORK_DIR)?;
     let work = dir.join(WORK_DIR);
     let to = |part: &Path| {
@@ -157,7 +157,9 @@ fn copy_blocks(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
         match old.read_block(*id) {
             Ok(records) => new.put(*id, records.to_vec()),
             // A peer has it, or nobody: reading it later says so.
-            Err(error @ BlockError::Corrupt { .. }) => tracing::warn!(%error, "it is left out"),
+            Err(error @ BlockError::Corrupt { .. }) => {
+                tracing::warn!(%error, "skipping a damaged block while encrypting the data directory")
+            }
             Err(error) => return Err(io::Error::other(error)),
         }
         if new.unwritten_bytes() > UNWRITTEN_BYTES_MAX {

@@ -13,7 +13,7 @@ pub type FatalHook = Arc<dyn Fn(&str) + Send + Sync>;
 /// The hook of production: writes the sentence to the log and aborts.
 pub fn abort_process() -> FatalHook {
     Arc::new(|reason| {
-        tracing::error!(reason, "the disk failed, the process ends");
+        tracing::error!(reason, "fatal disk error; aborting the process");
         std::process::abort();
     })
 }
@@ -24,5 +24,5 @@ pub(crate) fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
         .downcast_ref::<&str>()
         .map(|s| (*s).to_owned())
         .or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without words".to_owned())
+        .unwrap_or_else(|| "panic with no message".to_owned())
 }

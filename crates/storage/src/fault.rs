@@ -118,7 +118,7 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 }
 
 fn power_is_off() -> io::Error {
-    io::Error::other("the power is off")
+    io::Error::other("simulated power failure")
 }
 
 impl FaultDisk {
@@ -442,7 +442,7 @@ impl DiskFile for FaultFile {
                 buf[(bit / 8) as usize] ^= 1 << (bit % 8);
                 Ok(read)
             }
-            Some(Fault::ReadError) => Err(io::Error::other("the sector can't be read")),
+            Some(Fault::ReadError) => Err(io::Error::other("simulated sector read error")),
             _ => Ok(read),
         }
     }
@@ -479,7 +479,7 @@ impl DiskFile for FaultFile {
                 state.power = Power::Off;
                 return Err(power_is_off());
             }
-            Some(_) => return Err(io::Error::other("the sync failed")),
+            Some(_) => return Err(io::Error::other("simulated sync failure")),
             None => {}
         }
         if !state.ignores_syncs

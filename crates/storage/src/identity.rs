@@ -49,7 +49,7 @@ const PRIVATE: [&str; 7] = [
 pub enum DataDirError {
     /// The operating system refused.
     #[error(
-        "data directory {path}: {source}; check that it is a directory that this user may write"
+        "data directory {path}: {source}; check that it is a directory and is writable by this user"
     )]
     Io {
         /// The file or directory that was touched.
@@ -59,8 +59,7 @@ pub enum DataDirError {
     },
     /// Another process holds the lock.
     #[error(
-        "data directory {path} is in use by another process; stop that process, or give this one a \
-         directory of its own"
+        "data directory {path} is in use by another process; stop that process, or use a different data directory"
     )]
     InUse {
         /// The directory.
@@ -68,8 +67,7 @@ pub enum DataDirError {
     },
     /// There are files, but not ours.
     #[error(
-        "{path} is not empty and holds no node.json, so it is not a Levada data directory; give an empty \
-         directory, or restore node.json if this one has lost it"
+        "{path} is not a Levada data directory: it is not empty and contains no node.json; specify an empty directory, or restore node.json if it was lost"
     )]
     Foreign {
         /// The directory.
@@ -77,8 +75,7 @@ pub enum DataDirError {
     },
     /// `node.json` can't be read.
     #[error(
-        "{path} is damaged ({reason}); restore it from a backup, or move the whole directory away and \
-         start with an empty one, so that the node joins as a newcomer"
+        "{path} is damaged ({reason}); restore it from a backup, or move the data directory aside and restart with an empty one to join as a new node"
     )]
     Damaged {
         /// The file.
@@ -88,8 +85,7 @@ pub enum DataDirError {
     },
     /// A newer version of the program wrote it.
     #[error(
-        "{path} has format version {found} and this version reads up to {FORMAT_VERSION}; start the \
-         version that wrote it, or a newer one"
+        "{path} has format version {found}, but this release supports up to {FORMAT_VERSION}; run the Levada release that wrote it, or a newer one"
     )]
     TooNew {
         /// The file.
@@ -107,8 +103,7 @@ pub enum DataDirError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "data directory {path} belongs to cluster {found:#018x}, not to cluster {wanted:#018x}; give this \
-         node the directory of its cluster, or an empty one"
+        "data directory {path} belongs to cluster {found:#018x}, not to cluster {wanted:#018x}; use a data directory from the correct cluster, or an empty one"
     )]
     OtherCluster {
         /// The directory.
@@ -428,7 +423,7 @@ fn finish_set_aside(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
         Err(e) => return Err(failed(e)),
     };
     let aside = aside::end(path).map_err(failed)?;
-    tracing::warn!(aside = %aside.display(), "what the directory held was set aside");
+    tracing::warn!(aside = %aside.display(), "moved the previous contents of the data directory aside");
     Ok((node, aside))
 }
 

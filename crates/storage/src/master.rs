@@ -44,12 +44,12 @@ pub struct WrappedKey {
 pub enum MasterKeyError {
     /// No master key was given.
     #[error(
-        "it is encrypted under the master key {0}, and none is given: name the file that holds it with encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE). Without that key nobody can read it"
+        "the data is encrypted with the master key {0}, but no key is configured; set encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) to the file that contains the key. The data cannot be read without it"
     )]
     Missing(String),
     /// Another one was given.
     #[error(
-        "it is encrypted under the master key {wanted}, and {given} is given: give that one, or name it as encryption.old_key_file to have the new one take its place"
+        "the data is encrypted with the master key {wanted}, but the configured key is {given}; configure the original key, or set encryption.old_key_file to the original key to rotate to the new one"
     )]
     Other {
         /// The one that is needed.
@@ -58,7 +58,7 @@ pub enum MasterKeyError {
         given: String,
     },
     /// The master key does not answer, or the wrapped key is damaged.
-    #[error("the master key {name} does not open it: {reason}")]
+    #[error("failed to encrypt or decrypt the data key with the master key {name}: {reason}")]
     Refused {
         /// The master key.
         name: String,
@@ -205,7 +205,9 @@ impl MasterKey for LocalKey {
 
     fn unwrap(&self, wrapped: &[u8]) -> Result<DataKey, String> {
         let key = self.seal.open(PLACE, wrapped).map_err(|e| e.to_string())?;
-        let key = key[..].try_into().map_err(|_| "it is no key".to_owned())?;
+        let key = key[..]
+            .try_into()
+            .map_err(|_| "the decrypted data key has an invalid length".to_owned())?;
         Ok(Zeroizing::new(key))
     }
 }

@@ -66,7 +66,7 @@ pub(crate) fn tighten(dir: &Path, names: &[&str]) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => tracing::warn!(
                 path = %path.display(), %error,
-                "other users of this machine may be able to read what is stored here, and that could not be changed"
+                "failed to restrict file permissions; other users of this machine may be able to read the stored data"
             ),
         }
     }

@@ -19,7 +19,7 @@ const SAME: [u8; NONCE_BYTES] = [0; NONCE_BYTES];
 
 /// What was sealed does not open: it was changed, moved, or sealed under another key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it cannot be decrypted: it was changed, or encrypted under another key")]
+#[error("the data cannot be decrypted: it was modified, or encrypted with a different key")]
 pub struct SealError;
 
 impl From<SealError> for std::io::Error {
@@ -86,7 +86,7 @@ impl Seal {
             aad: place,
         };
         let sealed = self.0.encrypt(&Nonce::from(nonce), payload);
-        sealed.expect("a record is shorter than the 64 GiB that the cipher takes")
+        sealed.expect("a record is smaller than the cipher's 64 GiB limit")
     }
 
     fn decrypt(

@@ -32,14 +32,14 @@ pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
         if rounds.begin() {
             for row in unfinished(&router) {
                 if let Err(error) = step(&broker, row).await {
-                    tracing::warn!(%error, "a step of a stream's change is tried again");
+                    tracing::warn!(%error, "a step of a stream update failed; will retry");
                     pause = RETRY_PAUSE;
                 }
             }
             for row in watch.look(&broker).await {
                 // Refused: the row has changed meanwhile, and is checked again in the next round.
                 if let Err(error) = broker.change_stream(row).await {
-                    tracing::warn!(%error, "what is to be scaled is looked at again");
+                    tracing::warn!(%error, "failed to scale an on-demand stream; will retry");
                 }
             }
             pause = pause.min(watch.due_in());

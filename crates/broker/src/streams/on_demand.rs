@@ -109,7 +109,7 @@ impl Watch {
                     tracing::info!(
                         stream = row.name,
                         steps = steps.len(),
-                        "shards are scaled on demand"
+                        "scaling the shards of an on-demand stream"
                     );
                     let partitions = broker.router.place_shards(steps.len());
                     return Some(with_children(&row, &steps, &partitions));

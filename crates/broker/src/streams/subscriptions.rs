@@ -192,7 +192,7 @@ async fn refused_by(router: &Router, node: NodeId, body: Bytes) -> bool {
         Ok(Ok(reply)) => reply.too_soon,
         // The member is down, or of a version that does not know the request.
         other => {
-            tracing::debug!(%node, ?other, "a member does not say whether it pushes a shard");
+            tracing::debug!(%node, ?other, "failed to query a member for active shard subscriptions");
             false
         }
     }

@@ -244,7 +244,7 @@ fn decode(item: &[u8]) -> Result<(String, Bytes), RouteError> {
     match (item.remove(NAME), item.remove(VALUE)) {
         (Some(AttributeValue::S(name)), Some(AttributeValue::B(value))) => Ok((name, value)),
         _ => Err(RouteError::Unreadable(
-            "a thing in a table of the broker's own".to_owned(),
+            "invalid item in an internal table".to_owned(),
         )),
     }
 }

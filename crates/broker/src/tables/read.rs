@@ -96,7 +96,7 @@ pub(super) async fn answer(router: &Router, question: Question) -> Result<Bytes,
                 .read(|p| p.table_size(QueueId(request.table)))
                 .encode_to_vec()
         }
-        other => return Err(malformed(format!("no such method of a table: {other}"))),
+        other => return Err(malformed(format!("unknown table RPC method: {other}"))),
     };
     Ok(reply.into())
 }

@@ -26,7 +26,7 @@ pub async fn keep_topics(broker: Broker) {
         if rounds.begin()
             && let Err(error) = clean_up(&broker).await
         {
-            tracing::warn!(%error, "what is left of deleted topics and of subscriptions is tried again");
+            tracing::warn!(%error, "failed to clean up deleted topics and subscriptions; will retry");
             pause = RETRY_PAUSE;
         }
         rounds.next(pause).await;
@@ -41,7 +41,11 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
             // Refused: another node has done it.
             Ok(()) | Err(CatalogRefusal::NoSuchTopic) => {}
             Err(refusal) => {
-                tracing::error!(?refusal, topic, "a deleted topic's subscriptions stay");
+                tracing::error!(
+                    ?refusal,
+                    topic,
+                    "failed to remove the subscriptions of a deleted topic"
+                );
                 return Ok(());
             }
         }

@@ -56,10 +56,10 @@ pub struct Destination {
 pub enum PublishError {
     /// The topic has changed. This node has the newer version now: choose the destinations anew from
     /// [`Broker::audience`], and publish the messages again under the same ids.
-    #[error("the topic has changed meanwhile")]
+    #[error("the topic was modified during the publish request")]
     Stale,
     /// Too many published messages wait to be shipped to their queues.
-    #[error("too much waits to be delivered")]
+    #[error("too many published messages are awaiting delivery")]
     Full,
     /// It was not carried out, or its outcome is not known.
     #[error(transparent)]

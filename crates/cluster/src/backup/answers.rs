@@ -24,7 +24,7 @@ pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Byte
     let reply = match (group, request.kind) {
         (Some(group), Some(kind)) => carry_out(cluster, group, kind).await,
         _ => Err(OperationError::Refused(format!(
-            "{} has no copy of {partition} any more; try again",
+            "{} no longer has a replica of {partition}; try again",
             router.node()
         ))),
     };

@@ -44,7 +44,7 @@ pub enum BackupError {
         source: io::Error,
     },
     /// What is in the directory is not a whole backup.
-    #[error("{path} is not a whole backup: {reason}; use another one")]
+    #[error("the backup at {path} is incomplete or unreadable: {reason}; use another backup")]
     Damaged {
         /// The file or directory.
         path: PathBuf,
@@ -52,9 +52,7 @@ pub enum BackupError {
         reason: String,
     },
     /// It would overwrite something.
-    #[error(
-        "{0} is not empty, and nothing is ever written over; give a directory that does not exist"
-    )]
+    #[error("{0} is not empty and will not be overwritten; specify a new directory")]
     Occupied(PathBuf),
     /// The backup could not be made or restored.
     #[error("{0}")]
@@ -184,7 +182,7 @@ impl Manifest {
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 return Err(BackupError::damaged(
                     &place,
-                    format!("it has no {MANIFEST_FILE}, which is written when all else is there"),
+                    format!("{MANIFEST_FILE} is missing (a backup writes this file last)"),
                 ));
             }
             Err(e) => return Err(BackupError::io(&path)(e)),
@@ -195,7 +193,7 @@ impl Manifest {
             return Err(BackupError::damaged(
                 &path,
                 format!(
-                    "its format version is {}, and this version reads up to {ENCRYPTED_FORMAT_VERSION}: use version {} or a newer one",
+                    "the backup has format version {}, but this release supports up to {ENCRYPTED_FORMAT_VERSION}; restoring it requires Levada {} or later",
                     manifest.format_version, manifest.levada_version
                 ),
             ));
@@ -204,7 +202,7 @@ impl Manifest {
         if manifest.partitions.is_empty() || !numbers.eq(0..manifest.partitions.len() as u32) {
             return Err(BackupError::damaged(
                 &path,
-                "it does not name every partition",
+                "the manifest does not list every partition",
             ));
         }
         Ok(manifest)
@@ -231,17 +229,21 @@ impl Framer {
 
     /// Returns what to write of a part that the node gave: a header, and the part.
     pub fn frame(&mut self, part: Bytes) -> Result<([u8; 8], Bytes), BackupError> {
-        let read = SnapshotPart::decode(part.clone())
-            .map_err(|e| BackupError::Failed(format!("the node's answer cannot be read: {e}")))?;
+        let read = SnapshotPart::decode(part.clone()).map_err(|e| {
+            BackupError::Failed(format!("failed to decode backup data from the node: {e}"))
+        })?;
         if read.rows.is_empty() && read.blocks.is_empty() {
-            return Err(BackupError::Failed("the node's answer is empty".into()));
+            return Err(BackupError::Failed(
+                "the node returned an empty backup chunk".into(),
+            ));
         }
         let part = match &self.seal {
             Some(seal) => seal.seal(&place(&self.summary), &part),
             None => part,
         };
-        let length = u32::try_from(part.len())
-            .map_err(|_| BackupError::Failed("the node's answer is too long".into()))?;
+        let length = u32::try_from(part.len()).map_err(|_| {
+            BackupError::Failed("the node returned a backup chunk that is too large".into())
+        })?;
         let mut header = [0; 8];
         header[..4].copy_from_slice(&length.to_le_bytes());
         header[4..].copy_from_slice(&crc32c::crc32c(&part).to_le_bytes());
@@ -339,7 +341,7 @@ impl PartitionReader {
         let path = from.place().join(&summary.file);
         let file = from.open(&summary.file).map_err(|e| match e.kind() {
             io::ErrorKind::NotFound => {
-                BackupError::damaged(&path, "its manifest names it, and it is not there")
+                BackupError::damaged(&path, "the file is listed in the manifest but is missing")
             }
             _ => BackupError::io(&path)(e),
         })?;
@@ -364,7 +366,7 @@ impl PartitionReader {
             if self.found == self.expected {
                 return Ok(None);
             }
-            return Err(self.damaged("it is not what its manifest says"));
+            return Err(self.damaged("the file does not match the manifest"));
         }
         let place = place(&self.found);
         let header = self.take(8)?;
@@ -372,11 +374,11 @@ impl PartitionReader {
         let number = |bytes: &[u8]| bytes.try_into().map_or(0, u32::from_le_bytes);
         let length = usize::try_from(number(length)).unwrap_or(usize::MAX);
         if length > FRAME_BYTES_MAX {
-            return Err(self.damaged("a part is longer than any can be"));
+            return Err(self.damaged("a chunk exceeds the maximum size"));
         }
         let part = self.take(length)?;
         if crc32c::crc32c(&part) != number(crc) {
-            return Err(self.damaged("a checksum does not fit"));
+            return Err(self.damaged("checksum mismatch"));
         }
         let part = match &self.seal {
             Some(seal) => seal
@@ -395,7 +397,7 @@ impl PartitionReader {
         match self.file.read_exact(&mut bytes) {
             Ok(()) => {}
             Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {
-                return Err(self.damaged("it is cut off"));
+                return Err(self.damaged("the file is truncated"));
             }
             Err(e) => return Err(BackupError::io(&self.path)(e)),
         }

@@ -25,13 +25,13 @@ async fn ask(
 ) -> Result<BackupReply, OperationError> {
     let refused = |why: String| {
         OperationError::Refused(format!(
-            "{partition} is not here, and {node} was asked for it: {why}; try again, or through another node by --endpoint"
+            "failed to fetch {partition} from {node}: {why}; try again, or use --endpoint to back up from another node"
         ))
     };
     let peer = router
         .members()
         .peer(node)
-        .ok_or_else(|| refused("it is no member".into()))?;
+        .ok_or_else(|| refused("the node is not a cluster member".into()))?;
     let body = BackupRequest { kind: Some(kind) }.encode_to_vec().into();
     let reply = peer
         .call(Class::Bulk, method::BACKUP, partition.0, body, ASK_TIMEOUT)
@@ -48,7 +48,7 @@ async fn ask(
 fn leader(route: &Route) -> Result<NodeId, OperationError> {
     route.leader().ok_or_else(|| {
         OperationError::Refused(format!(
-            "{} has no leader now; try again in a moment",
+            "{} currently has no leader; try again in a moment",
             route.partition()
         ))
     })

@@ -79,7 +79,7 @@ pub fn restore(
         false => Ok(()),
     });
     if let Err(error) = cleared {
-        tracing::warn!(path = %to.display(), %error, "what was begun could not be deleted");
+        tracing::warn!(path = %to.display(), %error, "failed to delete the files of an incomplete restore");
     }
     made
 }
@@ -183,7 +183,7 @@ fn restore_partition(
         for block in part.blocks {
             let name = block
                 .name
-                .ok_or_else(|| BackupError::damaged(&path, "a block has no name"))?;
+                .ok_or_else(|| BackupError::damaged(&path, "a data block has no ID"))?;
             let id = BlockId {
                 partition,
                 log: name.queue,
@@ -203,7 +203,7 @@ fn restore_partition(
     if named.any(|block| !blocks.contains(&block_id(partition, block))) {
         return Err(BackupError::damaged(
             &path,
-            "it lacks a block that it names",
+            "a referenced data block is missing",
         ));
     }
     if partition == PartitionId::CATALOG {

@@ -101,7 +101,7 @@ impl Operator {
     #[boxed]
     pub async fn backup_open(&self, partition: PartitionId) -> Result<Opened, OperationError> {
         let router = &self.cluster.router;
-        let unknown = || OperationError::Unknown(format!("there is no {partition}"));
+        let unknown = || OperationError::Unknown(format!("{partition} does not exist"));
         let route = router.route(partition).ok_or_else(unknown)?;
         if let Some(group) = route.group() {
             return open_here(&self.cluster, group).await;
@@ -137,7 +137,7 @@ impl Operator {
 
 fn too_many() -> OperationError {
     OperationError::Refused(format!(
-        "{SESSIONS_MAX} partitions are being fetched by other backups; wait for those, or ask another node by --endpoint"
+        "other backups are already reading {SESSIONS_MAX} partitions, which is the limit; wait for them to finish, or use --endpoint to back up from another node"
     ))
 }
 
@@ -147,7 +147,7 @@ async fn catch_up(router: &Router, group: &Group) -> Result<(), OperationError> 
     caught_up.map_err(|e| {
         let partition = group.id();
         OperationError::Refused(format!(
-            "{partition}: {e}, so that this node cannot know whether its copy is current; `levada doctor` says why. Try again, or through another node by --endpoint"
+            "cannot verify that this node's replica of {partition} is up to date: {e}. Run `levada doctor` to find the cause, then try again, or use --endpoint to back up from another node"
         ))
     })
 }
@@ -179,12 +179,12 @@ pub(super) async fn open_here(
     .map_err(|e| OperationError::Refused(e.to_string()))?;
     let (frozen, state) = frozen.ok_or_else(|| {
         OperationError::Refused(format!(
-            "{partition} has nothing yet; try again in a moment"
+            "{partition} is not initialized yet; try again in a moment"
         ))
     })?;
     let state = state.map_err(|e| {
         OperationError::Refused(format!(
-            "{partition} does not read back: {e}; this is a fault of Levada's"
+            "the snapshot of {partition} failed verification: {e}; this is a bug in Levada"
         ))
     })?;
     let seen = Seen {
@@ -224,7 +224,8 @@ pub(super) async fn read_session(
 ) -> Result<Chunk, OperationError> {
     let (partition, held) = cluster.state.backups.get(session).ok_or_else(|| {
         OperationError::Unknown(
-            "this backup was not asked of for too long and has ended; begin again".into(),
+            "the backup session expired after being idle for too long; start the backup again"
+                .into(),
         )
     })?;
     let frozen = match held {
@@ -278,7 +279,7 @@ pub(super) async fn read_session(
         .map_err(|e| OperationError::Refused(e.to_string()))?;
     read.map(|bytes| Chunk(bytes.into())).map_err(|error| {
         OperationError::Refused(format!(
-            "{partition}: {error}; make the backup from another node, by --endpoint"
+            "failed to read {partition}: {error}; use --endpoint to back up from another node"
         ))
     })
 }

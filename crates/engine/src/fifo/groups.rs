@@ -201,7 +201,7 @@ impl Groups {
         let group = self.get_mut(number);
         assert!(
             group.waiting.back().is_none_or(|last| *last < position),
-            "positions ascend"
+            "positions must be increasing"
         );
         group.waiting.push_back(position);
         let (first, free) = (group.waiting.len() == 1, group.in_flight.is_empty());
@@ -325,13 +325,13 @@ impl Groups {
     fn get(&self, number: GroupNumber) -> &Group {
         self.slab[number.0 as usize]
             .as_ref()
-            .expect("a number is held only while the group is there")
+            .expect("a group number always refers to an existing group")
     }
 
     fn get_mut(&mut self, number: GroupNumber) -> &mut Group {
         self.slab[number.0 as usize]
             .as_mut()
-            .expect("a number is held only while the group is there")
+            .expect("a group number always refers to an existing group")
     }
 
     fn number_of(&mut self, name: &str) -> GroupNumber {
@@ -347,7 +347,9 @@ impl Groups {
         };
         let number = self.unused.pop().unwrap_or_else(|| {
             self.slab.push(None);
-            GroupNumber(u32::try_from(self.slab.len() - 1).expect("fewer groups than 2^32"))
+            GroupNumber(
+                u32::try_from(self.slab.len() - 1).expect("there are fewer than 2^32 groups"),
+            )
         });
         self.slab[number.0 as usize] = Some(group);
         self.by_name.insert(name, number);

@@ -42,7 +42,7 @@ impl Group {
         let until = Instant::now() + SAVE_MAX;
         while !is_enough(&saved.borrow_and_update()) {
             if Instant::now() >= until {
-                let why = format!("it took more than {} s", SAVE_MAX.as_secs());
+                let why = format!("the checkpoint timed out after {} s", SAVE_MAX.as_secs());
                 return Err(io::Error::new(io::ErrorKind::TimedOut, why));
             }
             trigger.snapshot().await.map_err(io::Error::other)?;

@@ -72,7 +72,7 @@ impl Group {
             let waited = self
                 .raft
                 .wait(Some(LEARNING_STALL))
-                .metrics(settled, "a newcomer learns")
+                .metrics(settled, "new replica catches up")
                 .await;
             match waited {
                 Ok(metrics) => break metrics,

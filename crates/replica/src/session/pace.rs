@@ -171,7 +171,7 @@ impl Pace {
             && self.overtaken >= OVERTAKEN_SCORE
             && let Some(seat) = self.seat.take()
         {
-            tracing::debug!(interval = ?self.usual, "a follower trails");
+            tracing::debug!(interval = ?self.usual, "batching replication to a slower follower");
             self.trail = Some(Trail {
                 until: now + TRAIL_FOR,
                 _seat: seat,

@@ -119,12 +119,18 @@ impl Raw {
 async fn a_link_must_say_who_and_what_it_is() {
     let (addr, _running) = serve().await;
     let cases: [(&[(&'static str, &str)], &str); 4] = [
-        (&[], "the metadata lacks levada-class"),
-        (&[(CLASS_KEY, "urgent")], "levada-class is not a class"),
-        (&[(CLASS_KEY, "raft")], "the metadata lacks levada-node"),
+        (&[], "the gRPC metadata is missing levada-class"),
+        (
+            &[(CLASS_KEY, "urgent")],
+            "the gRPC metadata value levada-class is not a valid traffic class",
+        ),
+        (
+            &[(CLASS_KEY, "raft")],
+            "the gRPC metadata is missing levada-node",
+        ),
         (
             &[(CLASS_KEY, "raft"), (NODE_KEY, "1"), (CLUSTER_KEY, "-1")],
-            "levada-cluster is not a number",
+            "the gRPC metadata value levada-cluster is not a number",
         ),
     ];
     for (metadata, words) in cases {
@@ -206,7 +212,10 @@ async fn too_large_a_body_is_an_error_and_too_large_a_message_ends_the_link() {
         (answer[0].kind(), answer[0].method),
         (FrameKind::Error, code::TOO_LARGE)
     );
-    assert_eq!(answer[0].body, "the body is larger than a frame may carry");
+    assert_eq!(
+        answer[0].body,
+        "the RPC request body exceeds the size limit"
+    );
     raw.echoes(2).await;
 
     raw.send(vec![large(MESSAGE_BYTES_MAX + 1)]).await;

@@ -192,7 +192,7 @@ fn allowed_of(text: &str) -> Meaning<Vec<Allowed>> {
     let one = |text: &str| text.trim().parse();
     let all: Result<_, _> = text.split(',').map(one).collect();
     all.map_err(|_| {
-        "an address, a network such as 10.0.0.0/8 or a host's name, several separated by commas"
+        "a comma-separated list of IP addresses, host names or networks such as 10.0.0.0/8"
             .to_owned()
     })
 }
@@ -234,7 +234,7 @@ fn mail(table: MailTable) -> Result<Option<Mail>, ConfigError> {
     let Some(server) = table.server else {
         if table.from.is_some() || table.user.is_some() || table.security.is_some() {
             return Err(together(
-                "delivery.mail has settings, and delivery.mail.server is not set: name the mail server, such as mail.example.com:587".to_owned(),
+                "delivery.mail.server is not set, but other delivery.mail settings are; set it to an SMTP server such as mail.example.com:587".to_owned(),
             ));
         }
         return Ok(None);
@@ -259,14 +259,14 @@ fn mail(table: MailTable) -> Result<Option<Mail>, ConfigError> {
         }
     };
     let from = table.from.ok_or_else(|| {
-        together("delivery.mail.server is set and delivery.mail.from is not: name the address that mails are from".to_owned())
+        together("delivery.mail.server requires delivery.mail.from; set it to the sender's email address".to_owned())
     })?;
     let credentials = match (table.user, table.password) {
         (Some(user), Some(password)) => Some((user, Secret(password))),
         (None, None) => None,
         _ => {
             return Err(together(
-                "delivery.mail.user and delivery.mail.password go together: set both or neither"
+                "delivery.mail.user and delivery.mail.password must be set together; set both or neither"
                     .to_owned(),
             ));
         }
@@ -293,7 +293,7 @@ fn sms(table: SmsTable) -> Result<Option<Sms>, ConfigError> {
         })),
         (Some(_), Some(_)) => {
             return Err(together(
-                "delivery.sms has a form and a json: a request has one body".to_owned(),
+                "delivery.sms.form and delivery.sms.json cannot both be set; choose one format for the request body".to_owned(),
             ));
         }
     };
@@ -406,7 +406,7 @@ keep_copies = true
             ),
             (
                 "[delivery.mail]\nserver = \"m:25\"\nfrom = \"a@b\"\nuser = \"u\"",
-                "go together",
+                "must be set together",
             ),
             (
                 "[delivery.lambda]\nendpoint = \"x\"",

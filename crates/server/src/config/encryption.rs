@@ -42,18 +42,18 @@ pub(super) fn complete(file: file::Encryption) -> Result<Option<Encryption>, Con
         },
         (None, None, None) if file.old_key_file.is_some() => {
             return together(
-                "encryption.old_key_file is set, and no master key that takes its place: set encryption.key_file or encryption.kms_key",
+                "encryption.old_key_file requires a new master key; set encryption.key_file or encryption.kms_key",
             );
         }
         (None, None, None) if file.kms_endpoint.is_some() => {
             return together(
-                "encryption.kms_endpoint is set, and encryption.kms_key is not: name the key that is there",
+                "encryption.kms_endpoint requires encryption.kms_key; set it to the KMS key to use",
             );
         }
         (None, None, None) => return Ok(None),
         _ => {
             return together(
-                "of encryption.key_file, encryption.key and encryption.kms_key only one can be the master key",
+                "only one of encryption.key_file, encryption.key and encryption.kms_key can be set",
             );
         }
     };

@@ -208,14 +208,14 @@ pub fn unknown_variables(variables: impl IntoIterator<Item = (String, String)>) 
     });
     let mut said: Vec<String> = unknown
         .map(|(name, _)| match nearest(&name, &known) {
-            Some(meant) => format!("{name} (perhaps {meant}?)"),
+            Some(meant) => format!("{name} (did you mean {meant}?)"),
             None => name,
         })
         .collect();
     said.sort();
     (!said.is_empty()).then(|| {
         format!(
-            "the environment has variables that are no settings, and that change nothing: {}",
+            "ignoring unknown environment variables: {}",
             said.join(", ")
         )
     })
@@ -284,7 +284,7 @@ mod tests {
         ] {
             let said = unknown(&[(name, "x"), ("PATH", "/bin")]).unwrap();
             assert!(
-                said.ends_with(&format!(": {name} (perhaps {meant}?)")),
+                said.ends_with(&format!(": {name} (did you mean {meant}?)")),
                 "{said}"
             );
         }

@@ -297,17 +297,14 @@ fn members<'de, D: Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
 }
 
 fn queue_name<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
-    let expected = "a queue's name: 1 to 80 letters, digits, hyphens and underscores; a FIFO queue's ends in .fifo";
+    let expected = "a valid queue name (1 to 80 letters, digits, hyphens and underscores; FIFO queue names end in .fifo)";
     let name = |text: &str| text.parse::<QueueName>().map_err(|_| expected.to_owned());
     meant(d, name).map(|name| name.to_string())
 }
 
 /// A number or a yes or no, which what fills in a template may have put into quotes.
 #[derive(serde::Deserialize)]
-#[serde(
-    untagged,
-    expecting = "a text, a whole number, true or false is expected"
-)]
+#[serde(untagged, expecting = "expected a string, an integer or a boolean")]
 enum Plain {
     Flag(bool),
     Number(i64),
@@ -333,17 +330,15 @@ fn within<'de, D: Deserializer<'de>>(d: D, min: u32, max: u32) -> Result<Option<
         Plain::Text(text) => match text.trim().parse() {
             Ok(number) => number,
             Err(_) => {
-                return Err(D::Error::custom(format_args!(
-                    "{text:?} is no whole number"
-                )));
+                return Err(D::Error::custom(format_args!("{text:?} is not an integer")));
             }
         },
-        Plain::Flag(_) => return Err(D::Error::custom("a whole number is expected")),
+        Plain::Flag(_) => return Err(D::Error::custom("expected an integer")),
     };
     match u32::try_from(number) {
         Ok(n) if (min..=max).contains(&n) => Ok(Some(n)),
         _ => Err(D::Error::custom(format_args!(
-            "{number} is not within {min} to {max}"
+            "{number} is out of range: expected {min} to {max}"
         ))),
     }
 }
@@ -373,9 +368,9 @@ fn attributes<'de, D: Deserializer<'de>>(d: D) -> Result<BTreeMap<String, String
                 serde_json::to_string(&table).map_err(D::Error::custom)?
             }
             _ => {
-                let expected = "a text, a whole number, true, false, or a table";
+                let expected = "a string, an integer, a boolean or a table";
                 return Err(D::Error::custom(format_args!(
-                    "the attribute {name} is not {expected}"
+                    "the attribute {name} must be {expected}"
                 )));
             }
         };

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 use super::values::Meaning;
 
 pub(super) const EXPECTED: &str =
-    "an address and a port such as 127.0.0.1:4566, localhost:4566 or :4566, or a port alone";
+    "an address and a port such as 127.0.0.1:4566, localhost:4566 or :4566, or just a port";
 
 /// As much of an address as was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,13 +88,18 @@ fn ip_of(host: &str) -> Meaning<IpAddr> {
     if !host.chars().all(is_of_name) || !host.contains(|c: char| c.is_ascii_alphabetic()) {
         return Err(EXPECTED.into());
     }
-    let unknown =
-        |why: &str| Meaning::Err(format!("the name of a host that has an address ({why})"));
+    let unknown = |why: &str| {
+        Meaning::Err(format!(
+            "a host name that resolves to an IP address ({why})"
+        ))
+    };
     match (host, 0).to_socket_addrs() {
         Ok(found) => {
             let found: Vec<IpAddr> = found.map(|address| address.ip()).collect();
             let first = found.iter().find(|ip| ip.is_ipv4()).or(found.first());
-            first.copied().map_or_else(|| unknown("it has none"), Ok)
+            first
+                .copied()
+                .map_or_else(|| unknown("no addresses found"), Ok)
         }
         Err(error) => unknown(&error.to_string()),
     }
@@ -141,7 +146,7 @@ mod tests {
             assert!(said.contains("such as 127.0.0.1:4566"), "{text}: {said}");
         }
         let said = Listen::parse("nowhere.invalid:1").unwrap_err();
-        assert!(said.contains("a host that has an address ("), "{said}");
+        assert!(said.contains("resolves to an IP address ("), "{said}");
     }
 
     #[test]

@@ -192,7 +192,7 @@ pub struct Queue {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
     /// The file cannot be read.
-    #[error("cannot read the configuration {path}: {error}")]
+    #[error("cannot read the configuration file {path}: {error}")]
     Unreadable {
         /// The file.
         path: String,
@@ -200,7 +200,7 @@ pub enum ConfigError {
         error: String,
     },
     /// The file has a mistake.
-    #[error("the configuration {path} has a mistake:\n{error}")]
+    #[error("invalid configuration file {path}:\n{error}")]
     Mistake {
         /// The file.
         path: String,
@@ -330,7 +330,7 @@ fn token(setting: &str, token: Option<String>) -> Result<Option<Token>, ConfigEr
     };
     if token.as_ref().is_some_and(|token| !is_fit(token)) {
         return Err(ConfigError::Together(format!(
-            "{setting} has fewer than {TOKEN_BYTES_MIN} characters, or others than letters, digits and signs: take what `openssl rand -hex 32` prints"
+            "{setting} must have at least {TOKEN_BYTES_MIN} characters, all printable ASCII without spaces; generate a token with `openssl rand -hex 32`"
         )));
     }
     Ok(token.map(Token))
@@ -343,10 +343,14 @@ fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
         (None, None) => return Ok(None),
         (Some(access_key), Some(secret)) => (access_key, secret),
         (Some(_), None) => {
-            return together("root.access_key is set and root.secret_key is not".into());
+            return together(
+                "root.access_key is set but root.secret_key is not; set both or neither".into(),
+            );
         }
         (None, Some(_)) => {
-            return together("root.secret_key is set and root.access_key is not".into());
+            return together(
+                "root.secret_key is set but root.access_key is not; set both or neither".into(),
+            );
         }
     };
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
@@ -359,7 +363,7 @@ fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
     }
     if secret.len() < SECRET_KEY_CHARS_MIN || !secret.bytes().all(|b| b.is_ascii_graphic()) {
         return together(format!(
-            "root.secret_key has fewer than {SECRET_KEY_CHARS_MIN} characters, or others than letters, digits and signs: take what `openssl rand -hex 20` prints"
+            "root.secret_key must have at least {SECRET_KEY_CHARS_MIN} characters, all printable ASCII without spaces; generate a secret with `openssl rand -hex 20`"
         ));
     }
     Ok(Some(RootKey { access_key, secret }))
@@ -377,8 +381,8 @@ fn peers(
     let together = |text: String| Err(ConfigError::Together(text));
     match (&file.listen, file.members.is_empty()) {
         (None, true) if file.address.is_none() && file.zone.is_none() => return Ok(None),
-        (None, _) => return together("peers.members is set and peers.listen is not: say where this node listens for the others, such as 0.0.0.0:7100".into()),
-        (Some(_), true) => return together("peers.listen is set and peers.members is not: name every node of the cluster, this one included; or leave out both for a node that is alone".into()),
+        (None, _) => return together("peers.listen is not set, but other peers settings are; set it to the address on which this node listens for other nodes, such as 0.0.0.0:7100".into()),
+        (Some(_), true) => return together("peers.listen is set but peers.members is not; list every node of the cluster, including this one, or omit both settings to run a single node".into()),
         (Some(_), false) => {}
     }
     let Some(listen) = file.listen else {
@@ -390,7 +394,7 @@ fn peers(
         .enumerate()
         .find(|(n, member)| file.members[..*n].contains(member))
     {
-        return together(format!("peers.members names {} twice", twice.1));
+        return together(format!("peers.members lists {} twice", twice.1));
     }
     let own = match file.address {
         Some(address) => Some(address),
@@ -406,7 +410,7 @@ fn peers(
             tls: tls::complete_peers(file.tls)?,
         })),
         None => together(format!(
-            "which of peers.members ({}) is this node? Set peers.address or LEVADA_PEERS_ADDRESS to one of them; or to another address, for a node that asks them to be let in",
+            "cannot determine which of peers.members ({}) is this node. Set peers.address or LEVADA_PEERS_ADDRESS to this node's entry, or to an unlisted address if the node is joining an existing cluster",
             file.members.join(", ")
         )),
     }

@@ -37,7 +37,7 @@ fn told(error: &toml::de::Error, text: &str) -> String {
         let strange = line.chars().find(|c| "\u{a0}“”„‘’".contains(*c));
         return strange.map_or(shown.clone(), |strange| {
             format!(
-                "{shown}\nthe line has a {strange:?}, which only looks like a plain quote or space"
+                "{shown}\nthe line contains the Unicode character {strange:?}; replace it with an ASCII quote or space"
             )
         });
     }
@@ -46,7 +46,7 @@ fn told(error: &toml::de::Error, text: &str) -> String {
     let is_of_value = message.starts_with("invalid type") || message.starts_with("invalid value");
     let expected = message.rfind("expected").filter(|_| is_of_value);
     format!(
-        "line {}, which is not shown as it may hold a secret: {}",
+        "line {} (not shown because it may contain a secret): {}",
         1 + before.matches('\n').count(),
         &message[expected.unwrap_or(0)..]
     )

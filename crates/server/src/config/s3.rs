@@ -23,7 +23,7 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
         (Some(key), Some(secret)) => Some((key, Secret(secret))),
         (None, None) => None,
         _ => {
-            let why = "s3.access_key and s3.secret_key go together: set both or neither";
+            let why = "s3.access_key and s3.secret_key must be set together; set both or neither";
             return Err(ConfigError::Together(why.to_owned()));
         }
     };

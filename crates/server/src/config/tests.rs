@@ -135,11 +135,11 @@ fn tls_wants_both_files_or_makes_them() {
         ("[http.tls]\nkey = \"k\"", "http.tls.certificate is not"),
         (
             "[http.tls]\nlisten = \"127.0.0.1:1\"",
-            "self_signed to have one made",
+            "self_signed to generate one",
         ),
         (
             "[http.tls]\nlisten = \"127.0.0.1:4566\"\nself_signed = true",
-            "want a port each",
+            "need separate ports",
         ),
         (
             "[http.tls]\nself_signed = true\nkey = \"k\"",
@@ -234,17 +234,17 @@ fn a_value_in_quotes_is_the_value() {
     );
     assert_eq!(plain.unwrap(), quoted.unwrap());
     for (text, words) in [
-        ("partitions = \"many\"", "\"many\" is no whole number"),
-        ("partitions = true", "a whole number is expected"),
+        ("partitions = \"many\"", "\"many\" is not an integer"),
+        ("partitions = true", "expected an integer"),
         (
             "partitions = [7]",
-            "a whole number, true or false is expected",
+            "expected a string, an integer or a boolean",
         ),
         ("[kinesis]\nlimits = 2", "\"2\" is not true or false"),
-        ("region = “eu-west-1”", "only looks like a plain quote"),
+        ("region = “eu-west-1”", "replace it with an ASCII quote"),
         (
             "region =\u{a0}\"eu-west-1\"",
-            "only looks like a plain quote or space",
+            "replace it with an ASCII quote or space",
         ),
     ] {
         let told = mistake(text);
@@ -255,25 +255,19 @@ fn a_value_in_quotes_is_the_value() {
 #[test]
 fn a_secret_is_not_repeated_in_a_message() {
     for (text, words) in [
-        (
-            "[delivery.mail]\npassword = 123454321",
-            "line 2, which is not shown",
-        ),
+        ("[delivery.mail]\npassword = 123454321", "line 2 (not shown"),
         (
             "[delivery.mail]\npasswrd = \"123454321\"",
             "unknown field `passwrd`",
         ),
-        (
-            "[admin]\nbackup_token = 123454321",
-            "line 2, which is not shown",
-        ),
+        ("[admin]\nbackup_token = 123454321", "line 2 (not shown"),
         (
             "[admin]\nbackup_token = \"123454321\"",
             "openssl rand -hex 32",
         ),
         (
             "[delivery.sms]\nurl = \"http://a/?k=123454321",
-            "line 2, which is not shown",
+            "line 2 (not shown",
         ),
         (
             "[delivery]\nmail = { password = 123454321 }",
@@ -302,18 +296,22 @@ fn a_mistake_is_told_with_its_line_and_what_was_expected() {
             3,
             "\"http://a\" is not an address and a port such as 127.0.0.1:4566",
         ),
-        ("account = \"12\"", 1, "\"12\" is not an account: 12 digits"),
+        (
+            "account = \"12\"",
+            1,
+            "\"12\" is not an account ID of 12 digits",
+        ),
         ("region = \"US\"", 1, "\"US\" is not a region"),
         (
             "public_url = \"https://a/b\"",
             1,
             "is not a URL without a path",
         ),
-        ("partitions = 0", 1, "0 is not within 1 to 1024"),
+        ("partitions = 0", 1, "0 is out of range: expected 1 to 1024"),
         (
             "[sqs]\ndeleted_name_wait_secs = 61",
             2,
-            "61 is not within 0 to 60",
+            "61 is out of range: expected 0 to 60",
         ),
         (
             "[log]\nformat = \"xml\"",
@@ -326,12 +324,12 @@ fn a_mistake_is_told_with_its_line_and_what_was_expected() {
             "\"a\" is not a host and a port",
         ),
         ("[http\n", 1, "]"),
-        ("[[queues]]\nname = \"a.b\"", 2, "is not a queue's name"),
+        ("[[queues]]\nname = \"a.b\"", 2, "is not a valid queue name"),
         ("[[queues]]\nattributes = {}", 1, "missing field `name`"),
         (
             "[[queues]]\nname = \"a\"\nattributes = { DelaySeconds = 1.5 }",
             3,
-            "the attribute DelaySeconds is not",
+            "the attribute DelaySeconds must be",
         ),
     ] {
         let told = mistake(text);
@@ -349,11 +347,11 @@ fn peers_must_fit_together() {
     assert!(mistake("[peers]\nlisten = \"0.0.0.0:1\"").contains("peers.members is not"));
     let unknown = mistake(&format!("[peers]\nlisten = \"0.0.0.0:1\"\n{members}"));
     assert!(
-        unknown.contains("which of peers.members (a:1, b:1) is this node?"),
+        unknown.contains("which of peers.members (a:1, b:1) is this node."),
         "{unknown}"
     );
     let twice = "[peers]\nlisten = \"0.0.0.0:1\"\nmembers = [\"a:1\", \"a:1\"]";
-    assert!(mistake(twice).contains("names a:1 twice"));
+    assert!(mistake(twice).contains("lists a:1 twice"));
 }
 
 #[test]

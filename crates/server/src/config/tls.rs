@@ -51,7 +51,7 @@ pub(super) fn complete_peers(file: file::PeerTls) -> Result<Option<PeerTls>, Con
             allow_plain: file.allow_plain.unwrap_or(false),
         })),
         _ => Err(ConfigError::Together(
-            "peers.tls wants three files: certificate and key of this node, and ca, who signs the certificates of all nodes; `levada certs create` makes them".to_owned(),
+            "peers.tls requires three files: certificate and key (for this node) and ca (the CA that signs all node certificates); generate them with `levada certs create`".to_owned(),
         )),
     }
 }
@@ -73,17 +73,17 @@ pub(super) fn complete(
         (None, None) if file.listen.is_none() => return Ok(None),
         (None, None) => {
             return together(
-                "http.tls.listen is set, and by which certificate is not: set http.tls.certificate and http.tls.key, or http.tls.self_signed to have one made",
+                "http.tls.listen requires a certificate; set http.tls.certificate and http.tls.key, or set http.tls.self_signed to generate one",
             );
         }
         (Some(_), None) => {
             return together(
-                "http.tls.certificate is set and http.tls.key is not: name the file with the certificate's private key",
+                "http.tls.certificate is set but http.tls.key is not; set it to the certificate's private key file",
             );
         }
         (None, Some(_)) => {
             return together(
-                "http.tls.key is set and http.tls.certificate is not: name the file with the certificate that the key belongs to",
+                "http.tls.key is set but http.tls.certificate is not; set it to the certificate file for that key",
             );
         }
     };
@@ -91,7 +91,7 @@ pub(super) fn complete(
     let listen = listen_at(file.listen.as_ref(), default);
     if listen == http_listen && listen.port() != 0 {
         return together(
-            "http.listen and http.tls.listen are the same: plain text and TLS want a port each",
+            "http.listen and http.tls.listen are the same; HTTP and HTTPS need separate ports",
         );
     }
     Ok(Some(Tls {

@@ -38,13 +38,13 @@ pub(super) fn within(min: u32, max: u32) -> impl Fn(&str) -> Meaning<u32> {
     move |text| {
         let number = text.trim().parse().ok();
         let fits = number.filter(|number| (min..=max).contains(number));
-        fits.ok_or_else(|| format!("a whole number from {min} to {max}"))
+        fits.ok_or_else(|| format!("an integer from {min} to {max}"))
     }
 }
 
 pub(super) fn account(text: &str) -> Meaning<AccountId> {
     let account = text.trim().parse();
-    account.or_else(|_| expected("an account: 12 digits such as \"000000000000\""))
+    account.or_else(|_| expected("an account ID of 12 digits such as \"000000000000\""))
 }
 
 pub(super) fn region(text: &str) -> Meaning<Region> {
@@ -60,7 +60,7 @@ pub(super) fn base_url(text: &str) -> Meaning<String> {
         .find_map(|scheme| text.strip_prefix(scheme))
         .unwrap_or_default();
     if host.is_empty() || host.contains(|c: char| c.is_whitespace() || "/?#@".contains(c)) {
-        return expected("a URL without a path such as https://queues.example.com");
+        return expected("a URL without a path, such as https://queues.example.com");
     }
     Ok(text.to_owned())
 }
@@ -75,7 +75,8 @@ pub(super) fn flink_address(text: &str) -> Meaning<levada_flink::Address> {
 
 /// A site whose pages may call.
 pub(super) fn origin(text: &str) -> Meaning<Origin> {
-    let expected = "a site such as https://app.example.com, without a path, or * for all";
+    let expected =
+        "an origin without a path, such as https://app.example.com, or * for all origins";
     text.parse().map_err(|_| expected.to_owned())
 }
 
@@ -105,7 +106,7 @@ pub fn member(text: &str) -> Meaning<String> {
 pub(super) fn members(text: &str) -> Meaning<Vec<String>> {
     let one = |text: &str| {
         member(text).map_err(|expected| {
-            format!("{expected}, several separated by commas; {text:?} is none")
+            format!("a comma-separated list in which each entry is {expected}; {text:?} is invalid")
         })
     };
     text.split(',').map(one).collect()

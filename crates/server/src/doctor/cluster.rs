@@ -61,10 +61,10 @@ fn who_may_call(status: &Status) -> Option<Finding> {
     let is_reached = status.members.iter().any(is_elsewhere);
     match status.auth.as_str() {
         "open" if is_reached => Some(Finding::warning(
-            "auth is open, and other machines reach the cluster: whoever does may read, change and delete everything; `levada auth mode report` shows who has no key yet",
+            "auth mode is open and the cluster is reachable from other machines: anyone who can connect can read, change and delete all data; run `levada auth mode report` to log clients that have no valid access key",
         )),
         "report" => Some(Finding::warning(
-            "auth is report: everybody is let in; `levada auth mode enforce` once callers have keys",
+            "auth mode is report: all requests are allowed; run `levada auth mode enforce` once all clients have access keys",
         )),
         _ => None,
     }
@@ -75,14 +75,14 @@ fn members(status: &Status) -> Vec<Finding> {
     let count = status.members.len();
     if count > 1 && count.is_multiple_of(2) {
         findings.push(Finding::warning(format!(
-            "{count} members survive no more failures than {}; add or remove one",
+            "{count} members tolerate no more node failures than {} would; add or remove one member",
             count - 1
         )));
     }
     for member in status.members.iter().filter(|member| member.draining) {
         let node = &member.node;
         findings.push(Finding::warning(format!(
-            "{node} is drained and leads nothing; `levada cluster undrain {node}` when its work is done"
+            "{node} is drained and leads no partitions; run `levada cluster undrain {node}` when maintenance is finished"
         )));
     }
     let misplaced = status
@@ -92,7 +92,7 @@ fn members(status: &Status) -> Vec<Finding> {
         .count();
     if misplaced > 0 {
         findings.push(Finding::warning(format!(
-            "{misplaced} partitions are not led as preferred; that mends itself when the nodes that should lead them are well"
+            "{misplaced} partitions are not on their preferred leader; leadership moves back automatically once those nodes are healthy"
         )));
     }
     findings
@@ -105,7 +105,7 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
         let known = status.members.iter().find(|m| m.node == *node);
         let address = known.map_or("", |m| &m.peer_address);
         return vec![Finding::problem(format!(
-            "{node} at {address} does not answer: {error}. Look at its process and its log; if its disk is lost, `levada cluster replace {node}`"
+            "{node} at {address} is not responding: {error}. Check its process and its log; if its disk is lost, run `levada cluster replace {node}`"
         ))];
     };
     let mut findings = vec![judge_space(health.disk_free_bytes, node)];
@@ -156,17 +156,19 @@ fn partitions(report: &Report) -> Vec<Finding> {
     let mut findings = Vec::new();
     if led < count {
         findings.push(Finding::problem(format!(
-            "{} of {count} partitions have no leader that answers; are most of the nodes up?",
+            "{} of {count} partitions have no reachable leader; check that a majority of the nodes are running",
             count - led
         )));
     } else {
-        findings.push(Finding::fine(format!("all {count} partitions are led")));
+        findings.push(Finding::fine(format!(
+            "all {count} partitions have a leader"
+        )));
     }
     for partition in &report.partitions {
         for (node, &lag) in &partition.lag {
             if lag > LAG_MAX {
                 findings.push(Finding::warning(format!(
-                    "{node} lags {lag} entries behind in partition {}; wait, and if it does not fall look at that node's log",
+                    "{node} is {lag} log entries behind the leader of partition {}; if the lag does not decrease, check that node's log",
                     partition.partition
                 )));
             }
@@ -178,7 +180,7 @@ fn partitions(report: &Report) -> Vec<Finding> {
 fn change(status: &Status, report: Option<&Report>) -> Option<Finding> {
     if let Some(change) = &status.change {
         return Some(Finding::warning(format!(
-            "a change of members is under way: {} {} {}; `levada cluster wait` shows how far it is",
+            "a membership change is in progress: {} {} {}; run `levada cluster wait` to follow it",
             change.kind,
             change.address,
             change.node.as_deref().unwrap_or("-")
@@ -186,7 +188,7 @@ fn change(status: &Status, report: Option<&Report>) -> Option<Finding> {
     }
     let unfinished = report?.unfinished.as_ref()?;
     Some(Finding::warning(format!(
-        "the cluster is not whole: {unfinished}; wait, and touch no other node meanwhile"
+        "replica placement is incomplete: {unfinished}; wait for it to finish before you stop or change another node"
     )))
 }
 
@@ -243,7 +245,7 @@ mod tests {
         let full = worst(|_, report| report["members"][2]["disk_free_bytes"] = json!(1));
         assert_eq!(full.0, Severity::Problem);
         let lag = worst(|_, report| report["partitions"][0]["lag"]["n2"] = json!(5_000));
-        assert!(lag.1.contains("n2 lags 5000"), "{}", lag.1);
+        assert!(lag.1.contains("n2 is 5000 log entries behind"), "{}", lag.1);
         let versions = worst(|_, report| report["members"][0]["version"] = json!("2"));
         assert!(versions.1.contains("1 and 2"), "{}", versions.1);
         let leaderless = worst(|_, report| report["partition_count"] = json!(2));
@@ -255,7 +257,12 @@ mod tests {
         let change =
             worst(|status, _| status["change"] = json!({ "kind": "add", "address": "d:1" }));
         assert!(change.1.contains("levada cluster wait"), "{}", change.1);
-        let half = worst(|_, report| report["unfinished"] = json!("n3 has yet to get its copy"));
-        assert!(half.1.contains("touch no other node"), "{}", half.1);
+        let half =
+            worst(|_, report| report["unfinished"] = json!("n3 has not yet received its replica"));
+        assert!(
+            half.1.contains("before you stop or change another node"),
+            "{}",
+            half.1
+        );
     }
 }

@@ -15,7 +15,7 @@ pub fn check_outbox(page: &EntryList) -> Vec<Finding> {
     }
     let warning = |(reason, count): (&str, u64)| {
         Finding::warning(format!(
-            "{count} {} or more went to nobody but the outbox (`levada outbox list`): {reason}",
+            "at least {count} unsent {} in the outbox (see `levada outbox list`): {reason}",
             if count == 1 { "message" } else { "messages" },
         ))
     };
@@ -36,7 +36,9 @@ mod tests {
         let findings = check(page);
         assert_eq!(findings.len(), 1);
         let said = &findings[0].text;
-        assert!(said.starts_with("2 messages") && said.ends_with("set [delivery.mail]"));
+        assert!(
+            said.starts_with("at least 2 unsent messages") && said.ends_with("set [delivery.mail]")
+        );
         assert!(check(json!({ "entries": [{ "not_sent": null }] })).is_empty());
     }
 }

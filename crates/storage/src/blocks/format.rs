@@ -150,7 +150,7 @@ pub(super) fn decode_payload(
 ) -> Result<BlockRecords, String> {
     if payload.len() as u64 != header.payload_len {
         return Err(format!(
-            "{} of {} bytes are there",
+            "the block is truncated: found {} of {} bytes",
             payload.len(),
             header.payload_len
         ));
@@ -158,7 +158,7 @@ pub(super) fn decode_payload(
     let crc = crc32c::crc32c(payload);
     if crc != header.payload_crc {
         return Err(format!(
-            "its checksum is {crc:#010x}, not {:#010x}",
+            "checksum mismatch: computed {crc:#010x}, expected {:#010x}",
             header.payload_crc
         ));
     }
@@ -166,7 +166,7 @@ pub(super) fn decode_payload(
     let opened = opened.transpose().map_err(|e| e.to_string())?;
     let payload = opened.as_ref().unwrap_or(payload);
     // The checksum fits, so only a bug in the writer could make the rest wrong. It is an error all the same.
-    let mismatch = || "its table does not fit its length".to_owned();
+    let mismatch = || "the block's record index does not match its length".to_owned();
     let count = header.count as usize;
     let mut at = count
         .checked_mul(TABLE_ROW_LEN)

@@ -60,7 +60,7 @@ pub type BlockRecords = Arc<[(u64, Bytes)]>;
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
     /// There is no such block.
-    #[error("there is no block {0:?}")]
+    #[error("data block {0:?} does not exist")]
     Missing(BlockId),
     /// The block has no record at this position.
     #[error("block {id:?} has no record at position {position}")]
@@ -227,7 +227,7 @@ impl BlockStore {
     pub fn put(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
         debug_assert!(
             records.is_sorted_by(|a, b| a.0 < b.0),
-            "positions of {id:?} must rise"
+            "positions of {id:?} must be increasing"
         );
         let mut index = self.shared.index();
         index.put(id, records.into(), self.shared.options.backlog_blocks);
@@ -344,7 +344,7 @@ impl BlockStore {
         while self.work() {}
         result
             .recv()
-            .map_err(|_| io::Error::other("the block writer has ended"))?
+            .map_err(|_| io::Error::other("the block writer has stopped"))?
     }
 
     /// Bytes that are in memory only. A caller that adds faster than the disk takes should slow down when

@@ -101,7 +101,7 @@ fn open_segments(dir: &Path, disk: &dyn Disk) -> io::Result<Vec<Scanned>> {
             .and_then(|n| n.to_str())
             .and_then(parse_file_name);
         let Some((number, salt)) = name else {
-            tracing::warn!(path = %path.display(), "a file that is not a segment is left alone");
+            tracing::warn!(path = %path.display(), "ignoring a file that is not a segment file");
             continue;
         };
         let file = disk.open(&path, false)?;
@@ -154,7 +154,7 @@ fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
                 let next = next_header(file, offset + ALIGNMENT, size)?;
                 tracing::warn!(
                     path = %file.path.display(), offset, next,
-                    "a torn or damaged block in a segment file is skipped"
+                    "skipping a torn or damaged block in a segment file"
                 );
                 offset = next;
             }
@@ -201,7 +201,7 @@ pub(super) fn read_block(
         reason,
     };
     let len = usize::try_from(place.header.payload_len)
-        .map_err(|_| corrupt("it is longer than memory".to_owned()))?;
+        .map_err(|_| corrupt("the block length exceeds addressable memory".to_owned()))?;
     // Not `vec![0; n]`: for that size the allocator returns the pages to the kernel to have them zeroed, and the page
     // faults cost more than the read.
     let mut bytes = BytesMut::with_capacity(HEADER_LEN + len);
@@ -217,7 +217,9 @@ pub(super) fn read_block(
         })?;
     bytes.truncate(read);
     if Header::decode(&bytes, place.file.salt) != Some(place.header) {
-        return Err(corrupt("its header is not what it was".to_owned()));
+        return Err(corrupt(
+            "the block header on disk does not match the index".to_owned(),
+        ));
     }
     let payload = bytes.freeze().split_off(HEADER_LEN);
     decode_payload(&place.header, &payload, seal).map_err(corrupt)

@@ -345,7 +345,7 @@ impl Writer {
             let path = &segment.file.path;
             // A file that can't be deleted is found again, without live blocks, after the next start.
             if let Err(e) = self.shared.options.disk.delete(path) {
-                tracing::warn!(path = %path.display(), error = %e, "a segment can't be deleted");
+                tracing::warn!(path = %path.display(), error = %e, "failed to delete a segment file");
             }
         }
         Ok(())
@@ -362,7 +362,9 @@ impl Writer {
                     self.write(&[ToWrite { id, put, records }])?;
                     self.shared.stats.copied_blocks.fetch_add(1, Relaxed);
                 }
-                Err(e) => tracing::warn!(error = %e, "a block can't be moved"),
+                Err(e) => {
+                    tracing::warn!(error = %e, "failed to move a data block during compaction")
+                }
             }
         }
         if let Some(segment) = self.shared.index().segments.get_mut(&segment) {

@@ -122,8 +122,7 @@ pub struct SaveReport {
 pub enum CheckpointError {
     /// sled can't be opened, has reported corruption, or has panicked.
     #[error(
-        "the checkpoints in {path} are unusable ({reason}); a node of a cluster can set the directory aside \
-         and be filled by its peers, a single node must be restored from a backup"
+        "the checkpoints in {path} are unusable ({reason}); in a cluster, move the data directory aside and restart to replicate from the other nodes; restore a single node from a backup"
     )]
     Unusable {
         /// The directory.
@@ -133,9 +132,7 @@ pub enum CheckpointError {
     },
     /// The newest checkpoint ends before the log begins.
     #[error(
-        "the checkpoint of partition {partition} ends at entry {applied_index} and the log begins at entry \
-         {floor}: sled has lost the newer one; the partition must be filled by a peer or restored from a \
-         backup"
+        "the latest checkpoint of partition {partition} is missing: the stored checkpoint ends at entry {applied_index}, but the Raft log starts at entry {floor}; the partition must be replicated from another node or restored from a backup"
     )]
     Behind {
         /// The partition.
@@ -147,8 +144,7 @@ pub enum CheckpointError {
     },
     /// There are checkpoints of the partition, and none of them is whole.
     #[error(
-        "no checkpoint of partition {partition} is whole ({reason}); the partition must be filled by a peer \
-         or restored from a backup"
+        "partition {partition} has no intact checkpoint ({reason}); the partition must be replicated from another node or restored from a backup"
     )]
     Damaged {
         /// The partition.
@@ -435,7 +431,7 @@ impl CheckpointStore {
         };
         tracing::error!(
             reason,
-            "sled has failed, checkpoints are unusable from here on"
+            "the checkpoint database (sled) failed; checkpoints can no longer be read or written"
         );
         reason.clone_into(&mut self.failure.lock().unwrap_or_else(PoisonError::into_inner));
         self.close();
@@ -450,7 +446,7 @@ impl CheckpointStore {
             .take();
         // Dropping the last handle flushes, which may panic if files are damaged.
         if catch_unwind(AssertUnwindSafe(|| drop(db))).is_err() {
-            tracing::error!("sled has panicked while it was closed");
+            tracing::error!("the checkpoint database (sled) panicked while closing");
         }
     }
 }
@@ -490,13 +486,15 @@ fn read_rows(
     }
     if rows.len() as u64 != manifest.count {
         return Ok(Err(format!(
-            "{} of {} rows are there",
+            "found {} of {} checkpoint rows",
             rows.len(),
             manifest.count
         )));
     }
     if crc.value() != manifest.rows_crc {
-        return Ok(Err("the rows are not those of the manifest".to_owned()));
+        return Ok(Err(
+            "the checkpoint rows do not match the checksum in the manifest".to_owned(),
+        ));
     }
     Ok(Ok(rows))
 }

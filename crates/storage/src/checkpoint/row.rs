@@ -46,12 +46,12 @@ impl Manifest {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
         let (crc, rest) = bytes
             .split_first_chunk::<CRC_LEN>()
-            .ok_or("the manifest is cut off")?;
+            .ok_or("the checkpoint manifest is truncated")?;
         if bytes.len() < MANIFEST_LEN {
-            return Err("the manifest is cut off".to_owned());
+            return Err("the checkpoint manifest is truncated".to_owned());
         }
         if u32::from_le_bytes(*crc) != crc32c::crc32c(rest) {
-            return Err("the manifest's checksum does not fit".to_owned());
+            return Err("checksum mismatch in the checkpoint manifest".to_owned());
         }
         let half = |at: usize| bytes[at..at + 4].try_into().map(u32::from_le_bytes);
         let word = |at: usize| bytes[at..at + 8].try_into().map(u64::from_le_bytes);
@@ -71,8 +71,7 @@ impl Manifest {
         match read() {
             Ok((VERSION, manifest)) => Ok(manifest),
             Ok((version, _)) => Err(format!(
-                "it has format version {version} and this version reads {VERSION}; start the version that \
-                 wrote it"
+                "the checkpoint has format version {version}, but this release supports version {VERSION}; run the Levada release that wrote it"
             )),
             Err(e) => Err(e.to_string()),
         }
@@ -119,13 +118,13 @@ pub(super) fn same_value(stored: &[u8], key: &[u8], value: &[u8]) -> bool {
 pub(super) fn decode(key: &[u8], value: &[u8]) -> Result<(Bytes, Bytes), String> {
     let key = key
         .strip_prefix(ROW_PREFIX)
-        .ok_or("a row has a key of an unknown kind")?;
+        .ok_or("a checkpoint row has an unknown key prefix")?;
     let (crc, value) = value
         .split_first_chunk::<CRC_LEN>()
-        .ok_or("a row is cut off")?;
+        .ok_or("a checkpoint row is truncated")?;
     if u32::from_le_bytes(*crc) != row_crc(key, value) {
         return Err(format!(
-            "the checksum of row {} does not fit",
+            "checksum mismatch in checkpoint row {}",
             key.escape_ascii()
         ));
     }

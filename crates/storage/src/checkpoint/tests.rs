@@ -232,7 +232,7 @@ fn a_checkpoint_must_reach_the_log() {
     store.save(P, meta(9), &rows(0..3, 1)).unwrap();
     assert_eq!(store.load_reaching(P, 10).unwrap().unwrap().meta, meta(9));
     let error = store.load_reaching(P, 11).unwrap_err();
-    assert!(error.to_string().contains("begins at entry 11"), "{error}");
+    assert!(error.to_string().contains("starts at entry 11"), "{error}");
 }
 
 #[test]

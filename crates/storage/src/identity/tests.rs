@@ -203,7 +203,9 @@ fn what_was_not_begun_leaves_the_node_as_it_is() {
     }
     let error = DataDir::open(dir.path()).unwrap().set_aside().unwrap_err();
     assert!(
-        error.to_string().contains("delete what nobody needs"),
+        error
+            .to_string()
+            .contains("delete those you no longer need"),
         "{error}"
     );
     assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), was);

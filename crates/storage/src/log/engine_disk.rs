@@ -78,7 +78,7 @@ impl Handle for EngineFile {
         // raft-engine cuts off a last batch whose entries are damaged, in any file. In the last file that
         // is a torn tail; in the others, which it opens read-only, it would lose entries silently.
         if !self.writable {
-            let words = format!("entries at byte {offset} of a file before the last can't be read");
+            let words = format!("unreadable entries at byte {offset} of a completed Raft log file");
             return Err(io::Error::new(io::ErrorKind::InvalidData, words));
         }
         self.file.truncate(offset as u64)

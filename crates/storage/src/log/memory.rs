@@ -97,11 +97,11 @@ pub(super) struct Purged {
 /// Why an append can't be taken.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Misplaced {
-    #[error("entries are not in rising order without gaps at index {0}")]
+    #[error("Raft log entries are not consecutive at index {0}")]
     Gap(u64),
-    #[error("entry {index} leaves a hole after {last}")]
+    #[error("Raft log entry {index} would leave a gap after entry {last}")]
     Hole { index: u64, last: u64 },
-    #[error("entry {index} is before {first}, the first that is kept")]
+    #[error("Raft log entry {index} precedes the first retained entry, {first}")]
     Purged { index: u64, first: u64 },
 }
 

@@ -217,7 +217,7 @@ impl Shared {
     }
 
     fn dead_error() -> io::Error {
-        io::Error::other("the log has failed and takes no more requests")
+        io::Error::other("the Raft log has failed and no longer accepts requests")
     }
 }
 

@@ -32,7 +32,7 @@ const READ_THROUGH_ENTRIES: u64 = 1_024;
 #[derive(Debug, thiserror::Error)]
 pub enum LogOpenError {
     /// The operating system refused.
-    #[error("log directory {path}: {source}")]
+    #[error("Raft log directory {path}: {source}")]
     Io {
         /// What was touched.
         path: PathBuf,
@@ -40,17 +40,17 @@ pub enum LogOpenError {
         source: io::Error,
     },
     /// A thread could not be started.
-    #[error("the log's threads can't be started: {0}")]
+    #[error("failed to start the Raft log threads: {0}")]
     Thread(io::Error),
     /// The path can't be given to raft-engine.
-    #[error("log directory {0} is not valid UTF-8; choose a data directory whose path is")]
+    #[error(
+        "the path of the Raft log directory {0} is not valid UTF-8; choose a data directory with a UTF-8 path"
+    )]
     Path(PathBuf),
     /// raft-engine gave up in the middle, on a disk that fails or on a state that it holds to be
     /// impossible.
     #[error(
-        "the log in {path} could not be read back ({reason}); look for errors and for room on the disk and \
-         try again, and if it stays so, move the whole data directory away and start with an empty one, so \
-         that the node joins as a newcomer"
+        "failed to read the Raft log in {path} ({reason}); check the disk for errors and free space, then try again. If the error persists, move the data directory aside and restart with an empty one to join as a new node"
     )]
     Failed {
         /// The directory.
@@ -60,9 +60,7 @@ pub enum LogOpenError {
     },
     /// What was acknowledged is damaged or gone.
     #[error(
-        "the log in {path} is damaged: {reason}. What it had acknowledged can't be vouched for: move the \
-         whole data directory away and start with an empty one, so that the node joins as a newcomer and \
-         is filled by its peers; a single node must be restored from a backup"
+        "the Raft log in {path} is damaged: {reason}. Acknowledged writes may be missing on this node. In a cluster, move the data directory aside and restart with an empty one to replicate from the other nodes; restore a single node from a backup"
     )]
     Damaged {
         /// The directory or file.
@@ -137,7 +135,7 @@ fn recover_all(
         let Some(partition) = region.checked_sub(1).and_then(|p| u32::try_from(p).ok()) else {
             return Err(damaged(
                 dir,
-                format!("it names a partition {region} that can't exist"),
+                format!("the Raft log refers to an invalid partition number {region}"),
             ));
         };
         let log = recover(&engine, region).map_err(|reason| damaged(dir, reason))?;
@@ -179,7 +177,7 @@ fn recover(engine: &Engine<EngineDisk>, region: u64) -> Result<PartitionLog, Str
                 [key] if key < STATE_KEY_OWN => {
                     state.insert(key, Bytes::copy_from_slice(value));
                 }
-                _ => strange = Some(format!("unknown state key {key:?} in region {region}")),
+                _ => strange = Some(format!("unknown state key {key:?} in Raft group {region}")),
             }
             true
         })
@@ -234,9 +232,13 @@ fn read_to(
         let to = (last + 1).min(next + READ_THROUGH_ENTRIES);
         engine
             .fetch_entries_to::<Records>(region, next, to, Some(READ_THROUGH_BYTES), &mut some)
-            .map_err(|e| format!("entry {next} of region {region}, or one after it: {e}"))?;
+            .map_err(|e| {
+                format!(
+                    "failed to read entries of Raft group {region} starting at entry {next}: {e}"
+                )
+            })?;
         let read = some.last().map(|entry| entry.index);
-        next = read.ok_or_else(|| format!("entry {next} of region {region} is gone"))? + 1;
+        next = read.ok_or_else(|| format!("entry {next} of Raft group {region} is missing"))? + 1;
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
         }
         Err(at) => Err(LogOpenError::Damaged {
             path,
-            reason: format!("what stands at byte {at} can't be read, but what follows it can"),
+            reason: format!("corrupt data at byte {at}, followed by valid entries"),
         }),
     }
 }
@@ -211,9 +211,7 @@ mod tests {
             .unwrap();
         assert!(matches!(error, LogOpenError::Damaged { .. }), "{error}");
         assert!(
-            error
-                .to_string()
-                .contains("move the whole data directory away"),
+            error.to_string().contains("move the data directory aside"),
             "{error}"
         );
     }

@@ -247,15 +247,18 @@ fn misplaced_entries_are_refused_and_change_nothing() {
         assert_eq!(error.kind(), io::ErrorKind::InvalidInput);
         error.to_string()
     };
-    assert_eq!(refused(entries(9..10, 1)), "entry 9 leaves a hole after 7");
+    assert_eq!(
+        refused(entries(9..10, 1)),
+        "Raft log entry 9 would leave a gap after entry 7"
+    );
     assert_eq!(
         refused(entries(5..6, 1)),
-        "entry 5 is before 6, the first that is kept"
+        "Raft log entry 5 precedes the first retained entry, 6"
     );
     let gap = vec![entry(8, 1), entry(10, 1)];
     assert_eq!(
         refused(gap),
-        "entries are not in rising order without gaps at index 9"
+        "Raft log entries are not consecutive at index 9"
     );
     assert_eq!(log.bounds(P0), Some((6, 7)));
     append(&log, P0, 8..8, 0);

@@ -122,7 +122,7 @@ impl Threads {
         range: Range<u64>,
         max_bytes: usize,
     ) -> io::Result<Vec<LogEntry>> {
-        let gone = || io::Error::other("the log's reader has ended");
+        let gone = || io::Error::other("the Raft log reader has stopped");
         let (answer, result) = sync_channel(1);
         let request = ReadRequest {
             region,
@@ -150,7 +150,7 @@ impl Threads {
         for handle in self.handles.drain(..).rev() {
             // A callback may hold the last reference to the store; then this is the writer itself.
             if handle.thread().id() != std::thread::current().id() && handle.join().is_err() {
-                tracing::error!("a thread of the log has panicked");
+                tracing::error!("a Raft log thread panicked");
             }
         }
     }
@@ -237,7 +237,7 @@ fn serve_purges(
                 return shared.fail(&format!("rewriting old log entries failed: {e}"));
             }
             // Old entries that can't be read stay where they are and the log grows; the node works on.
-            Ok(Err(e)) => tracing::error!(error = %e, "the log can't be purged"),
+            Ok(Err(e)) => tracing::error!(error = %e, "failed to purge old Raft log entries"),
             Err(panic) => {
                 let reason = panic_text(&*panic);
                 return shared.fail(&format!("rewriting old log entries failed: {reason}"));

@@ -52,7 +52,11 @@ impl Writer {
             return false;
         }
         if shared.dead.load(Acquire) {
-            fail(shared, std::mem::take(operations), "the log has failed");
+            fail(
+                shared,
+                std::mem::take(operations),
+                "the Raft log has failed",
+            );
             return false;
         }
         let purged = operations
@@ -129,7 +133,8 @@ fn write(
     operations: &mut [Operation],
 ) -> Result<Option<Duration>, String> {
     for op in operations.iter_mut() {
-        add(shared, batch, op).map_err(|e| format!("the log can't take a batch: {e}"))?;
+        add(shared, batch, op)
+            .map_err(|e| format!("failed to add a write batch to the Raft log: {e}"))?;
     }
     if batch.is_empty() {
         return Ok(None);
@@ -152,8 +157,8 @@ fn write(
     let begun = Instant::now();
     // raft-engine panics when a sync fails.
     let bytes = catch_unwind(AssertUnwindSafe(|| shared.engine.write(batch, SYNC)))
-        .map_err(|panic| format!("writing the log failed: {}", panic_text(&*panic)))?
-        .map_err(|e| format!("writing the log failed: {e}"))?;
+        .map_err(|panic| format!("writing the Raft log failed: {}", panic_text(&*panic)))?
+        .map_err(|e| format!("writing the Raft log failed: {e}"))?;
     let took = begun.elapsed();
     shared.stats.count_write(took, bytes);
     Ok(Some(took))

@@ -162,7 +162,7 @@ def test_what_only_aws_has_is_refused_in_words(analytics: Any, make: Make) -> No
         make(VpcConfigurations=[{"SubnetIds": ["subnet-1"], "SecurityGroupIds": ["sg-1"]}])
     with refused("UnsupportedOperationException", "only the current version"):
         analytics.rollback_application(ApplicationName=name, CurrentApplicationVersionId=1)
-    with refused("UnsupportedOperationException", "SQL applications that AWS has ended"):
+    with refused("UnsupportedOperationException", "AWS has discontinued legacy SQL applications"):
         analytics.discover_input_schema(ServiceExecutionRole=ROLE)
     with refused("CodeValidationException", "no JAR"):
         make(

@@ -140,4 +140,4 @@ def test_jobs_that_a_highly_available_flink_lost_are_restarted_or_stopped(analyt
 def test_permanent_errors_fail_the_start_without_quoting_the_object(analytics):
     assert "FAILED" in start(analytics, "missing", key="missing")
     operation = start(analytics, kind="PLAINTEXT")
-    assert "no property" in operation and "hunter2" not in operation
+    assert "does not match any application property" in operation and "hunter2" not in operation

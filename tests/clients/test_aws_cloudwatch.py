@@ -384,4 +384,4 @@ def test_what_aws_has_besides(cloudwatch, why, method, request_):
     with pytest.raises(ClientError) as caught:
         getattr(cloudwatch, method)(**request_)
     error = caught.value.response["Error"]
-    assert error["Code"] == "InvalidAction" and " is not offered: " in error["Message"], why
+    assert error["Code"] == "InvalidAction" and " is not supported: " in error["Message"], why

@@ -172,7 +172,7 @@ def test_backups_and_time_to_live_are_kept(make_table, dynamodb, other_dynamodb)
         ({"KeySchema": [{"AttributeName": "x", "KeyType": "HASH"}]}, "not defined in AttributeDefinitions"),
         ({"TableClass": "COLD"}, "enum value set: [STANDARD, STANDARD_INFREQUENT_ACCESS]"),
         ({"Tags": [{"Key": "k" * 129, "Value": ""}]}, "'tags.1.member.key' failed to satisfy constraint"),
-        ({"Tags": [{"Key": "aws:k", "Value": ""}]}, "Tag keys that begin with aws: are the system's"),
+        ({"Tags": [{"Key": "aws:k", "Value": ""}]}, "Tag keys that begin with aws: are reserved"),
     ],
 )
 def test_what_makes_no_table_is_refused(dynamodb, wrong, message):

@@ -147,7 +147,7 @@ def test_an_event_waits_for_who_runs_its_version(functions, endpoint, tmp_path, 
 
 
 def test_a_version_that_is_not_there_is_not_run(endpoint, tmp_path, name):
-    for options, said in (([], f"Function not found: .*{name}:9"), (["--timeout", "7"], "keeps the timeout")):
+    for options, said in (([], f"Function not found: .*{name}:9"), (["--timeout", "7"], "timeout and memory size cannot be changed")):
         with Running(tmp_path, endpoint, f"{name}:9", *options) as app:
             assert app.process.wait(60) == 1
             assert re.search(said, app.log())

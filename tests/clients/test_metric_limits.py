@@ -119,7 +119,7 @@ def test_an_alarm_over_the_limit_reports_it_instead_of_ok(cloudwatch):
     cloudwatch.put_metric_alarm(**ALARM, EvaluationPeriods=86_400, Metrics=queries, TreatMissingData="notBreaching")
     eventually(lambda: "Unchecked" not in alarm(cloudwatch)["StateReason"])
     assert alarm(cloudwatch)["StateValue"] == "INSUFFICIENT_DATA"
-    assert "may touch" in alarm(cloudwatch)["StateReason"]
+    assert "data points in total" in alarm(cloudwatch)["StateReason"]
 
 
 def test_a_failed_action_is_retried_and_counted_when_abandoned(cloudwatch, node):

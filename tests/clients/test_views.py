@@ -206,8 +206,8 @@ def test_queues_of_others_are_not_seen(endpoint, queue, look):
 def test_what_makes_no_sense_is_refused(endpoint, queue):
     name = name_of(queue)
     for words, why in (
-        (("queues", "peek", name, "--count", "101"), "1 to 100 messages"),
-        (("queues", "peek", name, "--after", "x"), "not where an earlier answer ended"),
+        (("queues", "peek", name, "--count", "101"), "count must be 1 to 100"),
+        (("queues", "peek", name, "--after", "x"), "invalid pagination cursor"),
         (("queues", "show", "not a name!"), "queue not a name! does not exist"),
         (("queues", "list", "--region", "No Region"), "is not a valid region"),
     ):

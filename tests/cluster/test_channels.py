@@ -66,7 +66,7 @@ def test_what_no_channel_does_is_refused(kinesis):
     arn, other = kinesis_stream(kinesis, "plain"), kinesis_stream(kinesis, "provisioned", "PROVISIONED")
     kinesis.create_channel(**channel("taken", arn, "BYTE_ARRAY", CompressionType="ZSTD"))
     wrong = [
-        (channel("taken", arn), "LimitExceededException", "one channel"),
+        (channel("taken", arn), "LimitExceededException", "one S3 channel"),
         (channel("new", other), "ValidationException", "on-demand"),
         (channel("new", arn, "GSR_JSON"), "ValidationException", "schema registry"),
         (channel("new", arn, OutputKeyTemplate="a/!{year}"), "InvalidArgumentException", "year"),

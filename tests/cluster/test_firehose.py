@@ -138,7 +138,7 @@ def test_a_delivery_stream_is_described_as_at_aws(firehose):
         ({"S3DestinationConfiguration": destination("!{timestamp:yyyy}/")}, "ErrorOutputPrefix"),
         ({"S3DestinationConfiguration": destination("!{timestamp:TT}/", ErrorOutputPrefix="e/")}, "letter T"),
         ({"IcebergDestinationConfiguration": {"RoleARN": ROLE, "CatalogConfiguration": {}, "S3Configuration": destination()}}, "IcebergDestinationConfiguration is not supported"),
-        ({"S3DestinationConfiguration": destination(), "DeliveryStreamType": "KinesisStreamAsSource"}, "KinesisStreamSourceConfiguration belongs"),
+        ({"S3DestinationConfiguration": destination(), "DeliveryStreamType": "KinesisStreamAsSource"}, "must be specified together"),
     ],
 )
 def test_what_cannot_be_delivered_is_refused(firehose, wrong, why):
@@ -362,7 +362,7 @@ def test_a_topic_publishes_into_a_bucket(firehose, store, cluster):
 def test_a_source_and_its_type_belong_together(firehose):
     source = {"KinesisStreamARN": "arn:aws:kinesis:us-east-1:000000000000:stream/any", "RoleARN": ROLE}
     for settings in ({"KinesisStreamSourceConfiguration": source}, {"DeliveryStreamType": "KinesisStreamAsSource"}):
-        with refused("InvalidArgumentException", "belongs to"):
+        with refused("InvalidArgumentException", "must be specified together"):
             firehose.create_delivery_stream(DeliveryStreamName="half", ExtendedS3DestinationConfiguration=destination(), **settings)
 
 

@@ -164,7 +164,7 @@ def test_what_no_receiver_takes_is_refused(firehose):
     wrong = [
         ("Amazonopensearchservice", {key: index[key] for key in index if key != "ClusterEndpoint"}, "ClusterEndpoint is missing"),
         ("Elasticsearch", {**index, "IndexName": "Clicks"}, "lower-case"),
-        ("Splunk", {**collector, "HECEndpoint": "here"}, "HECEndpoint: not a URL"),
+        ("Splunk", {**collector, "HECEndpoint": "here"}, "Invalid HECEndpoint"),
         ("Iceberg", {"RoleARN": ROLE, "CatalogConfiguration": {}, "S3Configuration": bucket("")}, "is not supported"),
     ]
     for kind, configuration, why in wrong:

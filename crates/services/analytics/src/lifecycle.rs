@@ -13,7 +13,7 @@ pub(crate) enum TransitionError {
     Status(Status),
     #[error("the application has no snapshot {0} that is ready")]
     NoSnapshot(String),
-    #[error("the application has a snapshot {0} already")]
+    #[error("the snapshot {0} already exists for this application")]
     SnapshotExists(String),
     #[error("an application can have at most {SNAPSHOTS_MAX} snapshots: delete some")]
     TooManySnapshots,

@@ -36,7 +36,7 @@ pub(crate) fn fill(script: &str, properties: &Properties) -> Result<String, Stri
             // The name is not quoted: whoever reads the error may not be allowed to read the script.
             let line = script[..script.len() - after.len()].lines().count();
             return Err(format!(
-                "line {line}: a placeholder names no property of the application: ${{PropertyGroupId.key}} is expected"
+                "line {line}: a placeholder does not match any application property: expected ${{PropertyGroupId.key}}"
             ));
         };
         filled.push_str(&value.replace('\'', "''"));
@@ -89,7 +89,7 @@ pub(crate) fn job(script: &str) -> Result<Job<'_>, String> {
             Ok(Job { setup, text, parts })
         }
         _ => Err(
-            "an application is one job: put every INSERT INTO into the statement set, or none"
+            "an application runs as one job: put all INSERT INTO statements in one statement set, or use no statement set"
                 .to_owned(),
         ),
     }
@@ -211,7 +211,7 @@ mod tests {
             ("\nselect 1", "line 2: a query needs a sink"),
             (
                 "INSERT INTO a SELECT 1; EXECUTE STATEMENT SET BEGIN INSERT INTO a SELECT 1; END",
-                "an application is one job",
+                "an application runs as one job",
             ),
         ] {
             let error = job(script).err().unwrap_or_default();

@@ -55,7 +55,7 @@ pub(crate) async fn lookup_events(
     host.access
         .permit_account(caller, "cloudtrail:LookupEvents")?;
     let Some(stream) = &host.options.audit_stream else {
-        let message = "Events are not stored. Set audit.stream (LEVADA_AUDIT_STREAM) to the name of a stream.";
+        let message = "CloudTrail event history is disabled. Set audit.stream (LEVADA_AUDIT_STREAM) to the name of a Kinesis stream.";
         return Err(ErrorKind::UnsupportedOperation.error(message).into());
     };
     let cursor = match input.next_token.as_deref() {

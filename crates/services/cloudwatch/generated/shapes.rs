@@ -892,10 +892,10 @@ mod schema {
         Member { name: "EvaluateLowSampleCountPercentile", shape: &shape_EvaluateLowSampleCountPercentile, presence: Optional, location: Body },
         Member { name: "Metrics", shape: &shape_MetricDataQueries, presence: Optional, location: Body },
         Member { name: "Tags", shape: &shape_TagList, presence: Optional, location: Body },
-        Member { name: "ThresholdMetricId", shape: &shape_any_string, presence: Rejected { reason: "There is no anomaly detection; use Threshold.", allow_empty: false }, location: Body },
+        Member { name: "ThresholdMetricId", shape: &shape_any_string, presence: Rejected { reason: "Levada has no anomaly detection; use Threshold.", allow_empty: false }, location: Body },
         Member { name: "EvaluationWindow", shape: &shape_any_map, presence: Rejected { reason: "Alarms evaluate the latest complete periods.", allow_empty: false }, location: Body },
-        Member { name: "WarmUpConfiguration", shape: &shape_any_map, presence: Rejected { reason: "Alarms are evaluated from their creation.", allow_empty: false }, location: Body },
-        Member { name: "EvaluationCriteria", shape: &shape_any_map, presence: Rejected { reason: "There are no PromQL queries; use Metrics.", allow_empty: false }, location: Body },
+        Member { name: "WarmUpConfiguration", shape: &shape_any_map, presence: Rejected { reason: "Alarms are evaluated as soon as they are created.", allow_empty: false }, location: Body },
+        Member { name: "EvaluationCriteria", shape: &shape_any_map, presence: Rejected { reason: "Levada has no PromQL queries; use Metrics.", allow_empty: false }, location: Body },
         Member { name: "EvaluationInterval", shape: &shape_EvaluationInterval, presence: Optional, location: Body },
         Member { name: "ActionConfiguration", shape: &shape_ActionConfiguration, presence: Optional, location: Body },
     ]) };

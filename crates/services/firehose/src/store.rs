@@ -68,7 +68,7 @@ fn open_with(
     for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
         if variable(name).is_none() {
             return Err(format!(
-                "{name} is not set; the store's keys are taken from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+                "{name} is not set; object store credentials are read from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
             ));
         }
     }

@@ -35,7 +35,8 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let request: Request = match serde_json::from_slice(body) {
         Ok(request) => request,
         Err(error) => {
-            let message = format!("{NAME} takes who, action and resource: {error}");
+            let message =
+                format!("{NAME} requires the fields `who`, `action` and `resource`: {error}");
             return Err(ViewError::Malformed(message));
         }
     };

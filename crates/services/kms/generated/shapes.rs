@@ -1083,11 +1083,11 @@ mod schema {
         Member { name: "CustomerMasterKeySpec", shape: &shape_KeySpec, presence: Optional, location: Body },
         Member { name: "KeySpec", shape: &shape_KeySpec, presence: Optional, location: Body },
         Member { name: "Origin", shape: &shape_OriginType, presence: Optional, location: Body },
-        Member { name: "CustomKeyStoreId", shape: &shape_any_string, presence: Rejected { reason: "There are no custom key stores.", allow_empty: false }, location: Body },
+        Member { name: "CustomKeyStoreId", shape: &shape_any_string, presence: Rejected { reason: "Levada has no custom key stores.", allow_empty: false }, location: Body },
         Member { name: "BypassPolicyLockoutSafetyCheck", shape: &shape_BooleanType, presence: Optional, location: Body },
         Member { name: "Tags", shape: &shape_TagList, presence: Optional, location: Body },
         Member { name: "MultiRegion", shape: &shape_NullableBooleanType, presence: Optional, location: Body },
-        Member { name: "XksKeyId", shape: &shape_any_string, presence: Rejected { reason: "There are no external key stores.", allow_empty: false }, location: Body },
+        Member { name: "XksKeyId", shape: &shape_any_string, presence: Rejected { reason: "Levada has no external key stores.", allow_empty: false }, location: Body },
     ]) };
     static shape_CustomKeyStoreIdType: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
     static shape_DataKeyPairSpec: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["RSA_2048", "RSA_3072", "RSA_4096", "ECC_NIST_P256", "ECC_NIST_P384", "ECC_NIST_P521", "ECC_SECG_P256K1"], &["RSA_2048", "RSA_3072", "RSA_4096", "ECC_NIST_P256", "ECC_NIST_P384", "ECC_NIST_P521", "ECC_SECG_P256K1"])], kind: Kind::String };

@@ -85,14 +85,14 @@ async fn rewind(scope: &Scope, key: &ResourceKey, request: &Request) -> Result<(
         "latest" => StartingPosition::Latest,
         time => StartingPosition::At(time.parse().map_err(|_| {
             let expected = "start, latest, or a time in milliseconds since 1970";
-            ViewError::Malformed(format!("{time:?} is not {expected}"))
+            ViewError::Malformed(format!("invalid position {time:?}: expected {expected}"))
         })?),
     };
     let mut mappings = selected_mappings(&scope.broker, key, request)?;
     mappings.retain(|mapping| mapping.source != SourceKind::Queue);
     if mappings.is_empty() {
         return Err(ViewError::Malformed(format!(
-            "{} has no stream, and a queue cannot be rewound",
+            "{} has no stream event source, and a queue cannot be rewound",
             key.name
         )));
     }

@@ -80,7 +80,7 @@ pub(super) fn authorize_source(
     };
     let consumer = row.consumers.iter().find(|row| *row.name == *arn.name);
     let consumer = consumer.ok_or_else(|| {
-        format!("The consumer {arn} was deregistered. Map the stream or another consumer.")
+        format!("The consumer {arn} was deregistered. Create an event source mapping for the stream or another consumer.")
     })?;
     let consumer = SharedResource {
         arn: &mapping.source_arn,

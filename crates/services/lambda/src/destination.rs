@@ -119,8 +119,9 @@ pub(crate) async fn check(
         ));
     };
     if owner == account {
-        let found =
-            found.ok_or_else(|| invalid("it does not exist; create it or name another one"))?;
+        let found = found.ok_or_else(|| {
+            invalid("the destination does not exist; create it or specify another one")
+        })?;
         return Ok(found.bytes_max);
     }
     let mut root = requester(&Caller::internal(account, region.clone()));
@@ -139,7 +140,7 @@ pub(crate) async fn check(
     // One error for both cases, so that it does not reveal another account's resources.
     let denied = || {
         invalid(&format!(
-            "it does not exist, or its policy does not allow {action} for account {account}"
+            "the destination does not exist, or its policy does not allow {action} for account {account}"
         ))
     };
     Ok(allowed.ok_or_else(denied)?.bytes_max)

@@ -72,7 +72,7 @@ pub(crate) fn write_failure(error: DocumentError<Failure>) -> Failure {
         DocumentError::Refused(failure) => failure,
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => ErrorKind::CodeStorageExceeded
-            .error("The catalog is full. Delete unused functions or versions.")
+            .error("The cluster's metadata catalog is full. Delete unused functions or versions.")
             .into(),
     }
 }

@@ -132,7 +132,7 @@ fn check_token(
     let Some(expected) = &host.options.store_token else {
         if is_enforced {
             return forbidden(
-                "authentication is enforced: set admin.store_token, and give it to the store",
+                "authentication is enforced: set admin.store_token, and configure the object store to send that token",
             );
         }
         return Ok(());
@@ -145,7 +145,9 @@ fn check_token(
     if is_same(&expected.0, sent.unwrap_or(query_token.as_bytes())) {
         return Ok(());
     }
-    forbidden("admin.store_token is expected as a bearer token, or as ?token= in the URL")
+    forbidden(
+        "missing or incorrect token: send admin.store_token as a bearer token, or as ?token= in the URL",
+    )
 }
 
 fn bad_request(message: impl Into<String>) -> Rejection {
@@ -169,7 +171,7 @@ fn target_of(path: &str) -> Result<Target, Rejection> {
     })?;
     if arn.ends_with(".fifo") {
         return Err(bad_request(
-            "S3 sends no events to FIFO queues and topics: name a standard one",
+            "S3 event notifications do not support FIFO queues or topics: specify a standard queue or topic",
         ));
     }
     Ok(target)

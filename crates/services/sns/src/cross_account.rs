@@ -105,7 +105,7 @@ impl VerdictCache {
                 topic = topic_arn,
                 queue = %queue.name,
                 account = %queue.account,
-                "a queue's policy does not let a topic of another account send to it"
+                "the queue's policy denies delivery from a topic in another account"
             );
         }
         *cache = Some(CachedVerdict {

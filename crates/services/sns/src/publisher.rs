@@ -128,7 +128,9 @@ impl Publisher<'_> {
                     return Ok(published);
                 }
                 Ok(_) => {
-                    let what = "a topic's part answered for other messages".to_owned();
+                    let what =
+                        "the topic partition's response does not match the published messages"
+                            .to_owned();
                     return Err(RouteError::Unreadable(what).into());
                 }
                 Err(PublishError::Stale) => {}

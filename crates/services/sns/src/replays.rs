@@ -102,17 +102,22 @@ struct Replaying {
 impl Replaying {
     async fn run(self) {
         let (topic, subscription, replay) = (self.topic, self.subscription, self.replay);
-        debug!(topic, subscription, replay, "a replay is carried out here");
+        debug!(
+            topic,
+            subscription, replay, "archive replay started on this node"
+        );
         loop {
             match self.step().await {
                 Ok(Step::Taken) => {}
                 Ok(Step::Waits) => sleep(REPLAY_PAUSE).await,
-                Ok(Step::Done) => return debug!(topic, subscription, replay, "a replay is done"),
+                Ok(Step::Done) => {
+                    return debug!(topic, subscription, replay, "archive replay finished");
+                }
                 // Pauses, as the catalog may list the replay for a moment longer, and it would be started again at
                 // once.
                 Ok(Step::Over) => return sleep(REPLAY_PAUSE).await,
                 Err(error) => {
-                    warn!(%error, topic, subscription, "a step of a replay is tried again");
+                    warn!(%error, topic, subscription, "an archive replay step failed; retrying");
                     sleep(REPLAY_RETRY_PAUSE).await;
                 }
             }
@@ -281,7 +286,7 @@ fn chosen<'a>(
         let stored = match StoredMessage::from_payload(record.payload.clone()) {
             Ok(stored) => stored,
             Err(error) => {
-                error!(%error, position = record.position, "a message of an archive cannot be read: it is not replayed");
+                error!(%error, position = record.position, "failed to read an archived message; skipping it in the replay");
                 continue;
             }
         };

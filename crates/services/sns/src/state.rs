@@ -21,7 +21,7 @@ impl State {
         page.single(
             "levada_topic_copies_refused_total",
             "counter",
-            "Published messages that the policy of another account's queue denied",
+            "Published messages denied by the policy of a queue in another account",
             self.denied_by_queues.load(Ordering::Relaxed),
         );
     }

@@ -82,13 +82,13 @@ async fn peek(
     let count = request.count.unwrap_or(PEEKED_DEFAULT);
     if !(1..=PEEKED_MAX).contains(&count) {
         return Err(ViewError::Malformed(format!(
-            "1 to {PEEKED_MAX} messages can be shown at a time, not {count}; the answer says where to go on"
+            "the message count must be 1 to {PEEKED_MAX}, not {count}; use the cursor in the response to get more"
         )));
     }
     let mut after = match &request.after {
         Some(text) => cursor(text).ok_or_else(|| {
             ViewError::Malformed(format!(
-                "{text:?} is not where an earlier answer ended, such as 3:12,5:40"
+                "invalid pagination cursor {text:?}: use the cursor from the previous response, such as 3:12,5:40"
             ))
         })?,
         None => BTreeMap::new(),

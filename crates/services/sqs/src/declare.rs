@@ -20,7 +20,7 @@ pub(crate) async fn declare(host: &Host, declarations: &[QueueDeclaration]) {
     if !declarations.is_empty() {
         info!(
             queues = declarations.len(),
-            "declared queues were looked after"
+            "finished processing the queues declared in the configuration"
         );
     }
 }
@@ -32,17 +32,23 @@ async fn ensure(host: &Host, declaration: &QueueDeclaration) {
             Ok(()) => return,
             Err(EnsureQueueError::Unavailable(_)) => tokio::time::sleep(RETRY_PAUSE).await,
             Err(e @ EnsureQueueError::Differs(_)) => {
-                warn!(queue, "a declared queue differs: {e}");
+                warn!(
+                    queue,
+                    "a declared queue differs from its configuration: {e}"
+                );
                 return;
             }
             Err(e @ EnsureQueueError::Refused(_)) => {
-                error!(queue, "a declared queue cannot be made: {e}");
+                error!(
+                    queue,
+                    "failed to create a queue declared in the configuration: {e}"
+                );
                 return;
             }
         }
     }
     error!(
         queue,
-        "a declared queue could not be made: the cluster did not answer"
+        "failed to create a queue declared in the configuration: the cluster did not respond"
     );
 }

@@ -27,7 +27,7 @@ pub(crate) fn catalog_error(error: DocumentError<Failure>) -> Failure {
         DocumentError::Refused(failure) => failure,
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => ErrorKind::AccountStreamLimitExceeded
-            .error("The catalog is full. Delete unused video streams.")
+            .error("The cluster's metadata catalog is full. Delete unused video streams.")
             .into(),
     }
 }

@@ -95,7 +95,7 @@ impl From<TransitionError> for AwsError {
                 ErrorKind::ResourceInUse
             }
         };
-        kind.error(format!("The action is not possible now: {error}."))
+        kind.error(format!("Cannot perform this action: {error}."))
     }
 }
 
@@ -148,7 +148,7 @@ pub(super) fn catalog_error(error: DocumentError<AwsError>) -> Failure {
         DocumentError::Refused(error) => error.into(),
         DocumentError::Route(error) => error.into(),
         DocumentError::Full => ErrorKind::LimitExceeded
-            .error("The catalog is full. Delete unused applications.")
+            .error("The cluster's metadata catalog is full. Delete unused applications.")
             .into(),
     }
 }

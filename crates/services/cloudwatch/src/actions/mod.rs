@@ -25,19 +25,19 @@ const UNSUPPORTED: [(&str, &str); 11] = [
     ("AlarmContributors", "an alarm evaluates a single series"),
     ("AlarmMuteRule", "use DisableAlarmActions, or a composite alarm with a suppressor"),
     ("AnomalyDetector", "use an alarm with a static Threshold"),
-    ("Dataset", "there are no datasets"),
-    ("InsightRule", "there is no CloudWatch Logs"),
-    ("LogAlarm", "there is no CloudWatch Logs"),
+    ("Dataset", "Levada does not implement datasets"),
+    ("InsightRule", "Levada does not implement CloudWatch Logs"),
+    ("LogAlarm", "Levada does not implement CloudWatch Logs"),
     ("MetricStream", "scrape /metrics with Prometheus"),
     ("MetricsConfiguration", "built-in metrics are always enabled"),
-    ("OTel", "there is no OpenTelemetry ingestion"),
+    ("OTel", "Levada does not ingest OpenTelemetry data"),
     ("QueryDefinition", "pass the queries to GetMetricData"),
     ("WidgetImage", "use GetMetricData and render the values"),
 ];
 
 pub(crate) fn unknown_action(name: &str) -> AwsError {
     let message = match UNSUPPORTED.iter().find(|(part, _)| name.contains(part)) {
-        Some((_, advice)) => format!("{name} is not offered: {advice}.").into(),
+        Some((_, advice)) => format!("{name} is not supported: {advice}.").into(),
         None => AwsError::invalid_action(name).message,
     };
     AwsError {

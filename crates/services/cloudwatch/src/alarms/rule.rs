@@ -55,7 +55,7 @@ impl Rule {
                 let children = parser.children;
                 return Ok(Self { root, children });
             }
-            Ok(_) => "expected AND, OR or the end".to_owned(),
+            Ok(_) => "expected AND, OR or the end of the rule".to_owned(),
             Err(problem) => problem,
         };
         let position = text.chars().count() - parser.rest.chars().count() + 1;

@@ -103,14 +103,14 @@ functions! {
 const UNSUPPORTED: [(&str, &str); 5] = [
     (
         "SEARCH",
-        "name each metric in a query of its own, as ListMetrics lists them",
+        "specify each metric in a separate query; use ListMetrics to find them",
     ),
-    ("ANOMALY_DETECTION_BAND", "compare with a number"),
+    ("ANOMALY_DETECTION_BAND", "use a static threshold"),
     (
         "INSIGHT_RULE_METRIC",
-        "there are no Contributor Insights rules",
+        "Levada does not implement Contributor Insights",
     ),
-    ("SERVICE_QUOTA", "use the quota as a number"),
+    ("SERVICE_QUOTA", "specify the quota as a constant"),
     (
         "LAMBDA",
         "a function can publish metrics with PutMetricData",
@@ -134,21 +134,20 @@ impl Expression {
             depth: 0,
         };
         if text.chars().count() > LEN_MAX {
-            return Err(parser.error_at(
-                text,
-                format!("an expression has at most {LEN_MAX} characters"),
-            ));
+            return Err(
+                parser.error_at(text, format!("the expression exceeds {LEN_MAX} characters"))
+            );
         }
         parser.skip_spaces();
         if parser.word().eq_ignore_ascii_case("SELECT") {
-            let message = "queries in SQL are not offered: name each metric in a query of its own";
+            let message = "Metrics Insights (SQL) queries are not supported: specify each metric in a separate query";
             return Err(parser.error(message));
         }
         let expression = parser.chain(0)?;
         if parser.rest.is_empty() {
             Ok(expression)
         } else {
-            Err(parser.error("expected an operator or the end"))
+            Err(parser.error("expected an operator or the end of the expression"))
         }
     }
 
@@ -334,7 +333,7 @@ impl<'a> Parser<'a> {
             _ => {}
         }
         if let Some((_, instead)) = UNSUPPORTED.iter().find(|(known, _)| *known == name) {
-            return Err(self.error(format!("{name} is not offered: {instead}")));
+            return Err(self.error(format!("{name} is not supported: {instead}")));
         }
         let Some((function, least, most)) = Function::from_name(name) else {
             return Err(self.error(format!("unknown function {name}")));

@@ -90,7 +90,9 @@ impl Scope {
                         Value::Number(_) => return fail("a list can contain only time series"),
                     }
                     if list.len() > LIST_LEN_MAX {
-                        return fail(format!("a list has at most {LIST_LEN_MAX} time series"));
+                        return fail(format!(
+                            "a list can contain at most {LIST_LEN_MAX} time series"
+                        ));
                     }
                 }
                 Ok(Value::List(list))
@@ -116,7 +118,7 @@ impl Scope {
         self.work += points + 1;
         if self.work > WORK_MAX {
             return fail(format!(
-                "the expressions of a request may touch {WORK_MAX} points in all; use fewer series, a longer period or a shorter time range"
+                "the request's expressions process more than {WORK_MAX} data points in total; use fewer series, a longer period or a shorter time range"
             ));
         }
         Ok(())
@@ -319,7 +321,7 @@ impl Scope {
         let count = self.to_ms.saturating_sub(first).div_ceil(step_ms);
         if count > GRID_POINTS_MAX {
             return fail(format!(
-                "it generates {count} points, and the limit is {GRID_POINTS_MAX}; use a longer period or a shorter time range"
+                "the expression generates {count} points, and the limit is {GRID_POINTS_MAX}; use a longer period or a shorter time range"
             ));
         }
         self.spend(usize::try_from(count).unwrap_or(usize::MAX / 2))?;

@@ -148,7 +148,10 @@ fn sort_expressions(queries: &[DataQuery]) -> Result<Vec<(&DataQuery, &Expressio
             .into_iter()
             .partition(|(_, _, needed)| needed.is_empty());
         if let (true, Some((query, ..))) = (ready.is_empty(), blocked.first()) {
-            return Err(expression_error(&query.id, "it depends on itself"));
+            return Err(expression_error(
+                &query.id,
+                "the expression depends on itself",
+            ));
         }
         resolved.extend(ready.iter().map(|(query, ..)| &*query.id));
         ordered.extend(
@@ -265,7 +268,7 @@ pub fn results(
             _ => {
                 return Err(expression_error(
                     &query.id,
-                    "its result is a number, not a time series",
+                    "the result is a number, not a time series",
                 ));
             }
         };

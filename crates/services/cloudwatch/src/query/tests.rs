@@ -156,16 +156,16 @@ fn errors_report_their_position() {
         ("METRICS(\"a)", "unterminated string (at character 9)"),
         (
             "SEARCH('{AWS/SQS}', 'Sum')",
-            "SEARCH is not offered: name each metric",
+            "SEARCH is not supported: specify each metric",
         ),
         (
             "1 + ANOMALY_DETECTION_BAND(m1)",
-            "ANOMALY_DETECTION_BAND is not offered: compare with a number (at character 5)",
+            "ANOMALY_DETECTION_BAND is not supported: use a static threshold (at character 5)",
         ),
-        ("SELECT AVG(x) FROM y", "queries in SQL are not offered"),
+        ("SELECT AVG(x) FROM y", "(SQL) queries are not supported"),
         ("m2 * 2", "unknown query m2"),
-        ("e + 1", "it depends on itself"),
-        ("SUM(m1)", "its result is a number, not a time series"),
+        ("e + 1", "the expression depends on itself"),
+        ("SUM(m1)", "the result is a number, not a time series"),
         ("RATE(3)", "expected a time series, found a number"),
         (
             "[m1, m1] + [m1]",
@@ -181,7 +181,7 @@ fn errors_report_their_position() {
     assert!(
         eval(&metrics, &format!("{long} + 1000"))
             .unwrap_err()
-            .contains("at most 2048 characters")
+            .contains("exceeds 2048 characters")
     );
     let deep = |levels: usize| format!("{}m1{}", "(".repeat(levels), ")".repeat(levels));
     assert!(eval(&metrics, &deep(32)).is_ok());
@@ -220,7 +220,10 @@ fn work_is_bounded() {
         100_000 * MINUTE_MS,
     )
     .unwrap_err();
-    assert!(error.to_string().contains("may touch"), "{error}");
+    assert!(
+        error.to_string().contains("data points in total"),
+        "{error}"
+    );
     // Lists of lists grow with each query.
     let mut documents = vec![json!({ "Id": "m0", "MetricStat": stat })];
     documents.extend(

@@ -272,7 +272,7 @@ impl Metrics {
             None => Ok(reply),
             Some(_) if reply.is_too_large => Ok(reply),
             Some(reason) => {
-                tracing::debug!(reason, "the owner of the metrics returned an error");
+                tracing::debug!(reason, "the node that stores the metrics returned an error");
                 Err(RouteError::Unavailable)
             }
         }

@@ -118,8 +118,9 @@ pub(crate) fn pack(message: &impl Message) -> Bytes {
 }
 
 pub(crate) fn unpack<T: Message + Default>(packed: &[u8]) -> Result<T, RouteError> {
-    let unreadable =
-        |error: &dyn std::fmt::Display| RouteError::Unreadable(format!("points: {error}"));
+    let unreadable = |error: &dyn std::fmt::Display| {
+        RouteError::Unreadable(format!("failed to decode metric data points: {error}"))
+    };
     let mut bytes = Vec::new();
     let mut unpacked = ZlibDecoder::new(packed).take(UNPACKED_BYTES_MAX);
     unpacked

@@ -157,7 +157,7 @@ impl Context<'_> {
 pub(super) fn too_many_changes() -> DynamoDbError {
     DynamoDbError::new(
         DynamoDbErrorKind::LimitExceeded,
-        "Subscriber limit exceeded: too many changes of one table at the same time",
+        "Subscriber limit exceeded: too many concurrent changes to the table. Retry the request",
     )
 }
 

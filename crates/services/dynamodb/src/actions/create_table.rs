@@ -250,7 +250,7 @@ pub(super) fn put_tags(
         let key = key.unwrap_or_default();
         if key.starts_with("aws:") {
             return Err(DynamoDbError::validation(format!(
-                "Tag keys that begin with aws: are the system's: {key}"
+                "Tag keys that begin with aws: are reserved: {key}"
             )));
         }
         of.insert(key, value.unwrap_or_default());
@@ -258,7 +258,7 @@ pub(super) fn put_tags(
     let own = of.keys().filter(|key| !is_reserved(key));
     if own.count() > TABLE_TAGS_MAX {
         return Err(DynamoDbError::validation(format!(
-            "Too many tags: a table can have {TABLE_TAGS_MAX} at most"
+            "Too many tags: a table can have at most {TABLE_TAGS_MAX}"
         )));
     }
     Ok(())

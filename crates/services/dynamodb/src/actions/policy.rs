@@ -36,7 +36,7 @@ pub(super) async fn put(cx: &Context<'_>, request: ResourcePolicyRequest) -> Ans
                 .is_err()
         {
             return Err(DynamoDbError::invalid(
-                "The new resource policy will not allow you to update the resource policy in the future. Set ConfirmRemoveSelfResourceAccess to attach it all the same",
+                "The new resource policy will not allow you to update the resource policy in the future. Set ConfirmRemoveSelfResourceAccess to attach it anyway",
             ));
         }
         Ok(row)

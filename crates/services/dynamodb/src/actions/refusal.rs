@@ -24,7 +24,7 @@ pub(super) fn of_table(refusal: CatalogRefusal, table: &str) -> Failure {
             error!(
                 table,
                 ?other,
-                "the catalog refused a change of a table without a reason"
+                "a table metadata update failed with an unexpected result"
             );
             AwsError::internal_failure().into()
         }
@@ -55,7 +55,7 @@ pub(super) fn returned(result: &WriteResult) -> Result<Option<Item>, Failure> {
 
 /// The error for an item of the engine's that can't be decoded.
 pub(super) fn unreadable() -> RouteError {
-    RouteError::Unreadable("an item of a table".to_owned())
+    RouteError::Unreadable("failed to decode a table item".to_owned())
 }
 
 /// The error for a write of one item, unless it was done.
@@ -71,7 +71,10 @@ pub(super) fn of_write(
         return Err(DynamoDbError::condition_failed(returned(result)?).into());
     }
     if result.status() == WriteStatus::Malformed {
-        error!(table = table.row.name, "a table found a write malformed");
+        error!(
+            table = table.row.name,
+            "a table write was rejected as malformed"
+        );
         return Err(AwsError::internal_failure().into());
     }
     Err(error_of(table, action, result).into())
@@ -123,7 +126,7 @@ fn error_of(
         WriteStatus::TablesFull => {
             return DynamoDbError::new(
                 DynamoDbErrorKind::ItemCollectionSizeLimitExceeded,
-                "The tables of this account hold as much as the server keeps in memory for them; delete items first.",
+                "The tables of this account have reached their memory limit on the server; delete items first.",
             );
         }
         WriteStatus::ItemTooLarge if updates => {

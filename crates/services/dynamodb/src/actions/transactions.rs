@@ -33,7 +33,7 @@ fn must_be_together(tables: &[Arc<Table>]) -> Result<(), DynamoDbError> {
         return Ok(());
     }
     Err(DynamoDbError::validation(
-        "The tables of one transaction must be in one partition",
+        "All tables in a transaction must be in the same partition; use tables from one account and region",
     ))
 }
 
@@ -82,7 +82,7 @@ pub(super) async fn write(
         TokenResult::OtherRequest => {
             return Err(DynamoDbError::new(
                 DynamoDbErrorKind::IdempotentParameterMismatch,
-                "Request parameters do not match the ones of the transaction that had the same client token",
+                "Request parameters do not match those of an earlier transaction with the same client token",
             )
             .into());
         }

@@ -78,8 +78,7 @@ impl<'a> Call<'a> {
             Ok(_) => Ok(()),
             Err(ChangeError::Failed(error)) => Err(error),
             Err(ChangeError::CatalogFull) => {
-                let message =
-                    "The catalog is full. Delete unused resources, or shorten the configuration.";
+                let message = "The cluster's metadata catalog is full. Delete unused resources, or shorten the configuration.";
                 Err(ErrorKind::LimitExceeded.error(message).into())
             }
         }

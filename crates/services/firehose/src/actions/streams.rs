@@ -46,7 +46,7 @@ pub(super) async fn create(
         }
         (DeliveryStreamType::DirectPut | DeliveryStreamType::KinesisStreamAsSource, _) => {
             return Err(invalid(
-                "KinesisStreamSourceConfiguration belongs to the DeliveryStreamType KinesisStreamAsSource. Specify both or neither.",
+                "KinesisStreamSourceConfiguration and the DeliveryStreamType KinesisStreamAsSource must be specified together.",
             ));
         }
         _ => {
@@ -113,8 +113,8 @@ async fn open_source(
             .find_stream(arn.account, &arn.region, name)
             .await?;
     }
-    let stream =
-        stream.ok_or_else(|| invalid(format!("There is no stream {arn} in this account.")))?;
+    let stream = stream
+        .ok_or_else(|| invalid(format!("The stream {arn} does not exist in this account.")))?;
     call.authorize_source(&stream)?;
     call.authorize_role(&source.role_arn)?;
     Ok(KinesisSource::latest(call.broker, &stream, arn, source.role_arn).await?)

@@ -252,7 +252,7 @@ impl DeliveryStream {
 
 fn decode<T: DeserializeOwned>(name: &str, value: &[u8]) -> Option<T> {
     serde_json::from_slice(value)
-        .inspect_err(|error| tracing::error!(stream = name, %error, "failed to decode a row"))
+        .inspect_err(|error| tracing::error!(stream = name, %error, "failed to decode a delivery stream's stored metadata"))
         .ok()
 }
 

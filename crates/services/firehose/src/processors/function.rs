@@ -252,7 +252,7 @@ impl Function {
 /// Parses a response. It bypasses serde, which would round the numbers among the partition keys.
 pub(crate) fn parse_response(body: &[u8]) -> Result<Vec<ResponseRecord>, String> {
     let mut documents = documents(body)?;
-    let response = documents.next().ok_or("it is empty")??;
+    let response = documents.next().ok_or("the response is empty")??;
     let (Some(Json::Array(entries)), None) = (member(&response, "records"), documents.next())
     else {
         return Err("expected one object with a list of records".to_owned());
@@ -261,7 +261,7 @@ pub(crate) fn parse_response(body: &[u8]) -> Result<Vec<ResponseRecord>, String>
     for entry in entries {
         let string = |name| match member(entry, name) {
             Some(Json::String(text)) => Ok(text.to_string()),
-            _ => Err(format!("a record has no string {name}")),
+            _ => Err(format!("a record is missing the string field {name}")),
         };
         let keys = match member(entry, "metadata")
             .and_then(|metadata| member(metadata, "partitionKeys"))
@@ -272,7 +272,7 @@ pub(crate) fn parse_response(body: &[u8]) -> Result<Vec<ResponseRecord>, String>
         key_count += keys.len();
         if key_count > RESPONSE_KEYS_MAX {
             return Err(format!(
-                "it has more than {RESPONSE_KEYS_MAX} partition keys"
+                "the response has more than {RESPONSE_KEYS_MAX} partition keys"
             ));
         }
         let keys = keys
@@ -339,11 +339,11 @@ fn apply_result(
             })),
             None => Err((
                 "Lambda.InvalidReturnFormat",
-                "The result of the record is Ok, but it has no data.",
+                "The Lambda function returned a record with the result Ok but no data.",
             )),
             Some(Err(_)) => Err((
                 "Lambda.FunctionError",
-                "The data of the record is not in base64.",
+                "The Lambda function returned record data that is not valid base64.",
             )),
         },
         "Dropped" => Ok(None),
@@ -353,7 +353,7 @@ fn apply_result(
         )),
         _ => Err((
             "Lambda.InvalidReturnFormat",
-            "The result of the record is not Ok, Dropped or ProcessingFailed.",
+            "The Lambda function returned a result other than Ok, Dropped or ProcessingFailed.",
         )),
     }
 }

@@ -88,7 +88,7 @@ impl Partitioner {
                 RecordError::new("DynamicPartitioning.MetadataExtractionFailed", &reason)
             })?;
         if self.objects.len() >= PARTITIONS_MAX && !self.objects.contains_key(&key) {
-            let reason = format!("There are more than {PARTITIONS_MAX} partitions at a time");
+            let reason = format!("The limit of {PARTITIONS_MAX} active partitions was exceeded");
             return Err(RecordError::new(
                 "DynamicPartitioning.ActivePartitionLimitExceeded",
                 &reason,

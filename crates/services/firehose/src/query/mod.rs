@@ -84,7 +84,7 @@ impl Compiled {
             > TOKENS_MAX
         {
             return Err(format!(
-                "it has more than {TOKENS_MAX} spaces and punctuation characters"
+                "the query has more than {TOKENS_MAX} spaces and punctuation characters"
             ));
         }
         let syntax_error = "expected a jq query such as {customer: .customer_id}";
@@ -115,7 +115,7 @@ impl Compiled {
         let filter = Compiler::default()
             .with_funs(builtins::natives())
             .compile(modules.map_err(|_| syntax_error)?)
-            .map_err(|_| "it uses an undefined variable, or calls a function with the wrong number of arguments")?;
+            .map_err(|_| "the query uses an undefined variable, or calls a function with the wrong number of arguments")?;
         Ok(Self { filter, names })
     }
 

@@ -254,7 +254,8 @@ fn headers<const N: usize>(pairs: [(&'static str, &str); N]) -> Result<HeaderMap
     let mut headers = HeaderMap::new();
     for (name, value) in pairs.into_iter().filter(|(_, value)| !value.is_empty()) {
         let value = HeaderValue::from_str(value);
-        let value = value.map_err(|_| format!("{name} cannot be sent in a header"))?;
+        let value =
+            value.map_err(|_| format!("the value of {name} is not valid in an HTTP header"))?;
         headers.insert(HeaderName::from_static(name), value);
     }
     Ok(headers)

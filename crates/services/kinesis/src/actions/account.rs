@@ -75,7 +75,7 @@ pub(super) async fn update_settings(
     let commitment = request.minimum_throughput_billing_commitment;
     let status = commitment.and_then(|c| CommitmentInputStatus::from_name(c.status.as_deref()?));
     if status == Some(CommitmentInputStatus::Enabled) {
-        let message = "A billing commitment cannot be made here: nothing is billed.";
+        let message = "Billing commitments are not supported, because Levada has no billing.";
         return Err(KinesisError::invalid_argument(message).into());
     }
     Ok(settings())

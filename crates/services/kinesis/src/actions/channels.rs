@@ -98,7 +98,7 @@ pub(super) async fn create(
     let existing = channels.list();
     if existing.len() >= CHANNELS_MAX || existing.iter().any(|other| reads(other, &stream)) {
         let message = format!(
-            "A stream can have one channel to S3, and an account {CHANNELS_MAX} channels in a region."
+            "The limit is one S3 channel per stream, and {CHANNELS_MAX} channels per account in a region."
         );
         return Err(KinesisError::new(KinesisErrorKind::LimitExceeded, message).into());
     }

@@ -87,7 +87,7 @@ async fn receive_from(
     if received.over_limit {
         return Err(KinesisError::new(
             KinesisErrorKind::Throttling,
-            "Too many records of the queue are in flight.",
+            "The queue has too many records in flight.",
         )
         .into());
     }
@@ -349,8 +349,7 @@ impl Entries {
 fn gone() -> KinesisError {
     KinesisError::new(
         KinesisErrorKind::ResourceNotFound,
-        "The record is not in the queue any more, or has become a dead-letter record or been restored since the receipt \
-         handle was issued.",
+        "The receipt handle is no longer valid: the record has been removed from the queue, dead-lettered or restored.",
     )
 }
 
@@ -367,7 +366,7 @@ fn changed(result: VisibilityResult) -> Result<(), KinesisError> {
         VisibilityResult::Gone => Err(gone()),
         VisibilityResult::NotInFlight | VisibilityResult::TooLong => {
             Err(KinesisError::invalid_argument(
-                "The record's visibility timeout has expired, so it is not in flight by this receipt handle.",
+                "The record is no longer in flight for this receipt handle: its visibility timeout has expired.",
             ))
         }
     }

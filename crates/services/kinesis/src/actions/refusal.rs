@@ -16,14 +16,14 @@ pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountI
         CatalogRefusal::StreamExists => KinesisError::stream_exists(stream, account).into(),
         CatalogRefusal::StreamQueueExists => KinesisError::new(
             KinesisErrorKind::ResourceInUse,
-            format!("A queue of that name exists already under account {account}."),
+            format!("A queue with this name already exists under account {account}."),
         )
         .into(),
         other => {
             error!(
                 stream,
                 ?other,
-                "the catalog refused a change of a stream without a reason"
+                "a stream metadata update failed with an unexpected result"
             );
             AwsError::internal_failure().into()
         }

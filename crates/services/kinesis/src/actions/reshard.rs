@@ -117,7 +117,7 @@ fn check_target(current: u32, target: u32) -> Result<(), KinesisError> {
         return Err(KinesisError::new(
             KinesisErrorKind::LimitExceeded,
             format!(
-                "Target shard count {target} exceeds the limit of {SHARD_COUNT_MAX} shards of a stream."
+                "Target shard count {target} exceeds the limit of {SHARD_COUNT_MAX} shards per stream."
             ),
         ));
     }

@@ -172,7 +172,7 @@ impl Subscription {
         };
         match end {
             End::Stalled => {
-                debug!(consumer = %self.arn, "the reader of a subscription stalled");
+                debug!(consumer = %self.arn, "a SubscribeToShard consumer stopped reading events");
                 sender.cut_off();
             }
             End::Revoked(Failure::Aws(error)) if error.fault == Fault::Sender => {
@@ -238,7 +238,7 @@ impl Subscription {
                 Ok(read) => read,
                 // An election, or a block that can't be read now: another attempt, without telling the client.
                 Err(error) if Instant::now() < until => {
-                    debug!(consumer = %self.arn, %error, "a shard that is pushed cannot be read");
+                    debug!(consumer = %self.arn, %error, "failed to read a shard for SubscribeToShard");
                     tokio::time::sleep(RETRY_PAUSE).await;
                     continue;
                 }

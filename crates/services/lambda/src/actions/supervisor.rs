@@ -46,7 +46,7 @@ pub(super) async fn register(
     if let Some(name) = target.scope() {
         if input.timeout_secs.is_some() || input.memory_mb.is_some() {
             return Err(invalid(format!(
-                "{name} is a version, which keeps the timeout and the memory that it was published with."
+                "{name} refers to a published version, so its timeout and memory size cannot be changed."
             )));
         }
         return Ok(registration(&call.resolve(&target).await?, is_dedicated));

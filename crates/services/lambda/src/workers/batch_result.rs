@@ -45,8 +45,8 @@ fn failed_ids<'a>(
     payload: &[u8],
     ids: impl IntoIterator<Item = &'a str>,
 ) -> Result<HashSet<String>, &'static str> {
-    let response =
-        bounded_json::parse(payload).ok_or("it is not JSON, or is too complex to parse")?;
+    let response = bounded_json::parse(payload)
+        .ok_or("the response is not JSON, or is too complex to parse")?;
     // Treating a misspelled list as absent would discard the items that it reports.
     let is_misspelled = |(key, value): (&String, &Value)| {
         key.replace('_', "").eq_ignore_ascii_case(FAILURES)

@@ -458,7 +458,7 @@ impl Shard {
             format!("; next attempt in {:.1} s", pause.as_secs_f32())
         });
         let message = format!(
-            "{id}: {count} records from {first} on failed, attempt {attempts}: {reason}{next}"
+            "{id}: {count} records starting at {first} failed, attempt {attempts}: {reason}{next}"
         );
         self.cx
             .pool

@@ -35,8 +35,8 @@ pub(crate) async fn certificate_page(
         Ok(Some(pem)) => response::page(StatusCode::OK, CONTENT_TYPE, pem),
         Ok(None) => response::page(StatusCode::NOT_FOUND, "text/plain", "no such certificate\n"),
         Err(error) => {
-            debug!(%error, name, "a certificate cannot be looked up");
-            let text = "the certificate cannot be looked up now\n";
+            debug!(%error, name, "failed to look up a signing certificate");
+            let text = "the certificate is temporarily unavailable; retry later\n";
             response::page(StatusCode::SERVICE_UNAVAILABLE, "text/plain", text)
         }
     }

@@ -98,7 +98,7 @@ fn answer(outcome: PushOutcome, id: Uuid, parameter: &str) -> Result<PublishResp
         PushOutcome::Disabled => Err(SnsError::endpoint_disabled().into()),
         PushOutcome::Refused(why) => Err(SnsError::invalid_because(parameter, &why).into()),
         PushOutcome::NotNow(why) => {
-            let why = format!("It cannot be delivered now: {why}");
+            let why = format!("The message cannot be delivered now: {why}");
             Err(SnsError::new(SnsErrorKind::InternalError, why).into())
         }
     }

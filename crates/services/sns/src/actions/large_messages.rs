@@ -50,7 +50,7 @@ pub(super) fn check_change(
         });
         if let Some(protocol) = others.next() {
             let reason = format!(
-                "the topic has a subscription of the protocol {protocol}, which is not supported above {TOPIC_MESSAGE_BYTES_DEFAULT} bytes"
+                "the topic has a subscription with the protocol {protocol}, which does not support messages larger than {TOPIC_MESSAGE_BYTES_DEFAULT} bytes"
             );
             return Err(SnsError::invalid_because("MaximumMessageSize", reason));
         }

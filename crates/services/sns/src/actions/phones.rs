@@ -21,7 +21,7 @@ use levada_service::limits::CHANGE_ATTEMPTS_MAX;
 
 fn no_sandbox() -> Failure {
     // Levada's own message: AWS always has a sandbox.
-    SnsError::invalid_parameter("this broker has no sandbox for text messages").into()
+    SnsError::invalid_parameter("the SMS sandbox is not supported").into()
 }
 
 pub(super) async fn check_opted_out(

@@ -112,7 +112,7 @@ pub(super) async fn publish_event(
     if let Err(failure) = Box::pin(publish(cx, topic, &subject, &text)).await {
         debug!(
             ?failure,
-            topic, "an event of a platform's endpoint was not published"
+            topic, "failed to publish a platform endpoint event"
         );
     }
 }

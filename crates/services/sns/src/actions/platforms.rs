@@ -243,7 +243,11 @@ pub(super) async fn create_endpoint(
             Some(_) => return Err(SnsError::endpoint_exists(&endpoint_arn).into()),
         }
     }
-    Err(SnsError::invalid_because("Token", "it was changed too often").into())
+    Err(SnsError::invalid_because(
+        "Token",
+        "too many concurrent changes to the endpoint for this token; retry the request",
+    )
+    .into())
 }
 
 /// Deletes an endpoint. A missing one is no error.

@@ -18,7 +18,7 @@ pub(super) const ATTRIBUTE: &str = "Policy";
 pub(super) fn check(policy: Option<&str>) -> Result<(), &'static str> {
     match policy.map(Policy::parse) {
         Some(Err(reason)) => {
-            info!(%reason, "a topic's policy is refused");
+            info!(%reason, "rejected an invalid topic policy");
             Err("Policy Error: null")
         }
         Some(Ok(_)) | None => Ok(()),

@@ -17,7 +17,7 @@ pub(super) fn of_change(refusal: CatalogRefusal, what: &str) -> Failure {
             error!(
                 what,
                 ?other,
-                "the catalog refused a change without a reason"
+                "an SNS metadata update failed with an unexpected result"
             );
             AwsError::internal_failure().into()
         }

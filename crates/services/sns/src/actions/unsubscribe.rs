@@ -45,7 +45,7 @@ pub(super) async fn call(
             {
                 debug!(
                     ?failure,
-                    "an endpoint is not told that its subscription ended"
+                    "failed to send UnsubscribeConfirmation to the endpoint"
                 );
             }
             if row.replay != 0 {

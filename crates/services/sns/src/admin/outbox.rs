@@ -75,7 +75,7 @@ async fn show(broker: &Broker, id: Option<&str>) -> Result<EntryDetails, ViewErr
         .transpose()?;
     let Some((entry, text)) = found.filter(|(entry, _)| entry.at_ms >= oldest_ms(broker)) else {
         let why = format!(
-            "the outbox has nothing of the id {id}: entries are kept for a day, and the oldest make room"
+            "outbox entry {id} does not exist: entries are retained for one day, and the oldest are deleted when the outbox is full"
         );
         return Err(ViewError::Unknown(why));
     };

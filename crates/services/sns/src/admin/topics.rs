@@ -41,7 +41,9 @@ pub(super) async fn show(scope: &Scope, request: &Request) -> Result<Value, View
     let after = match request.after.as_deref() {
         None => 0,
         Some(text) => text.parse().map_err(|_| {
-            ViewError::Malformed(format!("{text:?} is not where an earlier answer ended"))
+            ViewError::Malformed(format!(
+                "invalid pagination cursor {text:?}: use the cursor from the previous response"
+            ))
         })?,
     };
     let broker = &scope.broker;
@@ -104,8 +106,8 @@ pub(super) async fn try_sample(scope: &Scope, request: &Request) -> Result<Value
         sample.passes(policy, looks_at)
     });
     let passes = passes.transpose();
-    let passes = passes
-        .map_err(|why| ViewError::Malformed(format!("this filter policy is not valid: {why}")))?;
+    let passes =
+        passes.map_err(|why| ViewError::Malformed(format!("invalid filter policy: {why}")))?;
     let rows = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
     let subscriptions = rows.iter().map(|row| model::FilterResult {
         number: row.number.to_string(),

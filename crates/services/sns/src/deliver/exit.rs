@@ -15,8 +15,9 @@ use super::outbox::{EntryInfo, Outbox};
 type Reason = &'static str;
 
 const NO_MAIL: Reason = "no mail server is configured: set [delivery.mail]";
-const NO_SMS: Reason = "no gateway for text messages is configured: set [delivery.sms]";
-const NO_PLATFORM: Reason = "the platform application has no credentials that its platform gives out: set its PlatformCredential";
+const NO_SMS: Reason = "no SMS gateway is configured: set [delivery.sms]";
+const NO_PLATFORM: Reason =
+    "the platform application has no valid push service credentials: set its PlatformCredential";
 
 /// The couriers of this node, and the outbox for messages that have none.
 #[derive(Clone)]
@@ -56,8 +57,11 @@ impl Exit {
     ) -> Report {
         if let Some(reason) = self.why_not_sent(outbound) {
             return match self.outbox.put(&entry_info(), outbound, Some(reason)).await {
-                Ok(()) => Report::delivered(None, "it is in the outbox"),
-                Err(error) => Report::retry(None, format_args!("the outbox: {error}")),
+                Ok(()) => Report::delivered(None, "stored in the outbox"),
+                Err(error) => Report::retry(
+                    None,
+                    format_args!("failed to store the message in the outbox: {error}"),
+                ),
             };
         }
         let report = self.couriers.deliver(outbound, standing).await;
@@ -70,7 +74,7 @@ impl Exit {
             && let Err(error) = self.outbox.put(&entry_info(), outbound, None).await
         {
             // Not an error: the message was sent, and a retry would send it twice.
-            warn!(%error, "what was sent is not in the outbox");
+            warn!(%error, "failed to store a copy of a sent message in the outbox");
         }
         report
     }
@@ -107,7 +111,7 @@ impl Exit {
         };
         if let Err(error) = note_platform_endpoint(&self.broker, endpoint, &note).await {
             // The platform will report it again for the next message.
-            warn!(%error, endpoint = %endpoint.arn, "what a platform said of an endpoint could not be noted");
+            warn!(%error, endpoint = %endpoint.arn, "failed to update a platform endpoint from the push service's response");
         }
     }
 }

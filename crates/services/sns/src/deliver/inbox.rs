@@ -164,7 +164,7 @@ impl PartInbox {
             if !back.is_empty()
                 && let Err(error) = broker.change_visibility(&queue, &back).await
             {
-                debug!(%error, "claimed messages could not be put back: their claims end by themselves");
+                debug!(%error, "failed to release in-flight messages; they will be retried after their visibility timeout");
             }
         });
         receiver.await.unwrap_or(Err(RouteError::Unavailable))
@@ -281,7 +281,7 @@ impl PartInbox {
                 self.delete(claim, settled).await?;
             }
             DeadLetterQueue::Unavailable(name) => {
-                warn!(queue = %name, subscription = self.number, "the dead-letter queue is missing or rejects the topic; the message is kept and retried");
+                warn!(queue = %name, subscription = self.number, "the dead-letter queue does not exist or denies access to the topic; the message is kept and retried");
                 self.count(Counted::NotRedriven);
                 let age = Timestamp::from_millis(self.broker.now_ms()) - claim.first_claimed_at;
                 let delay = age.clamp(DEAD_LETTER_RETRY_MIN, DEAD_LETTER_RETRY_MAX);

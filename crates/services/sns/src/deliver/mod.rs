@@ -130,7 +130,7 @@ pub(crate) async fn share_certificate(broker: &Broker, signer: &dyn MessageSigne
         match published.await {
             Ok(()) => return,
             Err(error) => {
-                debug!(%error, "the certificate is not where the other nodes find it yet")
+                debug!(%error, "failed to publish the signing certificate to the cluster; retrying")
             }
         }
         tokio::time::sleep(CERTIFICATE_PAUSE).await;

@@ -80,17 +80,22 @@ impl OutboundMessage {
             signer.sign(&mut stored).await;
         }
         let notification = stored.notification.clone();
-        let notification = notification
-            .ok_or_else(|| Report::never(None, "the message does not say what it is of"))?;
+        let notification = notification.ok_or_else(|| {
+            Report::never(None, "the stored message has no SNS notification metadata")
+        })?;
         let decoded = DecodedMessage {
             message: self,
             stored,
             notification,
         };
         if decoded.is_confirmation() && self.row.is_confirmed() {
-            return Err(Report::delivered(None, "it was confirmed meanwhile"));
+            return Err(Report::delivered(
+                None,
+                "the subscription is already confirmed",
+            ));
         }
-        let protocol = protocol.ok_or_else(|| Report::never(None, "the protocol is not known"))?;
+        let protocol =
+            protocol.ok_or_else(|| Report::never(None, "unknown subscription protocol"))?;
         let outbound = match protocol {
             SubscriptionProtocol::Http | SubscriptionProtocol::Https => decoded.post(),
             SubscriptionProtocol::Email => decoded.mail(),
@@ -273,7 +278,7 @@ impl DecodedMessage<'_> {
         let found = find_platform_endpoint(broker, &arn).await;
         let endpoint = found
             .map_err(not_now)?
-            .ok_or_else(|| Report::never(None, "the endpoint of the platform is gone"))?;
+            .ok_or_else(|| Report::never(None, "the platform endpoint no longer exists"))?;
         if !endpoint.is_enabled {
             return Err(Report::never(None, "the endpoint is disabled"));
         }

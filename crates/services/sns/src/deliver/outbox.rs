@@ -98,7 +98,7 @@ impl Outbox {
         if logged.insert(reason) {
             warn!(
                 reason,
-                "a message does not leave this broker: it is in the outbox for a day, as will be all of its kind; see `levada outbox list`"
+                "messages with no configured transport are not sent; they are stored in the outbox for one day: see `levada outbox list`"
             );
         }
     }
@@ -108,7 +108,7 @@ impl Outbox {
         loop {
             let before = Duration::from_millis(self.broker.now_ms()).saturating_sub(KEPT);
             if let Err(error) = self.broker.outbox_make_room(millis(before)).await {
-                debug!(%error, "what is old in the outbox is looked for again");
+                debug!(%error, "failed to delete expired outbox entries; retrying later");
             }
             tokio::time::sleep(EXPIRE_EVERY).await;
         }

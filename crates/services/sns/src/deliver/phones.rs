@@ -115,7 +115,7 @@ fn outcome(report: Report) -> PushOutcome {
         (Verdict::Unsure, _) => {
             warn!(
                 detail = report.detail,
-                "what was published to a phone may have been taken: it is not sent again"
+                "the result of an SMS or push delivery is unknown; not retrying, to avoid a duplicate"
             );
             PushOutcome::Taken
         }

@@ -44,7 +44,7 @@ impl MessageSigner for NodeSigner {
         };
         let signed = self.0.sign(text, version);
         if let Err(error) = &signed {
-            error!(%error, "a message goes without a signature");
+            error!(%error, "failed to sign a message; delivering it unsigned");
         }
         signed.ok()
     }

@@ -43,7 +43,7 @@ pub(super) fn write_metrics(page: &mut Page, deliveries: &Statuses) {
     page.family(
         TOTAL,
         "counter",
-        "Attempts to deliver to subscriptions, and messages given up",
+        "SNS delivery attempts and abandoned messages, by protocol and result",
     );
     for (protocol, status) in &all {
         for (result, count) in [
@@ -58,7 +58,7 @@ pub(super) fn write_metrics(page: &mut Page, deliveries: &Statuses) {
     page.family(
         "levada_delivery_dwell_seconds",
         "summary",
-        "From publishing to delivery, of all that was delivered",
+        "Time from publish to successful delivery, in seconds",
     );
     for (protocol, status) in &all {
         let labels: [(&str, &dyn Display); 1] = [("protocol", protocol)];
@@ -67,7 +67,7 @@ pub(super) fn write_metrics(page: &mut Page, deliveries: &Statuses) {
         let delivered = status.delivered;
         page.line("levada_delivery_dwell_seconds_count", &labels, delivered);
     }
-    page.family(UNDER_WAY, "gauge", "Attempts under way");
+    page.family(UNDER_WAY, "gauge", "SNS delivery attempts in flight");
     for (protocol, status) in &all {
         page.line(UNDER_WAY, &[("protocol", protocol)], status.in_flight);
     }

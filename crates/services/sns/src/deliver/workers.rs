@@ -162,12 +162,12 @@ async fn work(
         Ok(Some(inbox)) => inbox,
         Ok(None) => return,
         Err(error) => {
-            error!(%error, "a subscription cannot be looked up: its messages wait");
+            error!(%error, "failed to look up a subscription; its messages remain queued");
             return;
         }
     };
     let status = statuses.of(&inbox.protocol());
     let settings = inbox.settings().worker();
-    debug!(?settings, "a worker begins");
+    debug!(?settings, "delivery worker started");
     levada_delivery::run(Arc::new(inbox), courier, settings, clock, status, stop).await;
 }

@@ -79,7 +79,7 @@ fn check_room(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError> {
         return Ok(());
     }
     let message = format!(
-        "The account {account} has {ACCOUNT_QUEUES_MAX} queues, as many as it may. Delete some, or use another account."
+        "The account {account} has reached the limit of {ACCOUNT_QUEUES_MAX} queues. Delete unused queues, or use another account."
     );
     Err(SqsError::new(SqsErrorKind::OverLimit, message))
 }

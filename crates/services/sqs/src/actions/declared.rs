@@ -31,7 +31,7 @@ pub struct QueueDeclaration {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum EnsureQueueError {
     /// It exists with other attributes, which are left as they are.
-    #[error("it exists, and its attributes are left as they are: {0}")]
+    #[error("the existing queue's attributes were not changed: {0}")]
     Differs(String),
     /// SQS does not allow such a queue.
     #[error("{0}")]

@@ -44,7 +44,7 @@ pub(super) fn of_queue(refusal: CatalogRefusal, queue: &QueueName) -> Failure {
         | CatalogRefusal::NoSuchSubscription
         | CatalogRefusal::ValuesFull
         | CatalogRefusal::Unspecified => {
-            error!(%queue, "the catalog refused a change without a reason");
+            error!(%queue, "an SNS metadata update failed with an unexpected result");
             AwsError::internal_failure().into()
         }
     }

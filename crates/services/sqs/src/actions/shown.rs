@@ -13,7 +13,7 @@ use super::context::arn_of;
 use levada_wire::message::Uuid;
 
 /// The `error` of a message whose payload is lost.
-const LOST: &str = "what was stored of it is damaged or gone, here and at every peer that was asked; the nodes' logs say more";
+const LOST: &str = "the message data is corrupt or missing on this node and on every replica that was tried; see the node logs for details";
 
 /// One waiting message of a queue. If it can't be read, it has an `error` instead of a body.
 pub(crate) async fn shown_message(host: &Host, queue: &Queue, message: PeekedMessage) -> Message {

@@ -97,7 +97,7 @@ async fn respond(
     if file == "getMP4InitFragment.mp4" {
         let init = seal.open(Token::VideoTracks, parameter("Tracks"));
         let init = init.ok_or_else(|| {
-            invalid_argument("Tracks is invalid. Use the URL in the media playlist.")
+            invalid_argument("The Tracks parameter is invalid. Use the URL in the media playlist.")
         })?;
         return Ok(page(MP4, init, IMMUTABLE));
     }

@@ -81,7 +81,7 @@ pub(crate) fn no_fragments() -> Failure {
 }
 
 pub(crate) fn memory_exhausted(_: Full) -> Failure {
-    let message = "The node has no memory for more playback. Retry shortly.";
+    let message = "The node has reached its memory limit for playback. Retry shortly.";
     ErrorKind::ClientLimitExceeded.error(message).into()
 }
 

@@ -29,7 +29,7 @@ KEYS = {
     "rust": ('Credentials::new("test", "test", None, None, "test")', "clients::credentials()"),
     "java": ('StaticCredentialsProvider.create(AwsBasicCredentials.create("test", "test"))', "EnvironmentVariableCredentialsProvider.create()"),
 }
-# As the README's table calls them, and where the table's line for them runs.
+# Each SDK in the getting started guide, and the test that uses its endpoint option.
 SDKS = {"JavaScript v3": "js", "Java v2": "java", "Go v2": "go", "Rust": "rust"}
 
 
@@ -56,7 +56,7 @@ def test_the_lines_for_another_language_are_those_that_run(language, service):
 @pytest.mark.parametrize("sdk", SDKS)
 @pytest.mark.parametrize("service", ["kinesis", "sns", "sqs"])
 def test_the_readmes_line_for_an_sdk_is_one_that_runs(sdk, service):
-    (line,) = re.findall(rf"^\| {sdk} \| `(.*)` \|$", (ROOT / "README.md").read_text(), re.MULTILINE)
+    (line,) = re.findall(rf"^\| {sdk} \| `(.*)` \|$", (ROOT / "docs/guides/getting-started.md").read_text(), re.MULTILINE)
     assert ENDPOINT in line
     runs(SDKS[sdk], service, line)
 

@@ -1,4 +1,4 @@
-"""The README's commands, run as they are written: on other ports, in a directory of their own, with the binary under test."""
+"""Runs the commands of the README and the getting started guide, on other ports and with the binary under test."""
 
 import os
 import pathlib
@@ -15,11 +15,6 @@ COMMAND_TIMEOUT_S = 120
 PORT_OFFSET = 10_000
 
 BLOCK = re.compile(r"^```(sh|python)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-
-
-def blocks():
-    """(language, text) of each fenced block, in the README's order."""
-    return BLOCK.findall((ROOT / "README.md").read_text())
 
 
 def moved(text):
@@ -52,25 +47,35 @@ def run(script, tmp_path):
     return done.stdout
 
 
-def test_the_walk(tmp_path):
-    """From the first block to the last, as a reader has it: one node, which is ended, then three."""
+def follow(page, tmp_path):
+    """Starts the page's node, runs its other blocks in order, and returns their output."""
     if os.environ.get("LEVADA_TEST_ENDPOINT"):
-        pytest.skip("runs processes of ours")
-    (_, start), *rest = blocks()
+        pytest.skip("starts its own nodes")
+    (_, start), *rest = BLOCK.findall((ROOT / page).read_text())
     command = start.split("#")[0].strip()
     assert command == "cargo run --release -- serve"
     script = [
         f'"$LEVADA_BIN" serve --port {4566 + PORT_OFFSET} --data "{tmp_path}/data" 2>"{tmp_path}/log" &',
-        f"until curl -fs http://127.0.0.1:{4566 + PORT_OFFSET}/health/ready; do kill -0 $!; sleep 0.1; done",
         "node=$!",
+        "trap 'kill $node 2>/dev/null && wait $node || true' EXIT",
+        f"until curl -fs http://127.0.0.1:{4566 + PORT_OFFSET}/health/ready; do kill -0 $node; sleep 0.1; done",
     ]
     for language, text in rest:
+        if text == "scripts/test\n":
+            continue  # That command runs this test.
         if "scripts/cluster up" in text:
-            script.append("kill $node; wait $node || true")
+            script.append("trap - EXIT; kill $node; wait $node || true")
         script.append(moved(text) if language == "sh" else f"python - <<'END'\n{moved(text)}END")
-    said = run("\n".join(script), tmp_path)
-    assert "MessageId" in said
-    assert '"Body": "hello"' in said
-    assert re.search("^(hello|from Python)$", said, re.MULTILINE)
-    assert "It works." in said or "News" in said
-    assert '"Body": "kept by three"' in said
+    return run("\n".join(script), tmp_path)
+
+
+def test_readme(tmp_path):
+    assert '"Body": "hello"' in follow("README.md", tmp_path)
+
+
+def test_getting_started(tmp_path):
+    output = follow("docs/guides/getting-started.md", tmp_path)
+    assert '"Body": "hello"' in output
+    assert re.search("^(hello|from Python)$", output, re.MULTILINE)
+    assert "It works." in output or "News" in output
+    assert '"Body": "replicated"' in output

@@ -9,6 +9,7 @@ mod answers;
 mod capture;
 mod consistent;
 mod files;
+mod new_cluster;
 mod remote;
 mod restore;
 mod session;

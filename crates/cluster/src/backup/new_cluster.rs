@@ -1,0 +1,264 @@
+//! Creates the data directory of a new one-node cluster from existing partitions, for a restore or a recovery.
+//!
+//! The directory is built in a subdirectory of the target, which may be a mount point, and then moved up. `node.json`
+//! moves last, so no node can start on the result of an interrupted run, and the next run starts over.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use levada_engine::proto::{
+    Catalog, ChangeMembers, Command, Done, MemberRow, PartitionRow, PlacePartitions, Proposal,
+    RemoveMember, SetMember, catalog, change_members, command,
+};
+use levada_engine::{BlockRef, Effects, Partition};
+use levada_replica::{block_id, lay_down};
+use levada_storage::blocks::BlockId;
+use levada_storage::disk::remove_dir;
+use levada_storage::{
+    BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore, MasterKeys,
+};
+use levada_types::{NodeId, PartitionId};
+
+use super::files::BackupError;
+use crate::bootstrap::Membership;
+
+/// The subdirectory in which the new directory is built.
+pub(super) const WORK_DIR: &str = "restoring";
+/// Bytes of blocks that may wait in memory before they are written.
+const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// A cluster that is being created.
+pub(super) struct NewCluster {
+    /// Its id.
+    pub(super) cluster: u64,
+    /// The work directory. Temporary files in it are deleted at the end.
+    pub(super) dir: PathBuf,
+    pub(super) blocks: BlockStore,
+    node: NodeId,
+    address: String,
+    partitions: Vec<Partition>,
+    applied_indexes: BTreeMap<PartitionId, u64>,
+}
+
+/// A cluster that was created.
+pub(super) struct Created {
+    pub(super) node: NodeId,
+    pub(super) cluster: u64,
+    /// The number of users' queues.
+    pub(super) queues: usize,
+}
+
+/// Adds every partition and its blocks.
+type Fill<'a> = dyn FnMut(&mut NewCluster) -> Result<(), BackupError> + 'a;
+
+impl NewCluster {
+    /// Stores a block. Waits for the disk if too many are unwritten.
+    pub(super) fn put_block(
+        &self,
+        id: BlockId,
+        records: Vec<(u64, Bytes)>,
+    ) -> Result<(), BackupError> {
+        self.blocks.put(id, records);
+        if self.blocks.unwritten_bytes() > UNWRITTEN_BYTES_MAX {
+            self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
+        }
+        Ok(())
+    }
+
+    /// The blocks that a partition references and that have not been stored.
+    pub(super) fn missing_blocks(&self, state: &Partition) -> Vec<BlockRef> {
+        let mut blocks = state.blocks();
+        blocks.retain(|block| !self.blocks.contains(block_id(state.id(), *block)));
+        blocks
+    }
+
+    /// Adds a partition. It is written once all have been added.
+    pub(super) fn add_partition(&mut self, state: Partition, applied_index: u64) {
+        self.applied_indexes.insert(state.id(), applied_index);
+        self.partitions.push(state);
+    }
+
+    fn write(mut self, data: &mut DataDir) -> Result<Created, BackupError> {
+        let seal = data.seal().cloned();
+        let log = LogStore::open(&data.log_path(), LogOptions::sealed_with(seal.clone()))
+            .map_err(failed)?;
+        let checkpoints = CheckpointStore::open(&data.checkpoints_path())
+            .map_err(failed)?
+            .sealed_with(seal);
+        self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
+        let mut queues = 0;
+        for mut state in std::mem::take(&mut self.partitions) {
+            make_only_member(&mut state, &self);
+            if let Some(catalog) = state.catalog() {
+                queues = catalog.queues().filter(|row| row.subscription == 0).count();
+            }
+            let (id, member) = (state.id(), (self.node, self.address.as_str()));
+            let index = self.applied_indexes[&id];
+            lay_down(member, id, index, state.snapshot(), &log, &checkpoints)
+                .map_err(BackupError::io(&self.dir))?;
+        }
+        let membership = Membership {
+            partitions: self.applied_indexes.len() as u32,
+            members: BTreeMap::from([(self.node.0, self.address)]),
+            ..Membership::default()
+        };
+        let text = serde_json::to_string(&membership).map_err(failed)?;
+        data.set_cluster(self.cluster, &text).map_err(failed)?;
+        Ok(Created {
+            node: self.node,
+            cluster: self.cluster,
+            queues,
+        })
+    }
+}
+
+/// Creates a cluster in `to`, which must be absent or empty. `peers_address` is empty for a node without peers. With
+/// `keys`, the directory is encrypted. Blocks the thread.
+pub(super) fn create_cluster(
+    to: &Path,
+    peers_address: &str,
+    keys: Option<&MasterKeys>,
+    fill: &mut Fill<'_>,
+) -> Result<Created, BackupError> {
+    let existed = expect_free(to)?;
+    let dir = to.join(WORK_DIR);
+    // This fails if a concurrent run holds the lock, whose files must not be deleted.
+    let mut data = DataDir::open(&dir).map_err(failed)?;
+    let created = build(&mut data, peers_address, keys, fill)
+        .and_then(|created| data.move_to(to).map_err(failed).map(|()| created));
+    let cleared = remove_dir(&dir).and_then(|()| match created.is_err() {
+        true => undo_move(to, existed),
+        false => Ok(()),
+    });
+    if let Err(error) = cleared {
+        tracing::warn!(path = %to.display(), %error, "failed to delete temporary files");
+    }
+    created
+}
+
+fn build(
+    data: &mut DataDir,
+    peers_address: &str,
+    keys: Option<&MasterKeys>,
+    fill: &mut Fill<'_>,
+) -> Result<Created, BackupError> {
+    data.unlock(keys).map_err(failed)?;
+    let options = BlockOptions::sealed_with(data.seal().cloned());
+    let mut new = NewCluster {
+        cluster: rand::random::<u64>().max(1),
+        dir: data.path().to_owned(),
+        blocks: BlockStore::open(&data.blocks_path(), options).map_err(failed)?,
+        node: data.node_id(),
+        address: peers_address.to_owned(),
+        partitions: Vec::new(),
+        applied_indexes: BTreeMap::new(),
+    };
+    fill(&mut new)?;
+    new.write(data)
+}
+
+pub(super) fn failed(error: impl std::fmt::Display) -> BackupError {
+    BackupError::Failed(error.to_string())
+}
+
+/// Deletes the stores that a failed run has moved up, and the directory if that run created it.
+fn undo_move(to: &Path, existed: bool) -> std::io::Result<()> {
+    for part in DataDir::parts(to) {
+        remove_dir(&part)?;
+    }
+    if existed || !to.try_exists()? {
+        return Ok(());
+    }
+    std::fs::remove_dir(to)
+}
+
+/// Fails unless the target is absent or empty, apart from the files of an interrupted run, which are deleted. Returns
+/// whether the directory exists.
+fn expect_free(to: &Path) -> Result<bool, BackupError> {
+    let entries = match std::fs::read_dir(to) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(false),
+        Err(e) => return Err(BackupError::io(to)(e)),
+        Ok(entries) => entries,
+    };
+    let work_dir = to.join(WORK_DIR);
+    // The cluster id is stored just before the stores are moved up.
+    let was_moving =
+        matches!(DataDir::peek(&work_dir), Ok(Some(node)) if node.cluster_id.is_some());
+    for entry in entries {
+        let path = entry.map_err(BackupError::io(to))?.path();
+        let is_left_over = (path == work_dir && !DataDir::is_in_use(&work_dir))
+            || (was_moving && DataDir::parts(to).contains(&path));
+        if !is_left_over && !path.ends_with("lost+found") {
+            return Err(BackupError::Occupied(to.to_owned()));
+        }
+    }
+    undo_move(to, true)
+        .and_then(|()| remove_dir(&work_dir))
+        .map_err(BackupError::io(to))?;
+    Ok(true)
+}
+
+/// Makes the new node the only member, by the catalog's own commands.
+fn make_only_member(state: &mut Partition, new: &NewCluster) {
+    let Some(catalog) = state.catalog() else {
+        return;
+    };
+    let old: Vec<u64> = catalog.members().map(|member| member.node).collect();
+    let mut changes = Vec::new();
+    for kind in [
+        catalog
+            .members_change()
+            .map(|_| change_members::Kind::Finish(Done {})),
+        Some(change_members::Kind::ClearLeaders(Done {})),
+    ]
+    .into_iter()
+    .flatten()
+    {
+        changes.push(catalog::Kind::ChangeMembers(ChangeMembers {
+            if_version: catalog.members_version() + changes.len() as u64,
+            kind: Some(kind),
+        }));
+    }
+    changes.extend(
+        old.into_iter()
+            .map(|node| catalog::Kind::RemoveMember(RemoveMember { node })),
+    );
+    let member = MemberRow {
+        node: new.node.0,
+        peer_address: new.address.clone(),
+        ..MemberRow::default()
+    };
+    changes.push(catalog::Kind::SetMember(SetMember {
+        member: Some(member),
+    }));
+    let rows: Vec<PartitionRow> = catalog
+        .all_placed()
+        .map(|row| PartitionRow {
+            nodes: vec![new.node.0],
+            leader: new.node.0,
+            begun: true,
+            ..row.clone()
+        })
+        .collect();
+    if !rows.is_empty() {
+        changes.push(catalog::Kind::ChangeMembers(ChangeMembers {
+            if_version: catalog.members_version() + changes.len() as u64,
+            kind: Some(change_members::Kind::Place(PlacePartitions {
+                rows,
+                if_version: None,
+            })),
+        }));
+    }
+    let commands = changes.into_iter().map(|kind| Command {
+        kind: Some(command::Kind::Catalog(Box::new(Catalog {
+            kind: Some(kind),
+        }))),
+    });
+    let proposal = Proposal {
+        commands: commands.collect(),
+        ..Proposal::default()
+    };
+    // The effects can be ignored, as the catalog's partition holds no queue.
+    state.apply(state.last_applied_at(), proposal, &mut Effects::default());
+}

@@ -43,8 +43,8 @@ def test_all_go_back_by_a_task(node, visit, dead):
     sqs, name, source, _ = dead
     visitor = visit(node)
     visitor.go(f"/dead-letters/{name}-dead")
-    visitor.page.get_by_role("button", name="Send all back").click()
-    visitor.page.get_by_text("Last sent back").wait_for(timeout=15_000)
+    visitor.page.get_by_role("button", name="Redrive all").click()
+    visitor.page.get_by_text("Last redrive started").wait_for(timeout=15_000)
     assert bodies(sqs, source) == ["second", "third", '{"price": 12.50}']
 
 
@@ -53,12 +53,12 @@ def test_one_goes_back_as_somebody_has_edited_it(node, visit, dead):
     visitor = visit(node)
     visitor.go(f"/dead-letters/{name}-dead")
     visitor.page.locator("a.body", has_text="price").click()
-    visitor.page.get_by_text("Edit it first").click()
+    visitor.page.get_by_text("Edit before redriving").click()
     body = visitor.page.locator("textarea[name=body]")
     assert "12.50" in body.input_value()
     body.fill('{"price": 13}')
-    visitor.page.get_by_role("button", name="Send it back as it is here").click()
-    assert "1 message was sent back." in visitor.text()
+    visitor.page.get_by_role("button", name="Redrive edited message").click()
+    assert "1 message was redriven." in visitor.text()
     assert (bodies(sqs, source), waiting(sqs, letters)) == (['{"price": 13}'], 2)
 
 
@@ -67,9 +67,9 @@ def test_chosen_ones_go_back(node, visit, dead):
     visitor = visit(node)
     visitor.go(f"/dead-letters/{name}-dead")
     for body in ("second", "third"):
-        visitor.page.get_by_label(f"Choose {body}").check()
-    visitor.page.get_by_role("button", name="Send the chosen ones back").click()
-    assert "2 messages were sent back." in visitor.text()
+        visitor.page.get_by_label(f"Select {body}").check()
+    visitor.page.get_by_role("button", name="Redrive selected").click()
+    assert "2 messages were redriven." in visitor.text()
     assert (bodies(sqs, source), waiting(sqs, letters)) == (["second", "third"], 1)
 
 
@@ -80,12 +80,12 @@ def test_a_purge_wants_the_name(node, visit, dead):
 
     def purge(written):
         visitor.go(f"/queues/{name}-dead")
-        visitor.page.get_by_text("Send a message, purge, delete").click()
-        visitor.page.get_by_label("to show that you mean it").fill(written)
+        visitor.page.get_by_text("Actions: send message, purge, delete").click()
+        visitor.page.get_by_label("to confirm").fill(written)
         visitor.page.get_by_role("button", name="Purge").click()
 
     purge(name)
-    assert "Nothing was done" in visitor.text()
+    assert "Nothing was changed" in visitor.text()
     assert waiting(sqs, letters) == 3
     purge(f"{name}-dead")
     assert waiting(sqs, letters) == 0

@@ -43,8 +43,8 @@ def test_ten_thousand_queues(tmp_path, visit):
         assert "10,000" in visitor.page.locator("h1").inner_text()
         visitor.go("/queues?sort=name&page=77")
         assert "queue-07600" in rows.first.inner_text()
-        visitor.page.get_by_placeholder("Part of a name").fill("9999")
-        visitor.page.get_by_role("button", name="Find").click()
+        visitor.page.get_by_placeholder("Filter by name").fill("9999")
+        visitor.page.get_by_role("button", name="Filter").click()
         assert rows.count() == 1
     finally:
         node.stop()
@@ -60,7 +60,7 @@ def test_a_node_is_down(visit):
         assert "3" in visitor.page.locator("h1").inner_text() or visitor.page.locator("tbody tr").count() >= 3
         third.kill()
         visitor.go()
-        visitor.page.get_by_text("does not answer").first.wait_for(timeout=20_000)
+        visitor.page.get_by_text("is not responding").first.wait_for(timeout=20_000)
         assert "2 of 3" in visitor.text()
         assert visitor.go("/queues").status == 200
         # Without a majority, and then without the node itself, the page stays with what it has.
@@ -68,5 +68,5 @@ def test_a_node_is_down(visit):
         visitor.page.wait_for_timeout(6_000)
         assert "orders" in visitor.text()
         first.kill()
-        visitor.page.get_by_text("This node does not answer. What you see is from").wait_for(timeout=20_000)
+        visitor.page.get_by_text("This node is not responding. Showing data from").wait_for(timeout=20_000)
         assert "orders" in visitor.text()

@@ -66,23 +66,23 @@ def test_the_first_page_is_small_and_whole(troubled, visit):
     visitor.go()
     visitor.page.wait_for_load_state("networkidle")
     assert sum(sizes) < 150_000
-    assert "20 dead letters of orders" in visitor.text()
+    assert "20 dead letters from orders" in visitor.text()
 
 
 def test_a_stream_is_shown_with_its_readers_and_records(troubled, visit):
     visitor = visit(troubled)
     visitor.go("/streams/clicks?from=start")
     reader = visitor.page.locator("tr", has_text="click-counter").inner_text()
-    assert "1 worker" in reader and "current" not in reader
+    assert "1 worker" in reader and "up to date" not in reader
     assert visitor.page.locator("pre", has_text=SCRIPT).count() == 3
 
 
 def test_a_sample_is_tried_on_filters(troubled, visit):
     visitor = visit(troubled)
     visitor.go("/topics/news")
-    for kind, said in (("order", "gets the sample"), ("invoice", "does not get the sample")):
-        visitor.page.get_by_label("Attributes, as a JSON object").fill(f'{{"kind": "{kind}"}}')
-        visitor.page.get_by_role("button", name="Try").click()
+    for kind, said in (("order", "matches the test message"), ("invoice", "does not match the test message")):
+        visitor.page.get_by_label("Message attributes (JSON object)").fill(f'{{"kind": "{kind}"}}')
+        visitor.page.get_by_role("button", name="Test").click()
         visitor.page.wait_for_url(f"**{kind}**")
         assert said in visitor.page.locator("section.subscription", has_text="mails").inner_text()
 
@@ -107,7 +107,7 @@ def test_a_page_stays_current_and_keeps_its_place(troubled, visit):
     visitor = visit(troubled)
     visitor.go("/queues/mails")
     page = visitor.page
-    page.get_by_text("Send a message, purge, delete").click()
+    page.get_by_text("Actions: send message, purge, delete").click()
     page.get_by_label("Message", exact=True).fill("half a sentence")
     before = page.locator("footer time").inner_text()
     page.wait_for_function(
@@ -115,4 +115,4 @@ def test_a_page_stays_current_and_keeps_its_place(troubled, visit):
     )
     assert page.get_by_label("Message", exact=True).input_value() == "half a sentence"
     page.get_by_role("button", name="Pause").click()
-    assert page.get_by_role("button", name="Go on").count() == 1
+    assert page.get_by_role("button", name="Resume").count() == 1

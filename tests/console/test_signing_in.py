@@ -58,9 +58,9 @@ def test_a_user_sees_what_its_policies_allow(closed, visit):
     assert "not authorized to perform: levada:topics/list" in visitor.text()
     # It may look, but has no permission of SQS's.
     visitor.go("/queues/orders")
-    visitor.page.get_by_text("Send a message, purge, delete").click()
-    visitor.page.get_by_label("to show that you mean it").fill("orders")
-    visitor.page.get_by_role("button", name="Delete the queue").click()
+    visitor.page.get_by_text("Actions: send message, purge, delete").click()
+    visitor.page.get_by_label("to confirm").fill("orders")
+    visitor.page.get_by_role("button", name="Delete queue").click()
     assert "not authorized to perform: sqs:deletequeue" in visitor.text()
     # The key goes, and the session with it.
     iam.delete_access_key(UserName="ann", AccessKeyId=key["AccessKeyId"])

@@ -16,7 +16,7 @@ def test_the_third_click_sends_it_back(troubled, visit, tmp_path):
         page.screenshot(path=directory / f"{name}.png")
 
     visitor.go()
-    trouble = page.locator("li.problem, li.warning", has_text="dead letters of orders")
+    trouble = page.locator("li.problem, li.warning", has_text="dead letters from orders")
     picture("1-now")
     trouble.get_by_role("link").click()
     assert "ParseError: total is no number" in visitor.text()
@@ -25,7 +25,7 @@ def test_the_third_click_sends_it_back(troubled, visit, tmp_path):
     assert "ParseError: total is no number" in page.locator(".reason").inner_text()
     assert '"customer": "Zoë <b>"' in page.locator("pre").inner_text()
     picture("3-message")
-    page.get_by_role("button", name="Send back").click()
-    assert "1 message was sent back." in page.locator(".done").inner_text()
+    page.get_by_role("button", name="Redrive", exact=True).click()
+    assert "1 message was redriven." in page.locator(".done").inner_text()
     visitor.go("/queues/orders")
     assert page.locator("a.body").count() == 1

@@ -149,7 +149,7 @@ def test_three_commands_from_a_file_to_a_picture(node: Node, visit: Any, recordi
     page.wait_for_url("**at=*")
     page.wait_for_function(seen.format(6), timeout=20_000)
     with page.expect_download() as download:
-        page.get_by_role("link", name="Save this minute").click()
+        page.get_by_role("link", name="Download 1-minute clip").click()
     clip = tmp_path / "clip.mp4"
     download.value.save_as(clip)
     probe = [
@@ -165,4 +165,4 @@ def test_three_commands_from_a_file_to_a_picture(node: Node, visit: Any, recordi
     frames = subprocess.run([*probe, "-of", "csv=p=0", str(clip)], check=True, capture_output=True, text=True)
     assert int(frames.stdout) >= 6 * 25
     visitor.go("/video")
-    assert "silent for" in page.locator("tr", has_text="yard").inner_text()
+    assert "no data for" in page.locator("tr", has_text="yard").inner_text()

@@ -88,10 +88,10 @@ async function refresh() {
     const answer = await fetch(location.href, { headers: { accept: "text/html" }, signal: AbortSignal.timeout(8000) });
     if (answer.status === 401) { location.reload(); return; }
     const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-    if (!page.getElementById("main")) throw new Error("no page");
+    if (!page.getElementById("main")) throw new Error("the response is not a console page");
     // The node lives, but cannot say anything new: what is here is worth more.
     if (answer.status >= 500 && !document.querySelector("[data-refused]")) {
-      tell(`This node has no new answer. What you see is from ${at}.`);
+      tell(`Failed to refresh this page. Showing data from ${at}.`);
       return;
     }
     for (const part of ["main", "nav", "footer"]) renew(document.querySelector(part), page.querySelector(part));
@@ -101,7 +101,7 @@ async function refresh() {
     label();
     tell("");
   } catch {
-    tell(`This node does not answer. What you see is from ${at}; it is asked again every few seconds, and other nodes have the same page.`);
+    tell(`This node is not responding. Showing data from ${at} and retrying every few seconds. You can also use the console of another node.`);
   } finally {
     schedule();
   }
@@ -116,8 +116,8 @@ function label() {
   const button = document.querySelector("[data-pause]");
   if (!button) return;
   button.hidden = false;
-  button.textContent = isPaused ? "Go on" : "Pause";
-  button.title = isPaused ? "The page stands still" : "The page is renewed every 5 seconds";
+  button.textContent = isPaused ? "Resume" : "Pause";
+  button.title = isPaused ? "Auto-refresh is paused" : "The page refreshes every 5 seconds";
 }
 
 function pause() {

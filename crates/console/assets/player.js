@@ -129,12 +129,12 @@ document.querySelector("[data-timeline]")?.addEventListener("change", (event) =>
 });
 
 (async () => {
-  say("The picture is coming.");
+  say("Loading video…");
   for (;;) {
     try {
       await play();
     } catch (error) {
-      say(`${error.message} It is tried again.`);
+      say(`${error.message} Retrying…`);
       if (error.status === 401) { location.reload(); return; }
       await pause(3000);
     }

@@ -64,14 +64,14 @@ impl Console {
         if request.form.is_some() && !self.may_change {
             let refusal = Refusal {
                 status: 403,
-                why: "The console is read-only here: console.changes = true in the configuration (LEVADA_CONSOLE_CHANGES) lets people change something".to_owned(),
+                why: "The console is read-only. To allow changes, set console.changes = true (LEVADA_CONSOLE_CHANGES)".to_owned(),
             };
             return self.refused(&view, &refusal);
         }
         let Ok(Ok(_turn)) = tokio::time::timeout(TURN_MAX, self.turns.acquire()).await else {
             let refusal = Refusal {
                 status: 503,
-                why: "More people look at the console of this node than it has time for beside its clients; another node has one, too".to_owned(),
+                why: "This node is serving too many console requests. Try again, or use the console of another node".to_owned(),
             };
             return self.refused(&view, &refusal);
         };
@@ -140,8 +140,8 @@ impl Console {
     fn refused(&self, view: &View<'_>, refusal: &Refusal) -> Answer {
         let heading = match refusal.status {
             404 => "Not found",
-            403 => "Not allowed",
-            _ => "No answer now",
+            403 => "Access denied",
+            _ => "Request failed",
         };
         let is_silence = refusal.is_silence();
         let page = Page {
@@ -157,9 +157,9 @@ impl Console {
                 h1 data-refused { (heading) }
                 p { (words::capital(&words::beginning(&refusal.why, 1_000))) "." }
                 @if let (404, Some(name)) = (refusal.status, segments(&view.request.path).get(1)) {
-                    p { a href=(view.link(&["search"], &[("q", name)])) { "Search for " bdi { (name) } } ", or name another region in the address: " code { "?region=eu-west-1" } }
+                    p { a href=(view.link(&["search"], &[("q", name)])) { "Search for " bdi { (name) } } ", or specify another region in the URL: " code { "?region=eu-west-1" } }
                 }
-                @if is_silence { p { "This page asks again every few seconds. " a href=(view.link(&["nodes"], &[])) { "The nodes" } " show who does not answer." } }
+                @if is_silence { p { "This page retries every few seconds. See " a href=(view.link(&["nodes"], &[])) { "Nodes" } " to find out which nodes are unreachable." } }
             },
         };
         layout::framed(view, refusal.status, page, self.bar(view))
@@ -182,7 +182,7 @@ async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, R
 fn no_such_page() -> Refusal {
     Refusal {
         status: 404,
-        why: "There is no such page".to_owned(),
+        why: "This page does not exist".to_owned(),
     }
 }
 

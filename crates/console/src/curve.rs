@@ -47,8 +47,8 @@ pub(crate) async fn of_queue(view: &View<'_>, queue: &str) -> Markup {
     };
     html! {
         div.curves {
-            (curve("Waiting", &points("waiting"), end, &|most| words::count(most as u64)))
-            (curve("Oldest message", &points("oldest"), end, &|most| words::age((most * 1_000.0) as u64)))
+            (curve("Messages available", &points("waiting"), end, &|most| words::count(most as u64)))
+            (curve("Age of oldest message", &points("oldest"), end, &|most| words::age((most * 1_000.0) as u64)))
         }
     }
 }
@@ -68,7 +68,7 @@ fn curve(title: &str, points: &Points, end: u64, said: &dyn Fn(f64) -> String) -
     // A queue of this morning has no three hours to show.
     let begin = points.first().map_or(end, |(at, _)| *at);
     let span_s = end.saturating_sub(begin).max(1);
-    let title = format!("{title}, the last {}", words::age(span_s * 1_000));
+    let title = format!("{title}, last {}", words::age(span_s * 1_000));
     let place = |(at, value): &(u64, f64)| {
         let x = at.saturating_sub(begin) as f64 / span_s as f64 * WIDTH;
         let y = HEIGHT - value / most.max(1.0) * (HEIGHT - 4.0) - 2.0;
@@ -77,8 +77,8 @@ fn curve(title: &str, points: &Points, end: u64, said: &dyn Fn(f64) -> String) -
     html! {
         @if points.len() > 1 {
             figure {
-                figcaption { (title) ": " b { (said(most)) } " at most" }
-                svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(format!("{title}: {} at most", said(most))) {
+                figcaption { (title) ": " b { (said(most)) } " maximum" }
+                svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(format!("{title}: {} maximum", said(most))) {
                     polyline points=(points.iter().map(place).collect::<Vec<_>>().join(" ")) {}
                 }
             }
@@ -101,6 +101,6 @@ mod tests {
             drawn.contains("points=\"0.0,54.0 160.0,2.0 320.0,28.0\""),
             "{drawn}"
         );
-        assert!(drawn.contains("<b>8</b> at most"), "{drawn}");
+        assert!(drawn.contains("<b>8</b> maximum"), "{drawn}");
     }
 }

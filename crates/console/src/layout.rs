@@ -12,12 +12,12 @@ pub(crate) const HTML: &str = "text/html; charset=utf-8";
 
 /// The pages, as the head of each names them: name, path.
 const SECTIONS: [(&str, &str); 12] = [
-    ("Now", ""),
+    ("Overview", ""),
     ("Queues", "queues"),
     ("Dead letters", "dead-letters"),
     ("Topics", "topics"),
     ("Streams", "streams"),
-    ("Delivery", "delivery"),
+    ("Firehose", "delivery"),
     ("Functions", "functions"),
     ("Applications", "applications"),
     ("Video", "video"),
@@ -74,7 +74,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                 script src=(SCRIPT.address()) defer {}
             }
             body data-live[is_live] data-at=(view.now_ms) {
-                a.skip href="#main" { "Skip to the page" }
+                a.skip href="#main" { "Skip to main content" }
                 header.top {
                     a.brand href=(view.link(&[], &[])) { img src=(ICON.address()) alt="" width="22" height="22"; "Levada" }
                     nav aria-label="Pages" {
@@ -89,7 +89,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                     }
                     form.search role="search" action=(view.link(&["search"], &[])) {
                         (scope_members(view))
-                        input type="search" name="q" value=(search) placeholder="Search everything  /" aria-label="Search everything" autocomplete="off" spellcheck="false";
+                        input type="search" name="q" value=(search) placeholder="Search by name  /" aria-label="Search resources by name" autocomplete="off" spellcheck="false";
                     }
                 }
                 main id="main" tabindex="-1" {
@@ -99,7 +99,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                 footer {
                     @if !commands.is_empty() {
                         div.same {
-                            span { "In a terminal" }
+                            span { "CLI equivalent" }
                             @for command in &commands { (copied(command)) }
                         }
                     }
@@ -107,7 +107,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                         span { "As of " (time(view.now_ms)) }
                         @if is_live { button type="button" data-pause hidden { "Pause" } }
                         span { "account " (view.scope.account) ", " (view.scope.region) }
-                        @if view.may_change { span { "changes are on" } } @else { span title="console.changes = true in the configuration lets people change something here" { "read-only" } }
+                        @if view.may_change { span { "read-write" } } @else { span title="To allow changes from the console, set console.changes = true" { "read-only" } }
                         @if let Some(user) = view.user() {
                             span.user { bdi { (user) } }
                             form method="post" action="/console/sign-out" { (token(view)) button { "Sign out" } }
@@ -134,7 +134,7 @@ fn stale(view: &View<'_>) -> Markup {
     html! {
         @if let Some((at_ms, why)) = view.stale() {
             p.stale role="status" {
-                strong { "Not everything here is new." } " The oldest of it is from " (time(at_ms)) ", "
+                strong { "Some data on this page is out of date." } " Last updated " (time(at_ms)) ", "
                 (words::age(view.now_ms.saturating_sub(at_ms))) " ago: " (why) "."
             }
         }
@@ -203,7 +203,7 @@ pub(crate) fn sign_in(view: &View<'_>) -> Answer {
             body.door data-door[why.is_none()] {
                 main id="main" {
                     h1 { img src=(ICON.address()) alt="" width="30" height="30"; "Levada" }
-                    p { "Sign in with the access key of a user who may operate this cluster." }
+                    p { "Sign in with the access key of a user who has admin permissions on this cluster." }
                     @if let Some(why) = why { p.refused role="alert" { (why) } }
                     form method="post" action="/console/sign-in" {
                         input type="hidden" name="back" value=(back);
@@ -211,11 +211,11 @@ pub(crate) fn sign_in(view: &View<'_>) -> Answer {
                         input id="access_key" name="access_key" autocomplete="username" spellcheck="false" required autofocus;
                         label for="secret_key" { "Secret access key" }
                         input id="secret_key" name="secret_key" type="password" autocomplete="current-password" required;
-                        label for="session_token" { "Session token, if the key is a temporary one" }
+                        label for="session_token" { "Session token (temporary credentials only)" }
                         input id="session_token" name="session_token" type="password" autocomplete="off";
                         button.main { "Sign in" }
                     }
-                    p.soft { "The user needs a policy that allows " code { "levada:*" } ", or " code { "levada:queues/*" } " and its like for single pages." }
+                    p.soft { "The user needs a policy that allows " code { "levada:*" } ", or narrower actions such as " code { "levada:queues/*" } " for individual pages." }
                 }
             }
         }

@@ -110,7 +110,7 @@ pub(crate) async fn some(
         Some(refusal) => Err(Refusal {
             status: refusal.status,
             why: format!(
-                "{} were sent back, then one was refused: {}",
+                "redrive failed (messages moved so far: {}): {}",
                 done.sent, refusal.why
             ),
         }),
@@ -141,7 +141,7 @@ async fn send(view: &View<'_>, message: &Value, edited: Option<String>) -> Resul
         return Err(Refusal {
             status: 409,
             why:
-                "it is not known where this message came from: copy its command, and name the queue"
+                "the message's source queue is unknown; send the message to a queue with the AWS CLI command on its page"
                     .to_owned(),
         });
     };

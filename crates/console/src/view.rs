@@ -233,7 +233,7 @@ pub(crate) fn parse<T: DeserializeOwned>(response: Value) -> Result<T, Refusal> 
 async fn within(asked: impl Future<Output = Result<Value, Refusal>>) -> Result<Value, Refusal> {
     let silence = |_| Refusal {
         status: 504,
-        why: format!("no answer within {} s", ASK_MAX.as_secs_f32()),
+        why: format!("the request timed out after {} s", ASK_MAX.as_secs_f32()),
     };
     tokio::time::timeout(ASK_MAX, asked)
         .await

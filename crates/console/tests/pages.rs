@@ -123,7 +123,7 @@ fn queue(name: &str, waiting: u64, oldest_age_ms: u64) -> Value {
 async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
     let (console, documents) = (Console::new(false), Fixed::new());
     let (_, well) = page(&console, &documents, "").await;
-    assert!(well.contains("<h1>All is well</h1>"), "{well}");
+    assert!(well.contains("<h1>No problems found</h1>"), "{well}");
     let mut orders = queue("orders", 3, 3_600_000);
     orders["dead_letters"] = json!({ "queue": "orders-dead", "exists": true, "messages": 2 });
     documents.put(
@@ -131,7 +131,7 @@ async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
         json!({ "queues": [orders, queue("orders-dead", 2, 1_000)], "after": null }),
     );
     documents.put("doctor", json!({ "findings": [
-        { "area": "cluster", "severity": "problem", "text": "n2 does not answer: refused. Look at its log" },
+        { "area": "cluster", "severity": "problem", "text": "n2 is not responding: refused. Check its log" },
         { "area": "cluster", "severity": "ok", "text": "n1 is ready" },
     ] }));
     let failing = json!({ "topic": "news", "endpoint": "https://a/", "backlog": 1, "last_error": { "status": 503, "detail": "busy", "delivered_since": false } });
@@ -142,12 +142,12 @@ async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
         &page,
         &[
             "<h1>2 problems, 2 warnings</h1>",
-            "n2 does not answer",
-            "<b>news</b> does not reach",
+            "n2 is not responding",
+            "<b>news</b> cannot deliver to",
             "HTTP 503: busy",
             "href=\"/console/topics/news\"",
-            "<b>orders</b> waits: its oldest message for 60 min",
-            "2 dead letters of <b>orders</b>",
+            "<b>orders</b> has a backlog: oldest message 60 min",
+            "2 dead letters from <b>orders</b>",
             "href=\"/console/dead-letters/orders-dead\"",
         ],
     );
@@ -168,11 +168,11 @@ async fn a_node_that_nobody_hears_is_told_though_the_doctor_waits_for_it() {
         &said,
         &[
             "<h1>1 problem</h1>",
-            "n2 at b:7100 does not answer",
+            "n2 at b:7100 is not responding",
             "1 of 2",
         ],
     );
-    let finding = json!({ "area": "cluster", "severity": "problem", "text": "n2 at b:7100 does not answer: refused" });
+    let finding = json!({ "area": "cluster", "severity": "problem", "text": "n2 at b:7100 is not responding: refused" });
     documents.put("doctor", json!({ "findings": [finding] }));
     let (_, said) = page(&Console::new(false), &documents, "").await;
     assert!(said.contains("<h1>1 problem</h1>"), "{said}");
@@ -230,14 +230,14 @@ async fn what_nobody_answers_is_shown_as_it_was() {
     );
     documents.put("queues/peek", json!({ "messages": [] }));
     let (_, before) = page(&console, &documents, "/queues/orders").await;
-    assert!(before.contains(WAITING) && !before.contains("Not everything here is new"));
+    assert!(before.contains(WAITING) && !before.contains("Some data on this page is out of date"));
     documents.refuse("queues/show", 503, "no leader answers");
     let (status, after) = page(&console, &documents, "/queues/orders").await;
     assert_eq!(status, 200);
     assert_in_order(
         &after,
         &[
-            "Not everything here is new",
+            "Some data on this page is out of date",
             "UTC",
             "no leader answers",
             WAITING,

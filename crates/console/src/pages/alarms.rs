@@ -19,17 +19,17 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let body = html! {
         h1 { "Alarms" }
         @if found.is_empty() {
-            (empty("There are no alarms in this account and region. This makes those that queues should have, and tells a topic:", &[view.command_of(&["alarms", "--help"])]))
+            (empty("There are no alarms in this account and region. To see how to create the recommended queue alarms, run:", &[view.command_of(&["alarms", "--help"])]))
         } @else {
             div.table { table {
-                thead { tr { th { "Alarm" } th { "State" } th.number { "Since" } th { "Watches" } } }
+                thead { tr { th { "Alarm" } th { "State" } th.number { "Time in state" } th { "Metric" } } }
                 tbody { @for alarm in found {
                     @let name = &alarm.name;
                     tr data-row {
                         td.name { a href=(view.link(&["alarms", name], &[])) { (name) } }
                         td data-label="State" { (state(alarm)) }
-                        td.number data-label="Since" { (words::age(view.now_ms.saturating_sub(alarm.since_ms))) }
-                        td data-label="Watches" { bdi { (alarm.metric) } }
+                        td.number data-label="Time in state" { (words::age(view.now_ms.saturating_sub(alarm.since_ms))) }
+                        td data-label="Metric" { bdi { (alarm.metric) } }
                     }
                 } }
             } }
@@ -56,9 +56,9 @@ fn order(alarm: &Alarm) -> u8 {
 fn state(alarm: &Alarm) -> Markup {
     html! {
         @match alarm.state.as_str() {
-            "ALARM" => span.dead { "on" },
-            "OK" => span.good { "off" },
-            _ => "not enough data",
+            "ALARM" => span.dead { "ALARM" },
+            "OK" => span.good { "OK" },
+            _ => "INSUFFICIENT_DATA",
         }
     }
 }
@@ -73,17 +73,17 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let alarm = &details.alarm;
     let tells = &alarm.actions;
     let body = html! {
-        h1 { (name) " " small { "alarm, " (state(alarm)) } }
+        h1 { (name) " " small { "alarm, state " (state(alarm)) } }
         p { bdi { (alarm.reason) } }
         dl.facts {
-            dt { "Watches" } dd { bdi { (alarm.metric) } @if let Some(condition) = alarm.condition() { ", " (condition) } }
-            dt { "Tells" } dd {
-                @if tells.is_empty() { span.refused { "nobody" } }
+            dt { "Metric" } dd { bdi { (alarm.metric) } @if let Some(condition) = alarm.condition() { ", " (condition) } }
+            dt { "Actions" } dd {
+                @if tells.is_empty() { span.refused { "No actions" } }
                 @for arn in tells { @let topic = arn.rsplit(':').next().unwrap_or_default(); a href=(view.link(&["topics", topic], &[])) { (topic) } " " }
-                @if !alarm.actions_enabled { "(switched off)" }
+                @if !alarm.actions_enabled { "(disabled)" }
             }
         }
-        h2 { "What happened to it" }
+        h2 { "History" }
         ul { @for item in &details.history {
             li { (time(item.at_ms)) ": " bdi { (item.summary) } }
         } }

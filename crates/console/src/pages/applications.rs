@@ -24,19 +24,19 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let body = html! {
         h1 { "Applications" }
         @if found.applications.is_empty() {
-            (empty("There are no applications on streams in this account and region.", &[view.aws(&["kinesisanalyticsv2", "create-application", "help"])]))
+            (empty("There are no stream processing applications in this account and region.", &[view.aws(&["kinesisanalyticsv2", "create-application", "help"])]))
         } @else {
-            @if !found.has_flink { p.stale { "No Flink is set that could run them: flink.rest, or LEVADA_FLINK_REST, names one." } }
+            @if !found.has_flink { p.stale { "Applications cannot run because no Flink cluster is configured. Set flink.rest (LEVADA_FLINK_REST)." } }
             div.table { table {
-                thead { tr { th { "Application" } th { "State" } th.number { "Behind" } th.number { "For" } th { "What is wrong" } } }
+                thead { tr { th { "Application" } th { "State" } th.number { "Lag" } th.number { "Time in state" } th { "Last error" } } }
                 tbody { @for one in &found.applications {
                     @let name = &one.name;
                     tr data-row {
                         td.name { a href=(view.link(&["applications", name], &[])) { (name) } }
                         td data-label="State" { (state(one)) }
-                        td.number data-label="Behind" { (age(one.lag_ms)) }
-                        td.number data-label="For" { (since(view, one)) }
-                        td data-label="What is wrong" { @if let Some(error) = &one.last_error { span.refused { (words::beginning(&error.message, 200)) } } }
+                        td.number data-label="Lag" { (age(one.lag_ms)) }
+                        td.number data-label="Time in state" { (since(view, one)) }
+                        td data-label="Last error" { @if let Some(error) = &one.last_error { span.refused { (words::beginning(&error.message, 200)) } } }
                     }
                 } }
             } }
@@ -82,21 +82,21 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         }
         dl.tiles {
             (tile("State", &html! { (state(&found.application)) }, &html! { "for " (since(view, &found.application)) }))
-            (tile("Behind", &age(found.application.lag_ms), &html! { "its streams, as Flink says" }))
-            (tile("Snapshots", &figure(Some(snapshots)), &html! { @if let Some(last) = found.snapshots.first() { "the last one " (words::age(view.now_ms.saturating_sub(last.at_ms))) " ago" } }))
+            (tile("Lag", &age(found.application.lag_ms), &html! { "on input streams, reported by Flink" }))
+            (tile("Snapshots", &figure(Some(snapshots)), &html! { @if let Some(last) = found.snapshots.first() { "latest " (words::age(view.now_ms.saturating_sub(last.at_ms))) " ago" } }))
         }
         @for section in &results { (section) }
         section aria-labelledby="operations" {
-            h2 id="operations" { "What was done" }
+            h2 id="operations" { "Recent operations" }
             div.table { table {
-                thead { tr { th { "Operation" } th.number { "Ago" } th { "Outcome" } } }
+                thead { tr { th { "Operation" } th.number { "Age" } th { "Status" } } }
                 tbody { @for operation in found.operations.iter().take(OPERATIONS_MAX) {
                     tr {
                         td.name { (operation.name) }
-                        td.number data-label="Ago" { (age(Some(view.now_ms.saturating_sub(operation.at_ms)))) }
-                        td data-label="Outcome" {
+                        td.number data-label="Age" { (age(Some(view.now_ms.saturating_sub(operation.at_ms)))) }
+                        td data-label="Status" {
                             @if let Some(error) = &operation.error { span.refused { (words::beginning(error, 300)) } }
-                            @else if operation.is_finished { "done" } @else { "under way" }
+                            @else if operation.is_finished { "succeeded" } @else { "in progress" }
                         }
                     }
                 } }

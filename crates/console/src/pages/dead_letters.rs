@@ -39,30 +39,30 @@ pub(crate) async fn all(view: &View<'_>, inventories: &Inventories) -> Result<Pa
         .collect();
     found.sort_by_key(|line| (line.waiting.is_some(), Reverse(line.messages())));
     let body = html! {
-        h1 { "Dead letters" }
+        h1 { "Dead-letter queues" }
         @if found.is_empty() {
-            (empty("No queue sends its dead letters anywhere: what fails goes round until it expires. A redrive policy names where it goes.", &[
+            (empty("No queue has a dead-letter queue, so failed messages are retried until they expire. To configure one, set a redrive policy:", &[
                 view.aws(&["sqs", "set-queue-attributes", "--queue-url", &view.queue_url("orders"), "--attributes", &json!({
                     "RedrivePolicy": json!({ "deadLetterTargetArn": view.queue_arn("orders-dead"), "maxReceiveCount": 5 }).to_string()
                 }).to_string()]),
             ]))
         } @else {
             div.table { table {
-                thead { tr { th { "Queue" } th { "Of" } th.number { "Dead letters" } th.number { "Growth" } th.number { "Oldest" } } }
+                thead { tr { th { "Queue" } th { "Source queues" } th.number { "Dead letters" } th.number { "Growth rate" } th.number { "Oldest message" } } }
                 tbody { @for line in found {
                     tr data-row {
                         td.name { a href=(view.link(&["dead-letters", &line.name], &[])) { (line.name) } }
-                        td data-label="Of" { (names(view, &line.sources)) }
+                        td data-label="Source queues" { (names(view, &line.sources)) }
                         td.number data-label="Dead letters" { @let some = line.messages() != Some(0); span class=[some.then_some("dead")] { (figure(line.messages())) } }
-                        td.number data-label="Growth" { (growth(line, &inventory)) }
-                        td.number data-label="Oldest" { (age(line.oldest_age_ms)) }
+                        td.number data-label="Growth rate" { (growth(line, &inventory)) }
+                        td.number data-label="Oldest message" { (age(line.oldest_age_ms)) }
                     }
                 } }
             } }
         }
     };
     Ok(Page {
-        title: "Dead letters".to_owned(),
+        title: "Dead-letter queues".to_owned(),
         section: "dead-letters",
         commands: vec![view.command_of(&["queues", "list"])],
         is_live: true,
@@ -127,8 +127,8 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let body = html! {
         (done(view))
         div.head {
-            h1 { (name) " " small { (figure(count)) " dead letters" @if !sources.is_empty() { " of " (names(view, sources)) } } }
-            a href=(view.link(&["queues", name], &[])) { "As a queue" }
+            h1 { (name) " " small { (figure(count)) " dead letters" @if !sources.is_empty() { " from " (names(view, sources)) } } }
+            a href=(view.link(&["queues", name], &[])) { "View queue details" }
         }
         @for said in workers(view, functions.as_ref().ok(), sources) { (said) }
         @if let Some(task) = running { (progress(view, task)) }
@@ -136,7 +136,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         @if count != Some(0) && !sources.is_empty() && !is_running { (send_all(view, name)) }
         @match &peeked {
             Ok(peeked) if !peeked.messages.is_empty() => { (grouped(view, name, peeked, count)) }
-            Ok(_) => { (empty("No dead letter waits here.", &[])) }
+            Ok(_) => { (empty("This dead-letter queue has no available messages.", &[])) }
             Err(refusal) => { (refused("Messages", refusal)) }
         }
     };
@@ -166,8 +166,8 @@ fn done(view: &View<'_>) -> Markup {
     html! {
         @if let Some(sent) = sent {
             p.done role="status" {
-                (words::of(sent, "message was", "messages were")) " sent back."
-                @if missing > 0 { " " (words::of(missing, "other was", "others were")) " not found: a consumer has them in hand, or they are gone." }
+                (words::of(sent, "message was", "messages were")) " redriven."
+                @if missing > 0 { " " (words::of(missing, "message was", "messages were")) " not found (in flight or already deleted)." }
             }
         }
     }
@@ -189,8 +189,8 @@ fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]
             }
             let name = &function.name;
             said.push(html! {
-                p { (queue) " is worked on by the function " a href=(view.link(&["functions", name], &[])) { (name) }
-                    ", which has failed " (times(errors)) ": its log says why." }
+                p { (queue) " is consumed by the function " a href=(view.link(&["functions", name], &[])) { (name) }
+                    ", which has failed " (times(errors)) ". See its logs for details." }
             });
         }
     }
@@ -202,13 +202,13 @@ fn send_all(view: &View<'_>, name: &str) -> Markup {
         @if view.may_change {
             form.actions method="post" {
                 (token(view))
-                button.main name="do" value="all" { "Send all back" }
-                label { span { "Messages a second" } input type="number" name="rate" min="1" max="500" placeholder="no limit"; }
-                p.soft { "They go to the queues that they came from. See to the reason first, or they will be back." }
+                button.main name="do" value="all" { "Redrive all" }
+                label { span { "Maximum messages per second" } input type="number" name="rate" min="1" max="500" placeholder="no limit"; }
+                p.soft { "Redrive moves messages back to their source queues. Fix the cause first, or they will fail again." }
             }
         } @else {
             div.actions {
-                p { "This console only shows. The command that sends all of them back:" }
+                p { "The console is read-only. To redrive all messages to their source queues, run:" }
                 (copied(&view.aws(&["sqs", "start-message-move-task", "--source-arn", &view.queue_arn(name)])))
             }
         }
@@ -245,19 +245,19 @@ fn progress(view: &View<'_>, task: &MoveTask) -> Markup {
         @if status == "RUNNING" || status == "CANCELLING" {
             form.actions method="post" {
                 (token(view))
-                p { label for="moved" { (words::count(moved)) " of about " (words::count(whole)) " are sent back" @if let Some(rate) = rate { ", " (rate) "/s at most" } } }
+                p { label for="moved" { (words::count(moved)) " of about " (words::count(whole)) " messages redriven" @if let Some(rate) = rate { ", " (rate) "/s maximum" } } }
                 progress id="moved" max=(whole.max(1)) value=(moved) {}
                 @if view.may_change && status == "RUNNING" {
                     input type="hidden" name="task" value=(task.task_handle);
-                    button name="do" value="cancel" { "Stop" }
-                    span.soft { "What was sent back stays there." }
+                    button name="do" value="cancel" { "Cancel redrive" }
+                    span.soft { "Messages that were already moved stay in their source queues." }
                 }
             }
         } @else if let Some(since) = since {
             p.soft {
-                "Last sent back " (since) " ago: " (words::of(moved, "message", "messages"))
-                @if status == "FAILED" { ", then it failed: " span.refused { (task.failure_reason) } }
-                @if status == "CANCELLED" { ", then somebody stopped it" }
+                "Last redrive started " (since) " ago: " (words::of(moved, "message", "messages"))
+                @if status == "FAILED" { " moved before it failed: " span.refused { (task.failure_reason) } }
+                @if status == "CANCELLED" { " moved before it was cancelled" }
                 "."
             }
         }
@@ -275,14 +275,14 @@ fn grouped(view: &View<'_>, name: &str, peeked: &Peek, count: Option<u64>) -> Ma
                 h2 id=(format!("group-{n}")) {
                     @match &group.reason {
                         Reason::Said(said) => { bdi { (said) } }
-                        Reason::Form(form) => { "No reason given: " bdi { (form) } }
+                        Reason::Form(form) => { "No error details: " bdi { (form) } }
                     }
-                    " " small { (words::count(group.messages.len() as u64)) @if !group.source.is_empty() { " of " (group.source) } }
+                    " " small { (words::count(group.messages.len() as u64)) @if !group.source.is_empty() { " from " (group.source) } }
                 }
                 (letters(view, name, &group.messages[..group.messages.len().min(OF_GROUP)]))
                 @if group.messages.len() > OF_GROUP {
                     details id=(format!("more-{n}")) {
-                        summary { (words::of((group.messages.len() - OF_GROUP) as u64, "more like these", "more like these")) }
+                        summary { (words::of((group.messages.len() - OF_GROUP) as u64, "more in this group", "more in this group")) }
                         (letters(view, name, &group.messages[OF_GROUP..]))
                     }
                 }
@@ -291,14 +291,14 @@ fn grouped(view: &View<'_>, name: &str, peeked: &Peek, count: Option<u64>) -> Ma
     };
     html! {
         @if has_more {
-            p.soft { "Grouped are the oldest " (words::count(looked)) @if let Some(count) = count { " of " (words::count(count)) } ". "
-                a href=(view.link(&["dead-letters", name], &[("after", after)])) { "Look at later ones" } }
+            p.soft { "Showing " (words::count(looked)) @if let Some(count) = count { " of " (words::count(count)) } " messages, grouped by error. "
+                a href=(view.link(&["dead-letters", name], &[("after", after)])) { "Next page →" } }
         }
         @if view.may_change {
             form method="post" {
                 (token(view))
                 (inner)
-                div.actions { button name="do" value="some" { "Send the chosen ones back" } span.soft { "Open one to edit it first." } }
+                div.actions { button name="do" value="some" { "Redrive selected" } span.soft { "To edit a message before redriving it, open the message." } }
             }
         } @else { (inner) }
     }
@@ -308,7 +308,7 @@ fn letters(view: &View<'_>, queue: &str, messages: &[&Message]) -> Markup {
     html! {
         div.table { table.messages {
             thead { tr {
-                @if view.may_change { th { span.unseen { "Choose" } } }
+                @if view.may_change { th { span.unseen { "Select" } } }
                 th { "Body" } th.number { "Sent" } th.number { "Received" }
             } }
             tbody { @for message in messages {
@@ -316,7 +316,7 @@ fn letters(view: &View<'_>, queue: &str, messages: &[&Message]) -> Markup {
                 @let id = message.message_id.as_deref().unwrap_or_default();
                 @let sent = message.sent_at_ms;
                 tr data-row id=(format!("m-{id}")) {
-                    @if view.may_change { td.choose { input type="checkbox" name="id" value=(id) aria-label=(format!("Choose {}", words::beginning(body, 40))); } }
+                    @if view.may_change { td.choose { input type="checkbox" name="id" value=(id) aria-label=(format!("Select {}", words::beginning(body, 40))); } }
                     td.name { a.body href=(view.link(&["queues", queue, "messages", &place(message)], &[])) {
                         @if body.is_empty() { span.soft { "(empty)" } } @else { bdi dir="auto" { (words::beginning(body, BODY_CHARS_MAX)) } }
                     } }

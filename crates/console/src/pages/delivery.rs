@@ -22,15 +22,15 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
             (empty("There are no delivery streams in this account and region.", &[view.command_of(&["firehose", "--help"])]))
         } @else {
             div.table { table {
-                thead { tr { th { "Delivery stream" } th { "To" } th.number { "Waiting" } th.number { "Oldest" } th { "State" } } }
+                thead { tr { th { "Delivery stream" } th { "Destination" } th.number { "Pending records" } th.number { "Oldest record" } th { "State" } } }
                 tbody { @for stream in &streams.streams {
                     @let name = &stream.name;
                     tr data-row {
                         td.name { a href=(view.link(&["delivery", name], &[])) { (name) } }
-                        td data-label="To" { bdi { (stream.destination) } }
-                        td.number data-label="Waiting" { (figure(stream.waiting)) }
-                        td.number data-label="Oldest" { (age(stream.oldest_age_ms)) }
-                        td data-label="State" { @if stream.last_error.is_some() { span.refused { "refused" } } @else { "delivers" } }
+                        td data-label="Destination" { bdi { (stream.destination) } }
+                        td.number data-label="Pending records" { (figure(stream.waiting)) }
+                        td.number data-label="Oldest record" { (age(stream.oldest_age_ms)) }
+                        td data-label="State" { @if stream.last_error.is_some() { span.refused { "failing" } } @else { "active" } }
                     }
                 } }
             } }
@@ -60,25 +60,25 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         h1 { (name) " " small { "delivers to " bdi { (stream.destination) } } }
         @if let Some(error) = &stream.last_error {
             div.reason {
-                p.soft { "Refused " (words::age(view.now_ms.saturating_sub(error.at_ms))) " ago:" }
+                p.soft { "Delivery failed " (words::age(view.now_ms.saturating_sub(error.at_ms))) " ago:" }
                 p.what { bdi { (error.message) } }
-                p.soft { "Nothing is lost: what waits is tried again." }
+                p.soft { "Pending records are retained, and delivery is retried." }
             }
         }
         dl.tiles {
-            (tile("Waiting", &figure(stream.waiting), &html! { "records" }))
-            (tile("Oldest", &age(stream.oldest_age_ms), &html! { "leaves after " (after) ", or at " (at) }))
+            (tile("Pending records", &figure(stream.waiting), &html! { "not yet delivered" }))
+            (tile("Oldest record", &age(stream.oldest_age_ms), &html! { "buffer flushes after " (after) " or at " (at) }))
             @if let Some(upload) = &stream.upload {
-                (tile("On its way", &html! { (words::bytes(upload.bytes)) }, &html! { "for " (age(Some(upload.age_ms))) }))
+                (tile("Uploading", &html! { (words::bytes(upload.bytes)) }, &html! { "for " (age(Some(upload.age_ms))) }))
             }
         }
         dl.facts {
             @if let Some(source) = &stream.source { dt { "Source" } dd { bdi { (source) } } }
-            @if let Some(upload) = &stream.upload { dt { "Object on its way" } dd { bdi { (upload.object) } } }
-            dt { "What cannot be delivered goes to" } dd { bdi { (failed.bucket) "/" (failed.prefix) } }
+            @if let Some(upload) = &stream.upload { dt { "Current upload" } dd { bdi { (upload.object) } } }
+            dt { "Error output location" } dd { bdi { (failed.bucket) "/" (failed.prefix) } }
         }
         @if view.may_change {
-            form.actions method="post" { (token(view)) button name="do" value="flush" { "Deliver now" } span.soft { "what waits, without looking at the buffering hints" } }
+            form.actions method="post" { (token(view)) button name="do" value="flush" { "Flush now" } span.soft { "Delivers pending records immediately, ignoring the buffering hints." } }
         } @else { (copied(&view.command_of(&["firehose", "flush", name]))) }
     };
     Ok(Page {

@@ -30,7 +30,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
             (empty("There are no functions in this account and region.", &[view.command(&["functions", "run", "hello", "--", "python3", "hello.py"])]))
         } @else {
             div.table { table {
-                thead { tr { th { "Function" } th.number { "Processes" } th.number { "Waiting" } th.number { "Done" } th.number { "Failed" } th { "State" } } }
+                thead { tr { th { "Function" } th.number { "Processes" } th.number { "Backlog" } th.number { "Invocations" } th.number { "Errors" } th { "State" } } }
                 tbody { @for function in &functions.functions {
                     @let name = &function.name;
                     @let waiting = function.waiting();
@@ -38,9 +38,9 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
                     tr data-row {
                         td.name { a href=(view.link(&["functions", name], &[])) { (name) } }
                         td.number data-label="Processes" { (figure(function.processes())) }
-                        td.number data-label="Waiting" { (figure(waiting)) }
-                        td.number data-label="Done" { (figure(function.invocations)) }
-                        td.number data-label="Failed" { span class=[(errors > Some(0)).then_some("dead")] { (figure(errors)) } }
+                        td.number data-label="Backlog" { (figure(waiting)) }
+                        td.number data-label="Invocations" { (figure(function.invocations)) }
+                        td.number data-label="Errors" { span class=[(errors > Some(0)).then_some("dead")] { (figure(errors)) } }
                         td data-label="State" { (state(function)) }
                     }
                 } }
@@ -60,10 +60,10 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
 fn state(function: &Function) -> Markup {
     let sources = || function.sources.iter();
     html! {
-        @if sources().any(|source| source.error().is_some()) { span.refused { "a source does not go on" } }
+        @if sources().any(|source| source.error().is_some()) { span.refused { "event source error" } }
         @else if sources().any(|source| !source.is_enabled) { "paused" }
-        @else if function.processes() == Some(0) { span.soft { "nobody runs it" } }
-        @else { "runs" }
+        @else if function.processes() == Some(0) { span.soft { "not running" } }
+        @else { "running" }
     }
 }
 
@@ -79,28 +79,28 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let function = &function?.function;
     let average = function.average_ms;
     let body = html! {
-        h1 { (name) " " small { "function, " (function.timeout_secs) " s and " (function.memory_mb) " MB for an event" } }
+        h1 { (name) " " small { "function, timeout " (function.timeout_secs) " s, memory " (function.memory_mb) " MB" } }
         dl.tiles {
-            (tile("Processes", &figure(function.processes()), &html! { (figure(function.busy)) " at work" }))
-            (tile("Done", &figure(function.invocations), &html! { @if let Some(ms) = average { (words::count(ms)) " ms each" } }))
-            (tile("Failed", &figure(function.errors), &html! { "since this node's start" }))
+            (tile("Processes", &figure(function.processes()), &html! { (figure(function.busy)) " busy" }))
+            (tile("Invocations", &figure(function.invocations), &html! { @if let Some(ms) = average { (words::count(ms)) " ms average duration" } }))
+            (tile("Errors", &figure(function.errors), &html! { "since this node started" }))
         }
         @if function.processes() == Some(0) {
-            p { "Nobody runs it: " } (copied(&view.command(&["functions", "run", name, "--", "COMMAND"])))
+            p { "No process is running this function. To start one, run:" } (copied(&view.command(&["functions", "run", name, "--", "COMMAND"])))
         }
         section aria-labelledby="sources" {
-            h2 id="sources" { "What it is given" }
-            @if function.sources.is_empty() { p.soft { "No queue and no stream gives it anything: it runs when somebody calls it." } }
+            h2 id="sources" { "Event sources" }
+            @if function.sources.is_empty() { p.soft { "This function has no event source mappings. It runs only when invoked." } }
             @for source in &function.sources { (given(view, source)) }
         }
         section aria-labelledby="logs" {
             h2 id="logs" { "Latest logs" }
             @match &logs {
                 Ok(logs) => {
-                    @if logs.logs.is_empty() { p.soft { "It has said nothing yet." } }
+                    @if logs.logs.is_empty() { p.soft { "No logs yet." } }
                     @for log in logs.logs.iter().rev().take(LOGS) {
                         @let log = BASE64_STANDARD.decode(log).unwrap_or_default();
-                        pre dir="auto" tabindex="0" aria-label="Log of one event" { (String::from_utf8_lossy(&log)) }
+                        pre dir="auto" tabindex="0" aria-label="Invocation log" { (String::from_utf8_lossy(&log)) }
                     }
                 }
                 Err(refusal) => { (refused("Logs", refusal)) }
@@ -132,7 +132,7 @@ fn given(view: &View<'_>, source: &EventSource) -> Markup {
     html! {
         div.actions {
             p {
-                a href=(view.link(&[section, name], &[])) { b { (name) } } ": " (figure(source.waiting)) " wait"
+                a href=(view.link(&[section, name], &[])) { b { (name) } } ": " (figure(source.waiting)) " in backlog"
                 @if let Some(ms) = behind { ", " (words::age(ms)) " behind" }
                 @if !is_enabled { ", " b { "paused" } }
             }
@@ -141,9 +141,9 @@ fn given(view: &View<'_>, source: &EventSource) -> Markup {
                 form method="post" {
                     (token(view))
                     input type="hidden" name="source" value=(arn);
-                    @if is_enabled { button name="do" value="pause" { "Pause" } } @else { button.main name="do" value="resume" { "Go on" } }
+                    @if is_enabled { button name="do" value="pause" { "Pause" } } @else { button.main name="do" value="resume" { "Resume" } }
                 }
-                span.soft { @if is_enabled { "Its processes go on living, and get nothing more of it." } }
+                span.soft { @if is_enabled { "Pausing stops events from this source. The function's processes keep running." } }
             }
         }
     }

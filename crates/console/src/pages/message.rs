@@ -30,7 +30,7 @@ async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, Refusal
     let gone = || Refusal {
         status: 404,
         why: format!(
-            "This message does not wait in {queue} any more: a consumer has it in hand, or it was deleted or moved"
+            "This message is no longer available in {queue}: it is in flight, or was deleted or moved"
         ),
     };
     let (partition, _) = at.split_once(':').ok_or_else(gone)?;
@@ -69,14 +69,14 @@ pub(crate) async fn page(view: &View<'_>, queue: &str, at: &str) -> Result<Page,
         dl.facts {
             dt { "Sent" } dd { @if let Some(at) = message.sent_at_ms { (time(at)) ", " (words::age(view.now_ms.saturating_sub(at))) " ago" } }
             dt { "Received" } dd { (times(received)) @if let Some(at) = message.first_received_at_ms { ", first at " (time(at)) } }
-            @for (name, value) in [("Group", &message.group), ("Deduplication id", &message.deduplication_id), ("Sequence number", &message.sequence_number), ("Sender", &message.sender_id), ("Trace", &message.trace_header)] {
+            @for (name, value) in [("Message group ID", &message.group), ("Message deduplication ID", &message.deduplication_id), ("Sequence number", &message.sequence_number), ("Sender ID", &message.sender_id), ("Trace header", &message.trace_header)] {
                 @if let Some(value) = value { dt { (name) } dd { bdi { (value) } } }
             }
             dt { "Size" } dd { (words::bytes(body.len() as u64)) }
         }
         (attributes(&message))
         @if body.len() <= EDITED_MAX {
-            details id="again" { summary { "Send it again by the AWS CLI" } (copied(&command(view, source.unwrap_or(queue), &message))) }
+            details id="again" { summary { "Resend with the AWS CLI" } (copied(&command(view, source.unwrap_or(queue), &message))) }
         }
     };
     Ok(Page {
@@ -94,11 +94,11 @@ fn why(view: &View<'_>, message: &Message, source: &str) -> Markup {
         div.reason {
             @match reason::of(message) {
                 Reason::Said(said) => { p.what { bdi { (said) } } }
-                Reason::Form(_) => { p.what { "The message does not say what went wrong." } }
+                Reason::Form(_) => { p.what { "The message contains no error details." } }
             }
             p.soft {
                 "Consumers of " a href=(view.link(&["queues", source], &[])) { (source) }
-                " received it again and again, and never deleted it."
+                " reached the maximum receive count without deleting this message."
             }
         }
     }
@@ -109,15 +109,15 @@ fn send_back(view: &View<'_>, id: &str, body: &str) -> Markup {
         form.actions method="post" {
             (token(view))
             input type="hidden" name="id" value=(id);
-            button.main name="do" value="send" { "Send back" }
-            span.soft { "to the queue that it came from" }
+            button.main name="do" value="send" { "Redrive" }
+            span.soft { "Moves the message back to its source queue." }
             @if body.len() <= EDITED_MAX {
                 details id="edit" {
-                    summary { "Edit it first" }
+                    summary { "Edit before redriving" }
                     label for="body" { "Body" }
                     // A browser drops the first line break of what stands here.
                     textarea id="body" name="body" rows="12" spellcheck="false" dir="auto" { "\n" (body) }
-                    button name="do" value="edited" { "Send it back as it is here" }
+                    button name="do" value="edited" { "Redrive edited message" }
                 }
             }
         }
@@ -183,8 +183,8 @@ fn shown(view: &View<'_>, queue: &str, at: &str, body: &str) -> Markup {
     // A browser takes ten seconds to find the direction and the words of a megabyte.
     let is_long = shown.len() > LONG_MIN;
     html! {
-        nav.tabs aria-label="Forms of the body" {
-            @for (name, title) in [("json", "JSON"), ("raw", "As it is"), ("base64", "Base64")] {
+        nav.tabs aria-label="Body format" {
+            @for (name, title) in [("json", "JSON"), ("raw", "Raw"), ("base64", "Base64")] {
                 @if name != "json" || default == "json" {
                     a href=(link(name, "")) aria-current=[(form == name).then_some("true")] { (title) }
                 }

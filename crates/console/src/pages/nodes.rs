@@ -29,15 +29,15 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
         .collect();
     let versions = report.as_deref().map(Report::versions).unwrap_or_default();
     let body = html! {
-        h1 { "Nodes " small { "cluster " (status.cluster.as_deref().unwrap_or_default()) ", seen by " (status.node.as_deref().unwrap_or_default()) } }
+        h1 { "Nodes " small { "cluster " (status.cluster.as_deref().unwrap_or_default()) ", as reported by " (status.node.as_deref().unwrap_or_default()) } }
         @if !status.readiness.ready { p.refused { "This node is not ready: " (status.readiness.reason.as_deref().unwrap_or_default()) "." } }
-        @if versions.len() > 1 { p.stale { strong { "An upgrade is under way: " } "the nodes run versions " (versions.join(" and ")) ". Restart those with the older one, one after the other." } }
+        @if versions.len() > 1 { p.stale { strong { "An upgrade is in progress: " } "the nodes run versions " (versions.join(" and ")) ". Upgrade the remaining nodes one at a time." } }
         @if let Some(change) = &status.change {
-            p.stale { strong { "A change of members is under way: " } (change.kind) " " (change.address) " " (change.node.as_deref().unwrap_or_default())
-                ", for " (words::age(view.now_ms.saturating_sub(change.since_ms))) "." }
+            p.stale { strong { "A membership change is in progress: " } (change.kind) " " (change.address) " " (change.node.as_deref().unwrap_or_default())
+                ", running for " (words::age(view.now_ms.saturating_sub(change.since_ms))) "." }
             (copied(&view.command(&["cluster", "wait"])))
         }
-        @if let Err(refusal) = &report { (refused("What each node reports", refusal)) }
+        @if let Err(refusal) = &report { (refused("Node health", refusal)) }
         @for finding in doctor.iter().flat_map(|doctor| doctor.findings.iter()).filter(|finding| finding.area == "cluster" && matches!(finding.severity.as_str(), "problem" | "warning")) {
             p.refused[finding.severity == "problem"] { (said_with_code(&finding.text)) "." }
         }
@@ -60,7 +60,7 @@ fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
     let has_zones = status.members.iter().any(|member| !member.zone.is_empty());
     html! {
         div.table { table {
-            thead { tr { th { "Node" } th { "State" } th.number { "Leads" } th { "Version" } th.number { "Disk free" } th.number { "Clock" } @if has_zones { th { "Zone" } } } }
+            thead { tr { th { "Node" } th { "State" } th.number { "Leader of" } th { "Version" } th.number { "Disk free" } th.number { "Clock offset" } @if has_zones { th { "Zone" } } } }
             tbody { @for member in &status.members {
                 @let health = reports.get(member.node.as_str());
                 tr data-row {
@@ -69,10 +69,10 @@ fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
                         @if member.is_up() { "up" } @else { span.refused { (member.state) } }
                         @if member.draining { ", drained" } @if member.leaving { ", leaving" }
                     }
-                    td.number data-label="Leads" { (words::of(member.leads.into(), "partition", "partitions")) }
+                    td.number data-label="Leader of" { (words::of(member.leads.into(), "partition", "partitions")) }
                     td data-label="Version" { @if let Some(health) = health { (health.version) } }
                     td.number data-label="Disk free" { @if let Some(health) = health { (disk(health.disk_free_bytes, health.disk_total_bytes)) } }
-                    td.number data-label="Clock" { @if let Some(ms) = health.map(|health| health.clock_ahead_ms) { @if ms.abs() < 50 { "right" } @else { (ms) " ms" } } }
+                    td.number data-label="Clock offset" { @if let Some(ms) = health.map(|health| health.clock_ahead_ms) { @if ms.abs() < 50 { "in sync" } @else { (ms) " ms" } } }
                     @if has_zones { td data-label="Zone" { (member.zone) } }
                 }
             } }
@@ -99,18 +99,18 @@ fn partitions(status: &Status) -> Markup {
     let odd = all.iter().filter(is_odd).count();
     html! {
         section aria-labelledby="partitions" {
-            h2 id="partitions" { "Partitions " small { (all.len()) @if odd == 0 { ", each led as it should be" } @else { ", " (odd) " not led as they should be" } } }
+            h2 id="partitions" { "Partitions " small { (all.len()) @if odd == 0 { ", all on their preferred leader" } @else { ", " (odd) " without a leader or not on their preferred leader" } } }
             details id="all-partitions" open[odd > 0] {
                 summary { "Leaders and lag" }
                 div.table { table {
-                    thead { tr { th.number { "Partition" } th { "Leader" } th.number { "Term" } th.number { "Entries" } th { "Furthest behind" } } }
+                    thead { tr { th.number { "Partition" } th { "Leader" } th.number { "Raft term" } th.number { "Last log index" } th { "Largest replica lag" } } }
                     tbody { @for partition in all {
                         tr {
                             td.number data-label="Partition" { (partition.partition) }
                             td data-label="Leader" { @match partition.leader.as_deref() { Some(leader) => (leader), None => span.refused { "none" } } }
-                            td.number data-label="Term" { @if let Some(term) = partition.term { (term) } }
-                            td.number data-label="Entries" { @if let Some(last) = partition.last_log_index { (words::count(last)) } }
-                            td data-label="Furthest behind" { @if let Some((node, lag)) = lag(partition) { (node) " by " (words::of(lag, "entry", "entries")) } @else { span.soft { "nobody" } } }
+                            td.number data-label="Raft term" { @if let Some(term) = partition.term { (term) } }
+                            td.number data-label="Last log index" { @if let Some(last) = partition.last_log_index { (words::count(last)) } }
+                            td data-label="Largest replica lag" { @if let Some((node, lag)) = lag(partition) { (node) ": " (words::of(lag, "entry", "entries")) } @else { span.soft { "none" } } }
                         }
                     } }
                 } }

@@ -28,7 +28,7 @@ pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> (Page, B
     let mut silent: Vec<Markup> = Vec::new();
     match &doctor {
         Ok(findings) => found.extend(troubles::of_cluster(view, findings)),
-        Err(refusal) => silent.push(refused("The state of the cluster", refusal)),
+        Err(refusal) => silent.push(refused("Cluster health", refusal)),
     }
     if let Ok(status) = &status {
         let told = doctor.as_deref().map_or(&[][..], |doctor| &doctor.findings);
@@ -73,14 +73,14 @@ pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> (Page, B
         dl.tiles { (figures(view, inventory.ok().as_deref(), status.as_ref().ok())) }
         @if !notes.is_empty() {
             section.notes aria-labelledby="notes" {
-                h2 id="notes" { "Good to know" }
+                h2 id="notes" { "Notes" }
                 ul { @for note in &notes { li { (note.what) @if !note.why.is_empty() { ". " (said_with_code(&note.why)) } } } }
             }
         }
     };
     let page = Page {
         title: match (bar.problems, bar.warnings) {
-            (0, 0) => "All is well".to_owned(),
+            (0, 0) => "No problems found".to_owned(),
             (0, warnings) => words::of(warnings as u64, "warning", "warnings"),
             (problems, _) => words::of(problems as u64, "problem", "problems"),
         },
@@ -99,8 +99,8 @@ fn headline(bar: Bar, is_all_known: bool) -> String {
     let problems = words::of(bar.problems as u64, "problem", "problems");
     let warnings = words::of(bar.warnings as u64, "warning", "warnings");
     match (bar.problems, bar.warnings) {
-        (0, 0) if is_all_known => "All is well".to_owned(),
-        (0, 0) => "Nothing wrong is known".to_owned(),
+        (0, 0) if is_all_known => "No problems found".to_owned(),
+        (0, 0) => "No problems found, but some checks could not run".to_owned(),
         (0, _) => warnings,
         (_, 0) => problems,
         _ => format!("{problems}, {warnings}"),
@@ -151,18 +151,18 @@ fn figures(view: &View<'_>, inventory: Option<&Inventory>, status: Option<&Statu
     });
     html! {
         @if inventory.is_some() {
-            (tile("Messages that wait", &figure(waiting), &html! { "in " (words::of(lines.len() as u64, "queue", "queues")) }))
-            (tile("Oldest message", &age(oldest.and_then(|line| line.oldest_age_ms)), &html! {
+            (tile("Messages available", &figure(waiting), &html! { "in " (words::of(lines.len() as u64, "queue", "queues")) }))
+            (tile("Age of oldest message", &age(oldest.and_then(|line| line.oldest_age_ms)), &html! {
                 @if let Some(line) = oldest.filter(|line| line.oldest_age_ms.is_some()) {
                     a href=(view.link(&["queues", &line.name], &[])) { (line.name) }
-                } @else { "nothing waits" }
+                } @else { "no messages available" }
             }))
-            (tile("Come in", &html! { @if has_rates { (words::rate(taken)) } @else { span.soft { "…" } } }, &html! {
-                @if has_rates { "and " (words::rate(taken - growth)) " go" } @else { "known in a few seconds" }
+            (tile("Incoming rate", &html! { @if has_rates { (words::rate(taken)) } @else { span.soft { "…" } } }, &html! {
+                @if has_rates { "outgoing rate " (words::rate(taken - growth)) } @else { "measuring…" }
             }))
         }
         @if let Some(up) = up {
-            (tile("Nodes", &html! { (up) " of " (members) }, &html! { a href=(view.link(&["nodes"], &[])) { "are up" } }))
+            (tile("Nodes", &html! { (up) " of " (members) }, &html! { a href=(view.link(&["nodes"], &[])) { "online" } }))
         }
     }
 }

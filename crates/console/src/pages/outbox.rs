@@ -28,13 +28,13 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     }
     let count = entries.len();
     let body = html! {
-        h1 { "Outbox " small { "what topics had to send, for a day" } }
+        h1 { "Outbox " small { "outgoing SNS messages, retained for one day" } }
         @if entries.is_empty() {
-            (empty("Nothing is in the outbox: mails, text messages and pushes come here if nothing is configured to send them.", &[]))
+            (empty("The outbox is empty. Email, SMS and push messages with no configured transport are stored here.", &[]))
         } @else {
-            @if count > SHOWN_MAX { p.soft { "The newest " (SHOWN_MAX) " of " (words::count(count as u64)) @if after.is_some() { " or more" } "." } }
+            @if count > SHOWN_MAX { p.soft { "Showing the newest " (SHOWN_MAX) " of " (words::count(count as u64)) @if after.is_some() { " or more" } "." } }
             div.table { table {
-                thead { tr { th { "To" } th { "Message" } th { "Sent" } th.number { "Came" } } }
+                thead { tr { th { "To" } th { "Message" } th { "Sent" } th.number { "Created" } } }
                 tbody { @for entry in entries.iter().rev().take(SHOWN_MAX) {
                     @let subject = entry.subject.as_deref().unwrap_or_default();
                     @let subject = if subject.is_empty() { &entry.preview } else { subject };
@@ -43,7 +43,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
                         td data-label="To" { span.badge { (entry.protocol) } " " bdi { (words::beginning(&entry.to, 60)) } }
                         td.name { a href=(view.link(&["outbox", &entry.id], &[])) { bdi dir="auto" { (words::beginning(subject, 120)) } } }
                         td data-label="Sent" { @if entry.unsent_reason.is_none() { "yes" } @else { span.refused title=(entry.unsent_reason.as_deref().unwrap_or_default()) { "no" } } }
-                        td.number data-label="Came" { (words::age(view.now_ms.saturating_sub(at))) " ago" }
+                        td.number data-label="Created" { (words::age(view.now_ms.saturating_sub(at))) " ago" }
                     }
                 } }
             } }
@@ -69,7 +69,7 @@ pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, Refusal> {
         dl.facts {
             dt { "To" } dd { bdi { (entry.to) } }
             dt { "From" } dd { bdi { (entry.from.as_deref().unwrap_or_default()) } }
-            dt { "Came" } dd { (time(entry.at_ms)) }
+            dt { "Created" } dd { (time(entry.at_ms)) }
             dt { "Sent" } dd { @if entry.unsent_reason.is_none() { "yes" } @else { span.refused { "no: " (entry.unsent_reason.as_deref().unwrap_or_default()) } } }
         }
         // It confirms at once who follows it: that is a change, for whoever has the link.

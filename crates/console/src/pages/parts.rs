@@ -11,7 +11,7 @@ pub(crate) fn figure(value: Option<u64>) -> Markup {
     html! {
         @match value {
             Some(value) => { (words::count(value)) }
-            None => { abbr title="The leader of a partition does not answer: the page of the nodes shows which" { "?" } }
+            None => { abbr title="Unknown because a partition leader is not responding. See the Nodes page." { "?" } }
         }
     }
 }
@@ -28,7 +28,7 @@ pub(crate) fn tile(name: &str, value: &Markup, more: &Markup) -> Markup {
 
 /// Says instead of a part of the page why it is not there.
 pub(crate) fn refused(what: &str, refusal: &Refusal) -> Markup {
-    html! { p.refused { strong { (what) " cannot be shown now. " } (refusal.why) } }
+    html! { p.refused { strong { (what) " could not be loaded: " } (refusal.why) } }
 }
 
 /// The links to the pages of a long list. `page` begins at 1.
@@ -46,8 +46,8 @@ pub(crate) fn pager(
     };
     html! {
         @if pages > 1 {
-            nav.pager aria-label="Pages of this list" {
-                @if page > 1 { a rel="prev" href=(link(page - 1)) { "← Before" } }
+            nav.pager aria-label="Pagination" {
+                @if page > 1 { a rel="prev" href=(link(page - 1)) { "← Previous" } }
                 span { "Page " (words::count(page as u64)) " of " (words::count(pages as u64)) }
                 @if page < pages { a rel="next" href=(link(page + 1)) { "Next →" } }
             }

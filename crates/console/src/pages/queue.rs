@@ -36,13 +36,13 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let body = html! {
         div.head {
             h1 { (name) " " small { @if queue.queue.fifo { "FIFO queue" } @else { "queue" } } }
-            @if !sources.is_empty() { a.button href=(view.link(&["dead-letters", name], &[])) { "Why, and send back" } }
+            @if !sources.is_empty() { a.button href=(view.link(&["dead-letters", name], &[])) { "Inspect and redrive" } }
         }
         dl.tiles {
-            (tile("Waiting", &figure(figures.waiting), &html! { "can be received" }))
-            (tile("Oldest", &age(figures.oldest_age_ms), &html! { "has waited so long" }))
-            (tile("In hand", &figure(figures.in_flight), &html! { "of consumers, not deleted yet" }))
-            (tile("Delayed", &figure(figures.delayed), &html! { "for later" }))
+            (tile("Messages available", &figure(figures.waiting), &html! { "ready to be received" }))
+            (tile("Oldest message", &age(figures.oldest_age_ms), &html! { "time in the queue" }))
+            (tile("In flight", &figure(figures.in_flight), &html! { "received, not yet deleted" }))
+            (tile("Delayed", &figure(figures.delayed), &html! { "not yet available" }))
             @if let Some(dead) = &queue.queue.dead_letters {
                 (tile("Dead letters", &figure(dead.messages), &html! {
                     @if dead.exists { "in " a href=(view.link(&["dead-letters", &dead.queue], &[])) { (dead.queue) } }
@@ -52,12 +52,12 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         }
         (curves)
         @if !sources.is_empty() {
-            p { "Dead letters come here from " @for (n, source) in sources.iter().enumerate() {
+            p { "This is the dead-letter queue for " @for (n, source) in sources.iter().enumerate() {
                 @if n > 0 { ", " } a href=(view.link(&["queues", source], &[])) { (source) }
             } "." }
         }
         section aria-labelledby="messages" {
-            h2 id="messages" { "Messages " small { "the oldest first; looking takes none, and counts as no receive" } }
+            h2 id="messages" { "Messages " small { "oldest first; viewing does not consume messages or change their receive count" } }
             @match &peeked {
                 Ok(peeked) => { (messages(view, name, peeked)) }
                 Err(refusal) => { (refused("Messages", refusal)) }
@@ -83,14 +83,14 @@ fn messages(view: &View<'_>, queue: &str, peeked: &Peek) -> Markup {
     let after = &peeked.after;
     let has_messages = !peeked.messages.is_empty();
     html! {
-        @if silent > 0 { p.refused { "Some are missing: the leaders of " (words::of(silent as u64, "partition", "partitions")) " do not answer." } }
+        @if silent > 0 { p.refused { "This list is incomplete: no leader responded for " (words::of(silent as u64, "partition", "partitions")) "." } }
         @if has_messages {
             (table(view, queue, peeked.messages.iter(), peeked.at_ms))
             @if peeked.more {
-                nav.pager aria-label="Pages of this list" { a rel="next" href=(view.link(&["queues", queue], &[("after", after)])) { "Later messages →" } }
+                nav.pager aria-label="Pagination" { a rel="next" href=(view.link(&["queues", queue], &[("after", after)])) { "Next page →" } }
             }
         } @else {
-            (empty("No message waits here. Those that consumers have in hand are not shown.", &[]))
+            (empty("No messages available. In-flight messages are not shown.", &[]))
         }
     }
 }
@@ -147,19 +147,19 @@ pub(crate) fn place(message: &Message) -> String {
 fn changes(view: &View<'_>, name: &str, is_fifo: bool) -> Markup {
     html! {
         details id="changes" {
-            summary { "Send a message, purge, delete" }
+            summary { "Actions: send message, purge, delete" }
             form.actions method="post" {
                 (token(view))
                 p { label for="body" { "Message" } textarea id="body" name="body" rows="4" spellcheck="false" dir="auto" required {} }
-                @if is_fifo { label { span { "Group" } input name="group" required; } }
-                button name="do" value="send" { "Send" }
+                @if is_fifo { label { span { "Message group ID" } input name="group" required; } }
+                button name="do" value="send" { "Send message" }
             }
             form.actions method="post" {
                 (token(view))
-                p { "Purging deletes all messages of the queue, deleting the queue itself as well. Neither can be undone." }
-                label { span { "Write " b { (name) } " to show that you mean it" } input name="name" autocomplete="off" spellcheck="false" required; }
+                p { "Purge deletes all messages and keeps the queue. Delete queue removes both the queue and its messages. Neither can be undone." }
+                label { span { "Type " b { (name) } " to confirm" } input name="name" autocomplete="off" spellcheck="false" required; }
                 button.harm name="do" value="purge" { "Purge" }
-                button.harm name="do" value="delete" { "Delete the queue" }
+                button.harm name="do" value="delete" { "Delete queue" }
             }
         }
     }
@@ -173,7 +173,7 @@ pub(crate) async fn change(view: &View<'_>, name: &str, form: &Members) -> Resul
         return Err(Refusal {
             status: 400,
             why: format!(
-                "Nothing was done: to {wanted} this queue its name must be written, {name}"
+                "Nothing was changed. To {wanted} this queue, type its name ({name}) to confirm"
             ),
         });
     }
@@ -206,19 +206,19 @@ fn settings(queue: &QueueDetails) -> Markup {
     html! {
         details id="settings" {
             summary { "Partitions and tags" }
-            p { "Made on " (crate::layout::time(queue.created_at_ms)) "." }
+            p { "Created " (crate::layout::time(queue.created_at_ms)) "." }
             @if !tags.is_empty() {
                 ul { @for (name, value) in tags { li { bdi { (name) } " = " bdi { (value) } } } }
             }
             div.table { table {
-                thead { tr { th.number { "Partition" } th { "Leader" } th.number { "Waiting" } th.number { "In hand" } th.number { "Oldest" } } }
+                thead { tr { th.number { "Partition" } th { "Leader" } th.number { "Messages available" } th.number { "In flight" } th.number { "Oldest message" } } }
                 tbody { @for part in &queue.partitions {
                     tr {
                         td.number data-label="Partition" { (part.partition) }
                         td data-label="Leader" { (part.leader.as_deref().unwrap_or("none")) }
-                        td.number data-label="Waiting" { (figure(part.counts.waiting)) }
-                        td.number data-label="In hand" { (figure(part.counts.in_flight)) }
-                        td.number data-label="Oldest" { (age(part.counts.oldest_age_ms)) }
+                        td.number data-label="Messages available" { (figure(part.counts.waiting)) }
+                        td.number data-label="In flight" { (figure(part.counts.in_flight)) }
+                        td.number data-label="Oldest message" { (age(part.counts.oldest_age_ms)) }
                     }
                 } }
             } }

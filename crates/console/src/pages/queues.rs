@@ -38,18 +38,18 @@ pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> Result<P
             form.filter action=(view.link(&["queues"], &[])) {
                 (scope_members(view))
                 @if sort != "age" { input type="hidden" name="sort" value=(sort); }
-                input type="search" name="q" value=(wanted) placeholder="Part of a name" aria-label="Part of a queue's name" autocomplete="off" spellcheck="false";
-                button { "Find" }
+                input type="search" name="q" value=(wanted) placeholder="Filter by name" aria-label="Filter queues by name" autocomplete="off" spellcheck="false";
+                button { "Filter" }
             }
         }
         @let age_ms = view.now_ms.saturating_sub(inventory.at_ms);
-        @if age_ms > 5_000 { p.soft { "Counted " (words::age(age_ms)) " ago: so many queues are counted less often." } }
-        @if inventory.has_more { p.soft { "There are more queues; these are the first " (words::count(inventory.lines.len() as u64)) " by name." } }
+        @if age_ms > 5_000 { p.soft { "Updated " (words::age(age_ms)) " ago. Counts refresh less often when there are many queues." } }
+        @if inventory.has_more { p.soft { "Showing only the first " (words::count(inventory.lines.len() as u64)) " queues, in name order." } }
         @if count == 0 {
             @if wanted.is_empty() {
                 (empty("There are no queues in this account and region.", &[view.aws(&["sqs", "create-queue", "--queue-name", "orders"])]))
             } @else {
-                (empty("No queue has this in its name.", &[]))
+                (empty("No queues match the filter.", &[]))
             }
         } @else {
             (table(view, &inventory, shown.copied(), sort, wanted))
@@ -103,10 +103,10 @@ fn table<'l>(
                 thead {
                     tr {
                         th aria-sort=[(sort == "name").then_some("ascending")] { a href=(view.link(&["queues"], &[("q", wanted), ("sort", "name")])) { "Queue" } }
-                        (by("Oldest", "age"))
-                        (by("Waiting", "waiting"))
-                        (by("Growth", "growth"))
-                        (by("In hand", "flight"))
+                        (by("Oldest message", "age"))
+                        (by("Messages available", "waiting"))
+                        (by("Growth rate", "growth"))
+                        (by("In flight", "flight"))
                         (by("Dead letters", "dead"))
                     }
                 }
@@ -115,12 +115,12 @@ fn table<'l>(
                         tr data-row {
                             td.name {
                                 a href=(view.link(&["queues", &line.name], &[])) { (line.name) }
-                                @if !line.sources.is_empty() { " " span.badge { "dead letters" } }
+                                @if !line.sources.is_empty() { " " span.badge { "dead-letter queue" } }
                             }
-                            td.number data-label="Oldest" { (age(line.oldest_age_ms)) }
-                            td.number data-label="Waiting" { (figure(line.waiting)) }
-                            td.number data-label="Growth" { (growth(line, inventory)) }
-                            td.number data-label="In hand" { (figure(line.in_flight)) }
+                            td.number data-label="Oldest message" { (age(line.oldest_age_ms)) }
+                            td.number data-label="Messages available" { (figure(line.waiting)) }
+                            td.number data-label="Growth rate" { (growth(line, inventory)) }
+                            td.number data-label="In flight" { (figure(line.in_flight)) }
                             td.number data-label="Dead letters" { (dead_letters(view, line)) }
                         }
                     }
@@ -140,7 +140,7 @@ pub(crate) fn growth(line: &Line, inventory: &Inventory) -> Markup {
                 }
             }
             Some(_) => span.soft { "0" },
-            None if inventory.basis_ms.is_none() => span.soft title="Known in a few seconds" { "…" },
+            None if inventory.basis_ms.is_none() => span.soft title="Measuring; available in a few seconds" { "…" },
             None => span.soft { "new" },
         }
     }
@@ -150,7 +150,7 @@ fn dead_letters(view: &View<'_>, line: &Line) -> Markup {
     html! {
         @match &line.dead_letters {
             None => span.soft { "–" },
-            Some(dead) if !dead.exists => span.refused title=(dead.queue) { "no queue" },
+            Some(dead) if !dead.exists => span.refused title=(dead.queue) { "queue missing" },
             Some(dead) => {
                 @let is_some = dead.messages != Some(0);
                 a href=(view.link(&["dead-letters", &dead.queue], &[])) class=[is_some.then_some("dead")] title=(dead.queue) { (figure(dead.messages)) }

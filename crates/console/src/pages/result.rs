@@ -53,12 +53,12 @@ struct Moving {
 pub(crate) async fn page(view: &View<'_>, stream: &str) -> Result<Page, Refusal> {
     let section = section(view, stream).await;
     Ok(Page {
-        title: format!("{stream}, as it moves"),
+        title: format!("Live view of {stream}"),
         section: "streams",
         commands: vec![view.command_of(&["streams", "peek", stream])],
         is_live: true,
         body: html! {
-            h1 { (stream) " " small { "as it moves" } }
+            h1 { (stream) " " small { "live view" } }
             (section)
         },
     })
@@ -72,14 +72,14 @@ pub(crate) async fn section(view: &View<'_>, stream: &str) -> Markup {
         span_ms,
     } = match rows(view, stream).await {
         Ok(found) => found,
-        Err(refusal) => return refused(&format!("What is in {stream}"), &refusal),
+        Err(refusal) => return refused(&format!("Records of {stream}"), &refusal),
     };
     let result = Moving::of(rows, view.query.get("draw"));
     html! {
         section aria-label=(format!("Rows of {stream}")) {
-            h2 { a href=(view.link(&["streams", stream, "result"], &[])) { (stream) } " " small { "the last " (words::age(span_ms)) } }
-            @if result.latest.is_empty() { (empty("No row has come since.", &[])) }
-            @if others > 0 { p.soft { (words::of(others, "record is", "records are")) " no JSON object, and not shown here." } }
+            h2 { a href=(view.link(&["streams", stream, "result"], &[])) { (stream) } " " small { "last " (words::age(span_ms)) } }
+            @if result.latest.is_empty() { (empty("No rows in this time range.", &[])) }
+            @if others > 0 { p.soft { (words::of(others, "record is", "records are")) " hidden because this view shows only JSON objects." } }
             (drawing(view, stream, &result))
             (table(&result))
         }
@@ -280,12 +280,12 @@ fn drawing(view: &View<'_>, stream: &str, result: &Moving) -> Markup {
         @if begin < end {
             figure.chart {
                 figcaption {
-                    b { bdi { (name) } } ", up to " (shown(&json!(most)))
+                    b { bdi { (name) } } ", maximum " (shown(&json!(most)))
                     @for other in result.figures.iter().filter(|other| *other != name) {
                         " · " a href=(view.link(&["streams", stream, "result"], &[("draw", other)])) { bdi { (other) } }
                     }
                 }
-                svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(format!("{name} over time, up to {most}")) {
+                svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(format!("{name} over time, maximum {most}")) {
                     @for (_, line) in &result.lines { polyline points=(line.iter().map(place).collect::<Vec<_>>().join(" ")) {} }
                 }
                 @if result.lines.len() > 1 { ul { @for (key, _) in &result.lines { li { bdi { (words::beginning(key, 60)) } } } } }

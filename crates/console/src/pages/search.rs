@@ -65,8 +65,8 @@ pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> Result<P
         .iter()
         .all(|(.., found)| found.as_ref().is_ok_and(Vec::is_empty));
     let body = html! {
-        h1 { "What has “" bdi { (wanted) } "” in its name" }
-        @if is_none { (empty("Nothing in this account and region.", &[])) }
+        h1 { "Search results for “" bdi { (wanted) } "”" }
+        @if is_none { (empty("No matching resources in this account and region.", &[])) }
         @for (title, section, found) in &kinds { (kind(view, title, section, found)) }
     };
     Ok(Page {

@@ -33,16 +33,16 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
             (empty("There are no streams in this account and region.", &[view.aws(&["kinesis", "create-stream", "--stream-name", "clicks"])]))
         } @else {
             div.table { table {
-                thead { tr { th { "Stream" } th { "State" } th.number { "Open shards" } th.number { "Kept for" } th.number { "Consumers" } th.number { "Queues on it" } } }
+                thead { tr { th { "Stream" } th { "State" } th.number { "Open shards" } th.number { "Retention" } th.number { "Consumers" } th.number { "Stream queues" } } }
                 tbody { @for stream in &streams.streams {
                     @let name = &stream.name;
                     tr data-row {
                         td.name { a href=(view.link(&["streams", name], &[])) { (name) } }
                         td data-label="State" { (stream.status.to_lowercase()) }
                         td.number data-label="Open shards" { (figure(Some(stream.open_shards))) }
-                        td.number data-label="Kept for" { (stream.retention_hours) " h" }
+                        td.number data-label="Retention" { (stream.retention_hours) " h" }
                         td.number data-label="Consumers" { (figure(Some(stream.consumer_count))) }
-                        td.number data-label="Queues on it" { (figure(Some(stream.queue_count))) }
+                        td.number data-label="Stream queues" { (figure(Some(stream.queue_count))) }
                     }
                 } }
             } }
@@ -86,35 +86,35 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     };
     let is_looking = records.is_some();
     let body = html! {
-        h1 { (name) " " small { "stream, " (stream.stream.status.to_lowercase()) ", kept for " (stream.stream.retention_hours) " h" } }
+        h1 { (name) " " small { "stream, " (stream.stream.status.to_lowercase()) ", retention " (stream.stream.retention_hours) " h" } }
         section aria-labelledby="readers" {
-            h2 id="readers" { "Who reads it, and how far behind" }
+            h2 id="readers" { "Consumers and lag" }
             (consumers(view, name, &stream, readers, functions.as_ref().ok()))
         }
         section aria-labelledby="shards" {
             h2 id="shards" { "Shards" }
             div.table { table {
-                thead { tr { th { "Shard" } th.number { "Records" } th.number { "Size" } th.number { "Newest" } th.number { "Partition" } } }
+                thead { tr { th { "Shard" } th.number { "Records" } th.number { "Size" } th.number { "Newest record" } th.number { "Partition" } } }
                 tbody { @for one in &stream.shards {
                     @let shard = &one.shard;
                     tr data-row {
                         td.name { a href=(view.link(&["streams", name], &[("shard", shard), ("from", "start")])) { (shard) } @if !one.open { " " span.badge { "closed" } } }
                         td.number data-label="Records" { (figure(one.records)) }
                         td.number data-label="Size" { @if let Some(bytes) = one.estimated_bytes { "about " (words::bytes(bytes)) } }
-                        td.number data-label="Newest" { @if let Some(ms) = one.newest_age_ms { (words::age(ms)) " ago" } @else { (age(None)) } }
+                        td.number data-label="Newest record" { @if let Some(ms) = one.newest_age_ms { (words::age(ms)) " ago" } @else { (age(None)) } }
                         td.number data-label="Partition" { (one.partition) }
                     }
                 } }
             } }
         }
         section aria-labelledby="records" {
-            h2 id="records" { "Records " small { "looking changes nothing for consumers" } }
-            p { a href=(view.link(&["streams", name, "result"], &[])) { "As a table and a curve that move" } }
+            h2 id="records" { "Records " small { "viewing records does not affect consumers" } }
+            p { a href=(view.link(&["streams", name, "result"], &[])) { "Live view (table and chart)" } }
             form.actions action=(view.link(&["streams", name], &[])) {
                 (scope_members(view))
                 label { span { "Shard" } select name="shard" { @for one in &shards { option selected[*one == shard] { (one) } } } }
-                label { span { "From: start, 15m ago, or a sequence number" } input name="from" value=(view.query.get("from").unwrap_or("15m")) size="34" spellcheck="false"; }
-                button { "Show" }
+                label { span { "Starting position: start, 15m ago, or a sequence number" } input name="from" value=(view.query.get("from").unwrap_or("15m")) size="34" spellcheck="false"; }
+                button { "Get records" }
             }
             @match &records {
                 None => {}
@@ -158,36 +158,36 @@ fn consumers(
     let registered: Vec<&Consumer> = stream.consumers.iter().collect();
     let queues: Vec<&StreamQueue> = stream.queues.iter().collect();
     html! {
-        @if let Err(refusal) = &readers { (refused("Applications of Amazon's client library", refusal)) }
+        @if let Err(refusal) = &readers { (refused("Kinesis Client Library (KCL) applications", refusal)) }
         @if readers_of.is_empty() && sources.is_empty() && registered.is_empty() && queues.is_empty() {
-            p.soft { "No application, function or queue is known to read it. Who reads by GetRecords alone leaves no trace." }
+            p.soft { "This stream has no known consumers. Clients that only call GetRecords are not tracked." }
         } @else {
             div.table { table {
-                thead { tr { th { "Reader" } th { "Kind" } th.number { "Behind" } th { "State" } } }
+                thead { tr { th { "Consumer" } th { "Type" } th.number { "Lag" } th { "State" } } }
                 tbody {
                     @for reader in readers_of {
                         tr {
                             td.name { bdi { (reader.application) } }
-                            td data-label="Kind" { "application, " (words::of(reader.workers as u64, "worker", "workers")) }
-                            td.number data-label="Behind" { (behind(reader.behind_ms)) }
-                            td data-label="State" { @if reader.unowned > 0 { span.refused { (words::of(reader.unowned as u64, "shard", "shards")) " of nobody" } } @else { "reads" } }
+                            td data-label="Type" { "KCL application, " (words::of(reader.workers as u64, "worker", "workers")) }
+                            td.number data-label="Lag" { (behind(reader.behind_ms)) }
+                            td data-label="State" { @if reader.unowned > 0 { span.refused { (words::of(reader.unowned as u64, "shard", "shards")) " unassigned" } } @else { "active" } }
                         }
                     }
                     @for (function, source) in &sources {
                         @let result = source.result.as_deref().unwrap_or_default();
                         tr data-row {
                             td.name { a href=(view.link(&["functions", function], &[])) { (function) } }
-                            td data-label="Kind" { "function" }
-                            td.number data-label="Behind" { (behind(source.lag_ms)) }
+                            td data-label="Type" { "function" }
+                            td.number data-label="Lag" { (behind(source.lag_ms)) }
                             td data-label="State" {
                                 @if !source.is_enabled { "paused" }
-                                @else if result.is_empty() || result == "OK" { "reads" }
+                                @else if result.is_empty() || result == "OK" { "active" }
                                 @else { span.refused { (words::beginning(result, 200)) } }
                             }
                         }
                     }
-                    @for consumer in registered { tr { td.name { (consumer.name) } td data-label="Kind" { "enhanced fan-out" } td.number data-label="Behind" { (age(None)) } td data-label="State" { @if consumer.active { "registered" } @else { "is being registered" } } } }
-                    @for queue in queues { tr { td.name { (queue.name) } td data-label="Kind" { "queue on the stream" } td.number data-label="Behind" { (age(None)) } td data-label="State" { (queue.status.to_lowercase()) } } }
+                    @for consumer in registered { tr { td.name { (consumer.name) } td data-label="Type" { "enhanced fan-out" } td.number data-label="Lag" { (age(None)) } td data-label="State" { @if consumer.active { "registered" } @else { "registering" } } } }
+                    @for queue in queues { tr { td.name { (queue.name) } td data-label="Type" { "stream queue" } td.number data-label="Lag" { (age(None)) } td data-label="State" { (queue.status.to_lowercase()) } } }
                 }
             } }
         }
@@ -195,7 +195,7 @@ fn consumers(
 }
 
 fn behind(ms: Option<u64>) -> Markup {
-    html! { @match ms { Some(0) => "current", Some(ms) => (words::age(ms)), None => abbr title="It has no checkpoint that says so" { "?" } } }
+    html! { @match ms { Some(0) => "up to date", Some(ms) => (words::age(ms)), None => abbr title="Unknown because the consumer has no checkpoint to measure from" { "?" } } }
 }
 
 #[derive(Deserialize)]
@@ -231,7 +231,7 @@ async fn records(
     let mut request = json!({ "StreamName": stream, "ShardId": shard });
     let place = place(from, view.now_ms).ok_or_else(|| Refusal {
         status: 400,
-        why: format!("{from:?} is no place in a shard: write start, 15m, 2h or 1d for what came since, or a sequence number"),
+        why: format!("invalid starting position {from:?}: enter start, a time ago such as 15m, 2h or 1d, or a sequence number"),
     })?;
     for (name, value) in place.as_object().into_iter().flatten() {
         request[name] = value.clone();
@@ -280,26 +280,26 @@ fn table(view: &View<'_>, stream: &str, shard: &str, found: &RecordsResponse) ->
         .map(|last| format!("after {}", last.sequence_number));
     let behind = found.millis_behind_latest;
     html! {
-        @if records.is_empty() { (empty("No record has come since.", &[])) }
+        @if records.is_empty() { (empty("No records from this position.", &[])) }
         @for record in records {
             @let data = BASE64_STANDARD.decode(&record.data).unwrap_or_default();
             @let at = record.approximate_arrival_timestamp.map(|s| (s * 1_000.0) as u64);
             article.record {
                 p.soft {
                     @if let Some(at) = at { (crate::layout::time(at)) " · " }
-                    "key " bdi { (record.partition_key) } " · " code { (record.sequence_number) }
+                    "partition key " bdi { (record.partition_key) } " · " code { (record.sequence_number) }
                 }
                 pre dir="auto" {
                     @match String::from_utf8(data) {
                         Ok(said) if said.len() <= LINE_BYTES_MAX => (said),
                         Ok(said) => (words::cut(&indented(&said).unwrap_or(said), RECORD_CHARS_MAX)),
-                        Err(_) => { "no text, in base64: " (words::cut(&record.data, RECORD_CHARS_MAX)) }
+                        Err(_) => { "Binary data (Base64): " (words::cut(&record.data, RECORD_CHARS_MAX)) }
                     }
                 }
             }
         }
         @if let Some(last) = last.filter(|_| behind > 0) {
-            nav.pager aria-label="Pages of this list" { a rel="next" href=(view.link(&["streams", stream], &[("shard", shard), ("from", &last)])) { "Later records →" } }
+            nav.pager aria-label="Pagination" { a rel="next" href=(view.link(&["streams", stream], &[("shard", shard), ("from", &last)])) { "Next page →" } }
         }
     }
 }

@@ -35,18 +35,18 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     found.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
     let body = html! {
         h1 { "Topics" }
-        @if let Err(refusal) = &failing { (refused("Which subscriptions fail", refusal)) }
+        @if let Err(refusal) = &failing { (refused("Subscription delivery status", refusal)) }
         @if found.is_empty() {
             (empty("There are no topics in this account and region.", &[view.aws(&["sns", "create-topic", "--name", "news"])]))
         } @else {
             div.table { table {
-                thead { tr { th { "Topic" } th.number { "Failing" } th.number { "Subscriptions" } th.number { "Not confirmed" } } }
+                thead { tr { th { "Topic" } th.number { "Failing subscriptions" } th.number { "Subscriptions" } th.number { "Pending confirmation" } } }
                 tbody { @for (failing, name, topic) in &found {
                     tr data-row {
                         td.name { a href=(view.link(&["topics", name], &[])) { (name) } @if topic.fifo { " " span.badge { "FIFO" } } }
-                        td.number data-label="Failing" { span class=[(*failing > 0).then_some("dead")] { (failing) } }
+                        td.number data-label="Failing subscriptions" { span class=[(*failing > 0).then_some("dead")] { (failing) } }
                         td.number data-label="Subscriptions" { (figure(Some(topic.confirmed))) }
-                        td.number data-label="Not confirmed" { (figure(Some(topic.pending))) }
+                        td.number data-label="Pending confirmation" { (figure(Some(topic.pending))) }
                     }
                 } }
             } }
@@ -66,7 +66,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
 pub(crate) fn later(view: &View<'_>, path: &[&str], after: Option<&str>) -> Markup {
     html! {
         @if let Some(after) = after {
-            nav.pager aria-label="Pages of this list" { a rel="next" href=(view.link(path, &[("after", after)])) { "Next →" } }
+            nav.pager aria-label="Pagination" { a rel="next" href=(view.link(path, &[("after", after)])) { "Next →" } }
         }
     }
 }
@@ -93,7 +93,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let count = topic.topic.confirmed;
     let body = html! {
         h1 { (name) " " small { @if topic.topic.fifo { "FIFO topic" } @else { "topic" } " with " (words::of(count, "subscription", "subscriptions")) } }
-        @if found.is_empty() { (empty("Nobody has subscribed: what is published here goes nowhere.", &[])) }
+        @if found.is_empty() { (empty("This topic has no subscriptions, so published messages are not delivered.", &[])) }
         @for subscription in found { (shown(view, subscription, tried.as_ref().and_then(|tried| tried.as_ref().ok()))) }
         (later(view, &["topics", name], topic.after.as_deref()))
         (sample_form(view, name, tried.as_ref()))
@@ -124,24 +124,24 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
                     Some(queue) => a href=(view.link(&["queues", queue], &[])) { (queue) },
                     None => bdi { (endpoint) },
                 }
-                @if !subscription.confirmed { " " span.badge { "not confirmed yet" } }
-                @if is_failing { " " span.badge.refused { "fails" } }
+                @if !subscription.confirmed { " " span.badge { "pending confirmation" } }
+                @if is_failing { " " span.badge.refused { "failing" } }
                 @if let Some(passes) = passes {
-                    @if passes.passes { " " span.badge.good { "gets the sample" } } @else { " " span.badge { "does not get the sample" } }
+                    @if passes.passes { " " span.badge.good { "matches the test message" } } @else { " " span.badge { "does not match the test message" } }
                 }
             }
             @if subscription.is_pushed {
-                p { @if subscription.backlog == Some(0) { "Nothing waits" } @else { (figure(subscription.backlog)) " wait" } @if let Some(ms) = subscription.oldest_age_ms { ", the oldest for " (age(Some(ms))) } }
+                p { @if subscription.backlog == Some(0) { "No pending messages" } @else { (figure(subscription.backlog)) " pending" } @if let Some(ms) = subscription.oldest_age_ms { ", oldest " (age(Some(ms))) } }
             }
             @if let Some(error) = &subscription.last_error {
                 @let ago = words::age(view.now_ms.saturating_sub(error.at_ms));
                 p.soft {
-                    @if is_failing { "Its last answer" } @else { "It works again; its last error" }
+                    @if is_failing { "Last error" } @else { "Delivery has recovered. Last error" }
                     ", " (ago) " ago"
                     @if let Some(status) = error.status { ", with HTTP status " b { (status) } }
                     ":"
                 }
-                pre dir="auto" tabindex="0" aria-label="Last answer" { (words::cut(&error.detail, ANSWER_CHARS_MAX)) }
+                pre dir="auto" tabindex="0" aria-label="Last error" { (words::cut(&error.detail, ANSWER_CHARS_MAX)) }
             }
             @if let Some(filter) = subscription.filter.as_deref() {
                 details id=(format!("filter-{}", subscription.number)) { summary { "Filter policy" } pre { (crate::indent::indented(filter).unwrap_or_else(|| filter.to_owned())) } }
@@ -155,7 +155,9 @@ async fn tried(view: &View<'_>, name: &str) -> Result<FilterTest, Refusal> {
     let attributes = view.query.get("attributes").unwrap_or("{}");
     let attributes: Value = serde_json::from_str(attributes).map_err(|error| Refusal {
         status: 400,
-        why: format!("the attributes are no JSON object such as {{\"kind\": \"order\"}}: {error}"),
+        why: format!(
+            "the message attributes must be a JSON object such as {{\"kind\": \"order\"}}: {error}"
+        ),
     })?;
     let question = json!({
         "name": name,
@@ -172,16 +174,16 @@ fn sample_form(view: &View<'_>, name: &str, tried: Option<&Result<FilterTest, Re
     let is_body = view.query.get("scope") == Some("MessageBody");
     html! {
         section aria-labelledby="sample" {
-            h2 id="sample" { "Who would get a message? " small { "nothing is published" } }
+            h2 id="sample" { "Test filter policies " small { "the test message is not published" } }
             @match tried {
                 Some(Err(refusal)) => { p.refused role="alert" { (refusal.why) } }
                 Some(Ok(tried)) => {
                     @let getting = tried.subscriptions.iter().filter(|one| one.passes).count();
                     p.done role="status" {
-                        "Of " (words::of(tried.subscriptions.len() as u64, "subscription", "subscriptions")) ", " (getting) " would get it; each says so above."
+                        "Of " (words::of(tried.subscriptions.len() as u64, "subscription", "subscriptions")) ", " (getting) " would receive the message. Each result is shown above."
                         @match tried.passes {
-                            Some(true) => " The policy below lets it pass.",
-                            Some(false) => " The policy below keeps it out.",
+                            Some(true) => " The draft policy matches the message.",
+                            Some(false) => " The draft policy does not match the message.",
                             None => "",
                         }
                     }
@@ -190,14 +192,14 @@ fn sample_form(view: &View<'_>, name: &str, tried: Option<&Result<FilterTest, Re
             }
             form action=(view.link(&["topics", name], &[])) {
                 (scope_members(view))
-                p { label for="attributes" { "Attributes, as a JSON object" } textarea id="attributes" name="attributes" rows="2" placeholder="{\"kind\": \"order\", \"price\": 12}" spellcheck="false" { (said("attributes")) } }
+                p { label for="attributes" { "Message attributes (JSON object)" } textarea id="attributes" name="attributes" rows="2" placeholder="{\"kind\": \"order\", \"price\": 12}" spellcheck="false" { (said("attributes")) } }
                 p { label for="message" { "Message" } textarea id="message" name="message" rows="3" spellcheck="false" { (said("message")) } }
                 details id="policy" open[!said("policy").is_empty()] {
-                    summary { "Try a filter policy that nobody has yet" }
+                    summary { "Test a draft filter policy" }
                     p { label for="own-policy" { "Filter policy" } textarea id="own-policy" name="policy" rows="3" placeholder="{\"kind\": [\"order\"]}" spellcheck="false" { (said("policy")) } }
-                    p { label for="scope" { "It looks at " } select id="scope" name="scope" { option value="" { "the attributes" } option value="MessageBody" selected[is_body] { "the message, which is JSON" } } }
+                    p { label for="scope" { "Filter policy scope " } select id="scope" name="scope" { option value="" { "Message attributes" } option value="MessageBody" selected[is_body] { "Message body (JSON)" } } }
                 }
-                button { "Try" }
+                button { "Test" }
             }
         }
     }

@@ -59,12 +59,9 @@ pub(crate) fn of_cluster(view: &View<'_>, findings: &Diagnosis) -> Vec<Trouble> 
         let (what, why) = cut.map_or((said.as_str(), ""), |at| (&said[..at], &said[at + 2..]));
         let is_outbox = finding.area == "outbox";
         let next = if is_outbox {
-            (
-                "Look into the outbox".to_owned(),
-                view.link(&["outbox"], &[]),
-            )
+            ("View outbox".to_owned(), view.link(&["outbox"], &[]))
         } else {
-            ("Look at the nodes".to_owned(), view.link(&["nodes"], &[]))
+            ("View nodes".to_owned(), view.link(&["nodes"], &[]))
         };
         Some(Trouble {
             severity,
@@ -88,12 +85,12 @@ pub(crate) fn of_members(view: &View<'_>, status: &Status, findings: &[Finding])
     let trouble = |member: &Member| Trouble {
         severity: Severity::Problem,
         weight: u64::MAX,
-        what: html! { (member.node) " at " (member.peer_address) " does not answer" },
+        what: html! { (member.node) " at " (member.peer_address) " is not responding" },
         why: format!(
-            "It is {}. Look at its process, its log and the network.",
+            "Connection state: {}. Check the node's process, its log and the network.",
             member.state
         ),
-        next: ("Look at the nodes".to_owned(), view.link(&["nodes"], &[])),
+        next: ("View nodes".to_owned(), view.link(&["nodes"], &[])),
     };
     silent.map(trouble).collect()
 }
@@ -124,7 +121,7 @@ pub(crate) fn of_queues(view: &View<'_>, inventory: &Inventory) -> Vec<Trouble> 
                 weight: 0,
                 what: html! { (words::of(left.len() as u64, "more queue", "more queues")) " " (said) },
                 why: String::new(),
-                next: ("See them all".to_owned(), link),
+                next: ("View all".to_owned(), link),
             });
         }
     };
@@ -155,20 +152,24 @@ fn dead_letters(view: &View<'_>, line: &Line) -> Option<Trouble> {
         },
         weight: messages,
         what: html! {
-            (words::of(messages, "dead letter", "dead letters")) " of " b { (source) }
+            (words::of(messages, "dead letter", "dead letters")) " from " b { (source) }
             @if others > 0 { " and " (words::of(others as u64, "other queue", "other queues")) }
-            @if let Some(rates) = arriving { ", and more arrive: " (words::rate(rates.taken)) }
+            @if let Some(rates) = arriving { ", with more arriving at " (words::rate(rates.taken)) }
         },
         why: format!(
-            "Consumers have received {} several times and never deleted them; they are in {}{}.",
-            if messages == 1 { "it" } else { "them" },
+            "{} exceeded the maximum receive count and moved to {}{}.",
+            if messages == 1 {
+                "The message"
+            } else {
+                "The messages"
+            },
             line.name,
             line.oldest_age_ms
-                .map(|ms| format!(", the oldest for {}", words::age(ms)))
+                .map(|ms| format!(" (oldest: {})", words::age(ms)))
                 .unwrap_or_default()
         ),
         next: (
-            "See why, and send them back".to_owned(),
+            "Inspect and redrive".to_owned(),
             view.link(&["dead-letters", &line.name], &[]),
         ),
     })
@@ -184,11 +185,11 @@ fn missing_target(view: &View<'_>, line: &Line) -> Option<Trouble> {
         weight: 0,
         what: html! { "The dead-letter queue of " b { (line.name) } " does not exist" },
         why: format!(
-            "What fails there goes round until it expires. Create {}, or change the redrive policy.",
+            "Failed messages are retried until they expire. Create {}, or change the redrive policy.",
             target.queue
         ),
         next: (
-            "Look at the queue".to_owned(),
+            "View queue".to_owned(),
             view.link(&["queues", &line.name], &[]),
         ),
     })
@@ -204,16 +205,16 @@ fn waits_long(view: &View<'_>, line: &Line) -> Option<Trouble> {
     let in_flight = line.in_flight.unwrap_or(0);
     let why = if in_flight > 0 && growth > 0.0 {
         format!(
-            "Consumers work, but more comes than they handle: {} more each time.",
+            "Messages arrive faster than consumers process them. The backlog is growing by {}.",
             words::rate(growth)
         )
     } else if in_flight > 0 {
         format!(
-            "Consumers have {} in hand and catch up.",
+            "Consumers are active, with {} in flight.",
             words::of(in_flight, "message", "messages")
         )
     } else {
-        "No consumer has a message of it in hand: do they run, and are they allowed to receive?"
+        "No messages are in flight. Check that consumers are running and have permission to receive messages."
             .to_owned()
     };
     Some(Trouble {
@@ -224,13 +225,13 @@ fn waits_long(view: &View<'_>, line: &Line) -> Option<Trouble> {
         },
         weight: oldest,
         what: html! {
-            b { (line.name) } " waits: its oldest message for " (words::age(oldest)) ", "
-            (words::of(waiting, "message", "messages")) " in all"
+            b { (line.name) } " has a backlog: oldest message " (words::age(oldest)) ", "
+            (words::of(waiting, "message", "messages")) " available"
             @if growth > 0.0 { ", growing by " (words::rate(growth)) }
         },
         why,
         next: (
-            "See what waits".to_owned(),
+            "View messages".to_owned(),
             view.link(&["queues", &line.name], &[]),
         ),
     })
@@ -255,12 +256,12 @@ pub(crate) async fn of_topics(view: &View<'_>) -> Result<Vec<Trouble>, Refusal> 
             severity: Severity::Problem,
             weight: subscription.oldest_age_ms.unwrap_or(0),
             what: html! {
-                b { (topic) } " does not reach " bdi { (words::beginning(endpoint, 80)) }
-                @if backlog > 0 { ": " (words::of(backlog, "message waits", "messages wait")) }
+                b { (topic) } " cannot deliver to " bdi { (words::beginning(endpoint, 80)) }
+                @if backlog > 0 { ": " (words::of(backlog, "message pending", "messages pending")) }
             },
-            why: format!("Its last answer: {}", words::beginning(&answer, 300)),
+            why: format!("Last error: {}", words::beginning(&answer, 300)),
             next: (
-                "See the subscription".to_owned(),
+                "View subscription".to_owned(),
                 view.link(&["topics", topic], &[]),
             ),
         }
@@ -285,24 +286,24 @@ pub(crate) async fn of_functions(view: &View<'_>) -> Result<Vec<Trouble>, Refusa
             let (severity, what, why) = if !source.is_enabled {
                 (
                     Severity::Warning,
-                    format!("is paused, and gets nothing of {from}"),
-                    "Somebody has switched it off.".to_owned(),
+                    format!("is paused and receives no events from {from}"),
+                    "The event source mapping is disabled.".to_owned(),
                 )
             } else if let Some(error) = source.error() {
                 (
                     Severity::Problem,
-                    format!("does not go on with {from}"),
+                    format!("is failing to process events from {from}"),
                     error.to_owned(),
                 )
             } else if waiting > 0 && !is_run {
                 let what = format!(
-                    "has {} of {from}, and nobody runs it",
-                    words::of(waiting, "message or record", "messages or records")
+                    "is not running and has a backlog of {} from {from}",
+                    words::of(waiting, "event", "events")
                 );
                 (
                     Severity::Problem,
                     what,
-                    format!("Start it: levada functions run {name} -- COMMAND"),
+                    format!("Start the function with `levada functions run {name} -- COMMAND`"),
                 )
             } else {
                 continue;
@@ -312,7 +313,7 @@ pub(crate) async fn of_functions(view: &View<'_>) -> Result<Vec<Trouble>, Refusa
                 weight: behind.max(waiting),
                 what: html! { "The function " b { (name) } " " (what) },
                 why,
-                next: ("See the function".to_owned(), link.clone()),
+                next: ("View function".to_owned(), link.clone()),
             });
         }
     }
@@ -331,10 +332,10 @@ pub(crate) async fn of_alarms(view: &View<'_>) -> Result<Vec<Trouble>, Refusal> 
         Trouble {
             severity: Severity::Problem,
             weight: age_ms,
-            what: html! { "The alarm " b { (name) } " is on, for " (words::age(age_ms)) },
+            what: html! { "The alarm " b { (name) } " has been in the ALARM state for " (words::age(age_ms)) },
             why: alarm.reason.clone(),
             next: (
-                "See the alarm".to_owned(),
+                "View alarm".to_owned(),
                 view.link(&["alarms", name], &[]),
             ),
         }
@@ -353,11 +354,11 @@ pub(crate) async fn of_delivery(view: &View<'_>) -> Result<Vec<Trouble>, Refusal
             severity: Severity::Problem,
             weight: stream.oldest_age_ms.unwrap_or(0),
             what: html! {
-                "The delivery stream " b { (name) } " is refused by " bdi { (stream.destination) }
-                @if waiting > 0 { ": " (words::of(waiting, "record waits", "records wait")) }
+                "The delivery stream " b { (name) } " cannot deliver to " bdi { (stream.destination) }
+                @if waiting > 0 { ": " (words::of(waiting, "record pending", "records pending")) }
             },
             why: error.message.clone(),
-            next: ("See the delivery stream".to_owned(), view.link(&["delivery", name], &[])),
+            next: ("View delivery stream".to_owned(), view.link(&["delivery", name], &[])),
         }
     });
     Ok(told.collect())

@@ -33,15 +33,15 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
             (empty("There are no video streams in this account and region.", &[view.command(&["video", "put", "rtsp://CAMERA/stream", "--stream", "front-door"])]))
         } @else {
             div.table { table {
-                thead { tr { th { "Camera" } th { "Now" } th.number { "Has" } th.number { "Kept for" } th.number { "Sends" } } }
+                thead { tr { th { "Video stream" } th { "Status" } th.number { "Recorded" } th.number { "Retention" } th.number { "Bitrate" } } }
                 tbody { @for stream in &streams.streams {
                     @let name = &stream.name;
                     tr data-row {
                         td.name { a href=(view.link(&["video", name], &[])) { (name) } }
-                        td data-label="Now" { (now(stream, at_ms)) }
-                        td.number data-label="Has" { (has(stream)) }
-                        td.number data-label="Kept for" { (stream.retention_hours) " h" }
-                        td.number data-label="Sends" { (rate(stream)) }
+                        td data-label="Status" { (now(stream, at_ms)) }
+                        td.number data-label="Recorded" { (has(stream)) }
+                        td.number data-label="Retention" { (stream.retention_hours) " h" }
+                        td.number data-label="Bitrate" { (rate(stream)) }
                     }
                 } }
             } }
@@ -66,8 +66,8 @@ fn now(stream: &VideoStream, at_ms: u64) -> Markup {
     html! {
         @match silent_ms {
             _ if stream.is_live() => { span.good { "live" } }
-            Some(ms) => { "silent for " (words::age(ms)) }
-            None => { span.soft { "nothing has come yet" } }
+            Some(ms) => { "no data for " (words::age(ms)) }
+            None => { span.soft { "no data yet" } }
         }
     }
 }
@@ -136,16 +136,16 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     }
     let session = session(view, name, wanted).await;
     let body = html! {
-        h1 { (name) " " small { "camera, " (now(&stream, at_ms)) ", kept for " (stream.retention_hours) " h" } }
+        h1 { (name) " " small { "video stream, " (now(&stream, at_ms)) ", retention " (stream.retention_hours) " h" } }
         @match &session {
             Ok(session) => {
-                @if is_silent { p.soft { "Nothing comes now: this is the end of what there is." } }
+                @if is_silent { p.soft { "The stream is not live. Showing the end of the recording." } }
                 (player(session, wanted))
             }
             Err(refusal) if refusal.status == 404 => {
-                p.refused { @if span.is_some() { "Nothing was recorded then. The line below shows what there is." } @else { "Nothing has come yet." } }
+                p.refused { @if span.is_some() { "No video was recorded at that time. Use the timeline below to choose another time." } @else { "No video has been received yet." } }
             }
-            Err(refusal) => { (refused("The picture", refusal)) }
+            Err(refusal) => { (refused("The video", refusal)) }
         }
         @if let Some(span) = span { (time_line(view, name, span, wanted)) }
     };
@@ -167,11 +167,11 @@ fn player(session: &str, wanted: Option<u64>) -> Markup {
     html! {
         div.screen {
             video data-session=(session) data-at=[wanted] data-live[wanted.is_none()] controls muted autoplay playsinline {}
-            p data-said role="status" { "The picture comes by the page's script." }
+            p data-said role="status" { "Video playback requires JavaScript." }
         }
         div.actions {
-            span { "You see " time data-clock { "…" } }
-            a.button data-clip=(CLIP_MS) href=(clip(session, wanted.unwrap_or_default())) download { "Save this minute" }
+            span { "Playback time: " time data-clock { "…" } }
+            a.button data-clip=(CLIP_MS) href=(clip(session, wanted.unwrap_or_default())) download { "Download 1-minute clip" }
         }
         script type="module" src=(PLAYER.address()) {}
     }
@@ -199,14 +199,14 @@ fn time_line(
     html! {
         form.timeline action=(path) {
             (scope_members(view))
-            label { span.unseen { "Go back on the time line" }
+            label { span.unseen { "Playback position" }
                 input type="range" data-timeline min=(from_ms) max=(to_ms) value=(at_ms) step="1000"; }
             p.soft { (time(from_ms)) span { (time(to_ms)) } }
         }
         form.actions action=(path) {
             (scope_members(view))
-            label { span { "Show the time (UTC)" } input type="datetime-local" name="at" step="1" value=(field(at_ms)) required; }
-            button { "Show" }
+            label { span { "Go to time (UTC)" } input type="datetime-local" name="at" step="1" value=(field(at_ms)) required; }
+            button { "Go" }
             @if wanted.is_some() { a.button href=(path) { "Live" } }
         }
     }

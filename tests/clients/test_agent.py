@@ -91,7 +91,7 @@ def first_times(records):
 def arrived(reader, agent):
     """All that came. A call that was not answered in time may have been done, and is repeated: then without what came again."""
     records = reader.rest()
-    return first_times(records) if "could not be asked" in agent.said() else records
+    return first_times(records) if "request to " in agent.said() else records
 
 
 def test_a_hundred_thousand_lines_arrive_once_and_in_order(tmp_path, endpoint, stream, reader):
@@ -224,7 +224,7 @@ def test_an_agent_json_of_amazons_agent_is_taken_with_another_endpoint(tmp_path,
         reader.count(2)
         agent.stop()
     assert reader.rest() == ['{"a":"#1","b":"x"}\n', '{"a":"#2","b":"y"}\n']
-    assert "cloudwatch.emitMetrics is not heeded" in agent.said()
+    assert "cloudwatch.emitMetrics is not supported and is ignored" in agent.said()
 
 
 def test_a_broker_that_goes_away_is_waited_for(tmp_path):
@@ -239,14 +239,14 @@ def test_a_broker_that_goes_away_is_waited_for(tmp_path):
             writer.start()
             reader.count(2_000)
             node.kill()
-            eventually(lambda: "tried again until it succeeds" in agent.said(), timeout_s=60)
+            eventually(lambda: "failed to send records, retrying" in agent.said(), timeout_s=60)
             writer.rotate_by_rename()
             written = writer.written
             eventually(lambda: writer.written >= min(written + 2_000, 12_000), timeout_s=60)
             node.start()
             writer.join()
             reader.until(lambda records: len(set(records)) >= 12_000)
-            assert "goes on after" in agent.said()
+            assert "sending resumed after" in agent.said()
             agent.stop()
         # A batch of which the answer was lost comes twice.
         assert first_times(reader.rest()) == writer.lines()
@@ -378,7 +378,7 @@ def test_over_tls_with_an_authority_of_ones_own(tmp_path):
         wait_active(kinesis, "s")
         text = config(node.https_endpoint, tmp_path / "a.txt", 'stream = "s"')
         with Agent(tmp_path, text) as stranger:
-            eventually(lambda: "could not be asked" in stranger.said(), timeout_s=60)
+            eventually(lambda: "request to " in stranger.said(), timeout_s=60)
         with Agent(tmp_path, text, SSL_CERT_FILE=str(node.certificate)):
             assert Reader(kinesis, "s").count(1) == ["sealed"]
 
@@ -404,11 +404,11 @@ def test_a_configuration_is_checked_and_two_agents_do_not_share_a_state(tmp_path
     with Agent(tmp_path, config(endpoint, tmp_path / "*.txt", f'stream = "{stream}"')) as agent:
         done = _levada("agent", "check", "--config", agent.config, "--state-dir", agent.state)
         assert done.returncode == 0, done.stderr
-        assert f"{tmp_path}/*.txt to stream {stream}: 1 files now" in done.stdout
+        assert f"{tmp_path}/*.txt to stream {stream}: 1 matching files" in done.stdout
         assert endpoint in done.stdout and "secret" not in done.stdout
         reader.count(1)
         second = _levada("agent", "--config", agent.config, "--state-dir", agent.state)
-        assert second.returncode == 1 and "another agent uses" in second.stderr
+        assert second.returncode == 1 and "another agent is using" in second.stderr
     agent.config.write_text(agent.config.read_text().replace("max_buffer_age_ms", "max_bufer_age_ms"))
     done = _levada("agent", "check", "--config", agent.config)
     assert done.returncode == 1 and "max_bufer_age_ms" in done.stderr

@@ -45,6 +45,6 @@ def test_the_walk(tmp_path):
         )
     assert done.returncode == 0, f"{done.stdout}\n{done.stderr}"
     assert '"text":"first"}\n{"host":"web-1","text":"second"}' in done.stdout
-    assert "logs/*.log to stream logs: 1 files now" in done.stdout
+    assert "logs/*.log to stream logs: 1 matching files" in done.stdout
     assert "/var/log/httpd/access_log* to stream logs" in done.stdout
     assert "2 records and" in done.stderr

@@ -56,12 +56,12 @@ COMMANDS = {
     "functions resume nope": "function nope does not exist",
     "functions rewind nope": "function nope does not exist",
     "functions show nope": "function nope does not exist",
-    "iam explain root sqs:SendMessage": "may do it",
+    "iam explain root sqs:SendMessage": "is allowed",
     "iam issuer https://issuer.test --keys /dev/null": "invalid identity provider key set",
     "import queues.conf": "imported",
-    "kubernetes pre-stop --pod a-0 --namespace a --service a --linger-secs 0": "were handed over",
-    "lease list": f"no applications that keep leases in {REGION}",
-    "lease show nope": f"there is no application nope in {REGION}",
+    "kubernetes pre-stop --pod a-0 --namespace a --service a --linger-secs 0": "transferred leadership",
+    "lease list": f"no applications with a lease table in {REGION}",
+    "lease show nope": f"application nope does not exist in {REGION}",
     "outbox list --json": '"entries"',
     "outbox show nope": "nope",
     "queues list": "orders",
@@ -224,7 +224,7 @@ def test_kubernetes_members(shell):
 
 def test_outbox_follow(shell, node):
     with shell.start("outbox follow"):
-        shell.wait_for("waiting for what comes")
+        shell.wait_for("waiting for new outbox messages")
         aws(node, "sns").publish(PhoneNumber="+15555550100", Message="your code")
         shell.wait_for("your code")
 
@@ -268,7 +268,7 @@ def test_role_is_assumed_at_the_node(shell, node):
     iam.put_role_policy(RoleName="operator", PolicyName="all", PolicyDocument=allow(Action="*", Resource="*"))
     source = f"[ann]\naws_access_key_id = {key['AccessKeyId']}\naws_secret_access_key = {key['SecretAccessKey']}"
     shell.configure(f"role_arn = {ROLE}\nsource_profile = ann", source)
-    assert "AssumeRole with 403 AccessDenied" in shell.run("queues show orders")
+    assert "AssumeRole failed with 403 AccessDenied" in shell.run("queues show orders")
     shell.configure(f"role_arn = {ROLE}\nsource_profile = ann\nexternal_id = x1", source)
     assert "VisibilityTimeout" in shell.run("queues show orders")
 

@@ -141,4 +141,4 @@ def test_the_master_key_can_stay_in_a_kms(node, tmp_path):
         node.stop()
         kms_client.disable_key(KeyId=made)
         assert "is disabled" in refusal(node)
-    assert "could not be asked" in refusal(node)
+    assert "request to " in refusal(node)

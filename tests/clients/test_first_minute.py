@@ -286,11 +286,11 @@ COMMANDS = [
 def test_a_node_that_is_not_there_is_said_in_words(tmp_path, stranger, command):
     (port,) = free_ports(1)
     said = refused(tmp_path, *command.split(), "--endpoint", f"localhost:{port}")
-    assert f"no node answers at localhost:{port}" in said and "`levada serve` starts one" in said
+    assert f"cannot reach a node at localhost:{port}" in said and "start one with `levada serve`" in said
     said = refused(tmp_path, *command.split(), "--endpoint", stranger)
-    assert f"what answers at {stranger} is no node of Levada" in said
+    assert f"the server at {stranger} is not a Levada node" in said
     said = refused(tmp_path, *command.split(), "--endpoint", f"https://localhost:{port}")
-    assert f"no node answers at https://localhost:{port}" in said
+    assert f"cannot reach a node at https://localhost:{port}" in said
 
 
 @pytest.mark.parametrize(
@@ -301,7 +301,7 @@ def test_a_node_that_is_not_there_is_said_in_words(tmp_path, stranger, command):
         ("streams show nope", "stream nope does not exist"),
         ("streams peek nope", "stream nope does not exist"),
         ("topics show nope", "topic nope does not exist"),
-        ("lease show nope", "there is no application nope in us-east-1; `levada lease list` shows"),
+        ("lease show nope", "application nope does not exist in us-east-1; run `levada lease list`"),
         ("cluster drain nope", 'unknown cluster member "nope"; the members are n'),
         ("backup /dev/null", "cannot write the backup to /dev/null"),
     ],
@@ -309,14 +309,14 @@ def test_a_node_that_is_not_there_is_said_in_words(tmp_path, stranger, command):
 def test_a_name_that_does_not_exist_is_said_in_words(tmp_path, endpoint, command, words):
     said = refused(tmp_path, *command.split(), "--endpoint", endpoint)
     assert said.startswith("levada: ") and words in said
-    assert "Exception" not in said and "was answered" not in said
+    assert "Exception" not in said and "failed with" not in said
 
 
 def test_a_list_with_nothing_in_it_says_where_more_may_be(endpoint):
     elsewhere = {"AWS_REGION": "ap-south-2"}
     for what in ("queues", "streams", "topics"):
         done = levada(what, "list", endpoint=endpoint, environment=elsewhere)
-        assert f"no {what} in ap-south-2; --region" in done.stderr
+        assert f"no {what} in ap-south-2; select another region with --region" in done.stderr
         assert len(done.stdout.splitlines()) == 1, "the heads of the table"
     done = levada("queues", "list", "nope", endpoint=endpoint)
     assert "no queues whose names begin with nope in" in done.stderr
@@ -338,7 +338,7 @@ def test_who_has_read_enough_may_leave(endpoint):
 
 def test_the_doctor_does_not_find_a_missing_directory_well(tmp_path):
     done = levada("doctor", "--data", tmp_path / "nope", check=False)
-    assert done.returncode == 1 and re.search(r"PROBLEM +there is no directory .*/nope", done.stdout), done.stdout
+    assert done.returncode == 1 and re.search(r"PROBLEM +data directory .*/nope does not exist", done.stdout), done.stdout
     assert not (tmp_path / "nope").exists()
 
 

@@ -49,9 +49,9 @@ def invoke(endpoint, name, event=None, **more):
     [
         (["f", "--", "no-such-command"], "no-such-command: command not found"),
         (["f", "--", "/no/such/command"], "/no/such/command: No such file"),
-        (["a.b", "--", "true"], '"a.b" is no name of a function'),
-        (["x" * 65, "--", "true"], "is no name of a function"),
-        (["f:a b", "--", "true"], '"f:a b" is no name of a function'),
+        (["a.b", "--", "true"], 'invalid function name "a.b"'),
+        (["x" * 65, "--", "true"], "invalid function name"),
+        (["f:a b", "--", "true"], 'invalid function name "f:a b"'),
         (["f", "--on", "orders", "--", "true"], '"orders" is not the ARN of a queue, a stream or a topic'),
         (["f", "--endpoint", "ftp://a", "--", "true"], "ftp://a"),
         (["f", "--concurrency", "0", "--", "true"], "from 1 to 1000"),
@@ -70,7 +70,7 @@ def test_what_cannot_start_says_why(endpoint, tmp_path):
     assert "Runtime.ImportModuleError" in done.stderr and "no_such_module" in done.stderr, done.stderr
     assert "Traceback" in done.stdout
     done = run("cannot-start", "--", "true", AWS_ENDPOINT_URL_LAMBDA=endpoint)
-    assert done.returncode == 1 and "is it a function, started by its runtime client" in done.stderr
+    assert done.returncode == 1 and "check that the command starts a Lambda runtime client" in done.stderr
 
 
 def test_a_queue_that_is_not_there_is_named(endpoint):
@@ -120,7 +120,7 @@ def test_what_is_under_way_may_end(endpoint, tmp_path):
         running.wait_seen()
         running.process.send_signal(signal.SIGTERM)
         assert running.process.wait(20) == 0
-        assert "no more events are taken" in running.log() and "is lost" not in running.log()
+        assert "shutting down after" in running.log() and "failed to report" not in running.log()
 
 
 @pytest.mark.skipif(not sys.platform.startswith("linux"), reason="other systems tell no child of its parent's end")
@@ -159,7 +159,7 @@ def test_a_function_waits_for_its_broker(tmp_path):
         (node,) = cluster.nodes
         node.stop()
         with Running(tmp_path, node.endpoint, "early") as running:
-            said = f"no node answers at {node.endpoint}"
+            said = f"cannot reach a node at {node.endpoint}"
             eventually(lambda: said in running.log(), timeout_s=START_TIMEOUT_S)
             node.start()
             assert invoke(node.endpoint, "early", "hello")[0] == "hello"

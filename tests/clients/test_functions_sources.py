@@ -72,7 +72,7 @@ def test_what_people_see_and_change(levada, functions, run_function, kinesis, st
     row = [app.name, "1", "0", "2", "1", "0"]
     eventually(lambda: row in [line.split()[:6] for line in levada("list").splitlines()])
     assert "said by the function" in levada("logs", app.name)
-    assert f"{arn}: 0 wait, paused" in levada("pause", app.name)
+    assert f"{arn}: 0 waiting, paused" in levada("pause", app.name)
     # What it had begun may still end.
     (mapping,) = functions.list_event_source_mappings(FunctionName=app.name)["EventSourceMappings"]
     eventually(lambda: functions.get_event_source_mapping(UUID=mapping["UUID"])["State"] == "Disabled")

@@ -127,7 +127,7 @@ def test_a_configuration_means_what_elasticmq_makes_of_it(elasticmq, to, tmp_pat
     assert [note for note in notes if note.startswith("line 16: copyTo of audited")]
     made, notes, _ = bring(elasticmq.endpoint, to, "eu-west-2")
     assert made == planned
-    assert notes == [f"{elasticmq.endpoint} serves no {what}" for what in ("topics", "streams")]
+    assert notes == [f"{elasticmq.endpoint} does not support {what}" for what in ("topics", "streams")]
     of_file, of_server = queues(to, "eu-west-1"), queues(to, "eu-west-2")
     redrive = of_file["orders"][0].pop("RedrivePolicy")
     assert redrive == {"deadLetterTargetArn": f"arn:aws:sqs:eu-west-1:{ACCOUNT}:orders-dead", "maxReceiveCount": 3}
@@ -249,7 +249,7 @@ def test_what_is_wrong_is_told(to, tmp_path):
     path.write_text('queues {\n  orders { delay = "soon" }\n}')
     for source, words in [
         (path, ["elasticmq.conf: line 2: delay of orders"]),
-        (tmp_path / "none.conf", ["none.conf", "name a configuration of ElasticMQ"]),
+        (tmp_path / "none.conf", ["none.conf", "specify an ElasticMQ configuration"]),
         (to, ["--endpoint"]),
         ("ftp://127.0.0.1", ["http://"]),
     ]:

@@ -78,8 +78,8 @@ def test_leases_say_how_far_behind_they_are(endpoint, application):
 
 def test_what_does_not_exist_is_said_so(endpoint, application):
     done = levada("lease", "show", "nothing-here", endpoint=endpoint, check=False, environment=ENVIRONMENT)
-    assert done.returncode == 1 and "there is no application nothing-here in us-east-1" in done.stderr
+    assert done.returncode == 1 and "application nothing-here does not exist in us-east-1" in done.stderr
     done = levada(
         "lease", "show", application[0], "--stream", "nothing-here", endpoint=endpoint, check=False, environment=ENVIRONMENT
     )
-    assert done.returncode == 1 and "there is no stream nothing-here in us-east-1" in done.stderr
+    assert done.returncode == 1 and "stream nothing-here does not exist in us-east-1" in done.stderr

@@ -56,7 +56,7 @@ def test_columns_are_what_the_records_say(sql, filled):
         "`note` STRING,",
         ROWTIME.format("TO_TIMESTAMP_LTZ(CAST(`at` AS BIGINT), 3)"),
     ]
-    assert f"{name}: 1 of 3 records are no JSON objects; such records are left out" in said
+    assert f"{name}: 1 of 3 sampled records are not JSON objects; such records are skipped" in said
     assert "secret" not in printed + said
 
 
@@ -73,18 +73,18 @@ def test_a_cluster_gets_keys_that_are_not_shown(sql, filled):
     assert "'aws.credentials.basic.accesskeyid' = 'test'," in printed
     assert "'aws.credentials.basic.secretkey' = '...'" in printed and "'secret'" not in printed + said
     _, said = sql(*query, AWS_SESSION_TOKEN="token")
-    assert "temporary keys cannot be given to a cluster" in said
+    assert "temporary credentials cannot be used with --cluster" in said
 
 
 def test_what_is_missing_is_named(sql, filled, tmp_path):
     name = filled({"a": 1})
     wrong = name[:-1]
     (tmp_path / "a.sql").write_text(f"-- a comment\nSELECT *\n  FROM {wrong};")
-    assert f"levada: a.sql:3:8: there is no stream or table {wrong}; is it " in sql("--declare", "a.sql")[1]
+    assert f"levada: a.sql:3:8: stream or table {wrong} does not exist (did you mean " in sql("--declare", "a.sql")[1]
     assert "levada: b.sql: No such file" in sql("b.sql")[1]
-    assert "there is nothing to run" in sql("-e", "-- nothing")[1]
+    assert "no SQL statement to run" in sql("-e", "-- nothing")[1]
     said = sql("-e", f"SELECT * FROM {name}", LEVADA_FLINK=str(tmp_path))[1]
-    assert f"there is no flink-sql-gateway in {tmp_path}" in said and "levada sql --pom > flink.xml" in said
+    assert f"flink-sql-gateway was not found in {tmp_path}" in said and "levada sql --pom > flink.xml" in said
 
 
 def test_values_behind_the_sample_widen_a_column_or_are_reported(sql, kinesis, stream):

@@ -85,7 +85,7 @@ def test_a_peek_shows_all_of_a_message_and_changes_nothing(sqs, queue, look, rea
     assert {m["Body"] for m in got} == bodies
     assert {m["Attributes"]["ApproximateReceiveCount"] for m in got} == {"1"}
     assert look("queues", "peek", name)["messages"] == []
-    assert read("queues", "peek", name) == f"nothing waits in {name}\n"
+    assert read("queues", "peek", name) == f"no messages available in {name}\n"
 
 
 def test_only_what_waits_is_shown_with_its_receive_count(sqs, queue, look):
@@ -116,7 +116,7 @@ def test_a_peek_goes_on_where_another_ended(sqs, queue, look, read):
             break
         after = ["--after", page["after"]]
     assert sorted(seen, key=int) == [str(n) for n in range(30)], "each once"
-    assert "There is more: --after" in read("queues", "peek", name, "--count", 1)
+    assert "continue with --after" in read("queues", "peek", name, "--count", 1)
 
 
 def test_a_peek_of_a_fifo_queue_is_in_order_and_blocks_no_group(sqs, fifo, look):
@@ -342,7 +342,7 @@ def test_the_last_error_of_an_endpoint_is_shown_and_marked_when_it_is_well_again
             assert "ago: 503 busy at" in told and "hidden" not in told and "secret" not in told
             ill["it"] = False
             eventually(lambda: shown()["last_error"]["delivered_since"])
-            assert "ago, delivered since: 503 busy at" in read("topics", "show", name)
+            assert "ago, since recovered: 503 busy at" in read("topics", "show", name)
             ill["it"] = True
             sns.publish(TopicArn=topic, Message="m")
             eventually(lambda: not shown()["last_error"]["delivered_since"])

@@ -100,7 +100,7 @@ def test_deliveries_are_hurried_foreseen_and_repeated(node, store):
     assert "metadata-extraction-failed: " in command("preview", "slow", "{}")
     firehose.put_record_batch(DeliveryStreamName="slow", Records=[{"Data": b'{"customer": 7}'}, {"Data": b"{}"}])
     page = command("show", "slow")
-    assert "2 records wait" in page and "they leave at 64 MiB or after" in page
+    assert "2 records wait" in page and "flushed at 64 MiB or after" in page
     command("flush", "slow")
     assert list(eventually(lambda: store.bodies("by/7/")).values()) == [b'{"customer": 7}']
     eventually(lambda: "0 records wait" in command("show", "slow"))
@@ -113,7 +113,7 @@ def test_deliveries_are_hurried_foreseen_and_repeated(node, store):
         DeliveryStreamName="slow", CurrentDeliveryStreamVersionId="1", DestinationId=described["DestinationId"],
         ExtendedS3DestinationUpdate={"ProcessingConfiguration": {"Enabled": True, "Processors": processors}},
     )
-    assert "1 records of 1 objects" in command("replay", "slow", environment=store.environment)
+    assert "1 records from 1 objects" in command("replay", "slow", environment=store.environment)
     assert not store.bodies("wrong/")
     command("flush", "slow")
     assert list(eventually(lambda: store.bodies("by/nobody/")).values()) == [b"{}"]

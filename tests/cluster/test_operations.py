@@ -273,4 +273,4 @@ def test_the_doctor_says_what_is_wrong_and_what_to_do(cluster):
     third.start()
     cluster.wait_whole()
     nobody = levada("doctor", "--endpoint", "http://127.0.0.1:1", check=False)
-    assert nobody.returncode == 1 and "is the node running" in nobody.stdout
+    assert nobody.returncode == 1 and "cannot reach a node" in nobody.stdout

@@ -82,7 +82,7 @@ def test_a_zone_is_lost_and_nothing_with_it(cluster, load):
     eventually(lambda: has_moved(cluster))
     cluster.wait_whole()
     shown = levada("cluster", "status", endpoint=first.endpoint).stdout
-    assert "zone" in shown and "copies" in shown
+    assert "zone" in shown and "replicas" in shown
     # A queue whose parts are elsewhere is used through any node, and a long poll there is woken.
     before = load.summary()
     for node in (first, second):

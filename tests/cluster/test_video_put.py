@@ -71,7 +71,7 @@ def test_every_second_is_there_though_the_node_dies(recording: Path, started: An
         first.kill()
         said, _ = sender.communicate(timeout=60)
         assert sender.returncode == 0, said
-        assert f"it goes on at {second.endpoint}" in said
+        assert f"resumed sending to {second.endpoint}" in said
         begun = sorted({fragment["ProducerTimestamp"] for fragment in fragments(second.endpoint, "yard")})
         steps = [round((later - earlier).total_seconds(), 1) for earlier, later in pairwise(begun)]
         assert steps == [1.0] * (SECONDS - 1)

@@ -121,7 +121,7 @@ def test_a_rolling_update_and_a_cluster_that_is_put_away(pods, load):
     led_at_the_end = {}
 
     def look(ordinal):
-        led_at_the_end[ordinal] = "partitions were handed over" in pods.pods[ordinal].log_path.read_text()
+        led_at_the_end[ordinal] = "transferred leadership of" in pods.pods[ordinal].log_path.read_text()
 
     began = time.monotonic()
     pods.rolling_update(between=look)
@@ -140,11 +140,11 @@ def test_a_rolling_update_and_a_cluster_that_is_put_away(pods, load):
 def test_an_api_server_that_is_away_is_waited_for(pods, api):
     path = next(path for path in api.replicas if path.endswith("/levada/scale"))
     replicas = api.replicas.pop(path)
-    refused = "does not let this pod look at the StatefulSet levada"
+    refused = "denied access to StatefulSet levada"
     eventually(lambda: any(refused in pod.log_path.read_text() for pod in pods.pods.values()), why=pods.logs)
     # A pod that is deleted meanwhile is taken to stay.
     assert pods.pods[2].delete()
-    assert "not wanted any more" not in pods.pods[2].log_path.read_text()
+    assert "was scaled down" not in pods.pods[2].log_path.read_text()
     api.replicas[path] = replicas
     pods.pods.pop(2)
     pods.scale(3)

@@ -63,7 +63,8 @@ pub enum CheckpointError {
     },
     /// The file is not as it was written.
     #[error(
-        "{path} is damaged: {why}; put it back from a copy, or move it away to begin where the flow's `start` says"
+        "checkpoint file {path} is damaged: {why}; restore it from a backup, or remove it to \
+         restart from the flow's `start` position"
     )]
     Damaged {
         /// The file.
@@ -73,7 +74,8 @@ pub enum CheckpointError {
     },
     /// A later version has written the file.
     #[error(
-        "{path} is of version {version}, and this agent knows version {VERSION} only; use a newer one"
+        "checkpoint file {path} has format version {version}, but this agent supports only \
+         version {VERSION}; upgrade to a newer agent"
     )]
     Newer {
         /// The file.
@@ -132,13 +134,13 @@ impl Store {
             path: self.path.clone(),
             why: why.to_owned(),
         };
-        let text = std::str::from_utf8(bytes).map_err(|_| damaged("it is not text"))?;
+        let text = std::str::from_utf8(bytes).map_err(|_| damaged("invalid UTF-8"))?;
         let (head, body) = text
             .split_once('\n')
-            .ok_or_else(|| damaged("it has no end"))?;
+            .ok_or_else(|| damaged("the file is truncated"))?;
         let words: Vec<&str> = head.split(' ').collect();
         let [MAGIC, version, sum] = words[..] else {
-            return Err(damaged("it does not begin as a checkpoint"));
+            return Err(damaged("invalid header"));
         };
         match version.parse::<u32>() {
             Ok(VERSION) => {}
@@ -148,10 +150,10 @@ impl Store {
                     version,
                 });
             }
-            Err(_) => return Err(damaged("its version is no number")),
+            Err(_) => return Err(damaged("invalid version number")),
         }
         if sum != checksum(body) {
-            return Err(damaged("its checksum does not fit"));
+            return Err(damaged("checksum mismatch"));
         }
         serde_json::from_str(body).map_err(|e| damaged(&e.to_string()))
     }

@@ -14,9 +14,7 @@ use crate::tailer::Tailer;
 
 /// A flow ended by a panic, which is a bug of the agent.
 #[derive(Debug, Error)]
-#[error(
-    "a flow ended: {0}; this is a fault of the agent, which goes on where it was when it is started again"
-)]
+#[error("internal error in the agent: {0}; restart the agent to resume from its last checkpoint")]
 pub struct FlowError(#[from] JoinError);
 
 /// A flow that is ready to run.

@@ -29,14 +29,16 @@ enum Component {
 impl Glob {
     /// Reads a pattern. A relative one is taken from the working directory.
     pub(crate) fn new(text: &str) -> Result<Self, String> {
-        let absolute = std::path::absolute(text)
-            .map_err(|e| format!("{text:?} is not a pattern of files: {e}"))?;
+        let absolute =
+            std::path::absolute(text).map_err(|e| format!("invalid file pattern {text:?}: {e}"))?;
         let Some(absolute) = absolute.to_str() else {
-            return Err(format!("{text:?}: the working directory is not UTF-8"));
+            return Err(format!(
+                "cannot resolve {text:?}: the path of the working directory is not valid UTF-8"
+            ));
         };
         if text.ends_with('/') {
             return Err(format!(
-                "{text:?} names a directory; files in it are {text}*"
+                "{text:?} is a directory; use {text}* to match the files in it"
             ));
         }
         let mut alternatives = Vec::new();
@@ -143,7 +145,9 @@ fn expand_braces(text: &str, into: &mut Vec<String>) -> Result<(), String> {
     let Some(open) = text.find('{') else {
         into.push(text.to_owned());
         return if into.len() > GLOB_BRACES_MAX {
-            Err(format!("more than {GLOB_BRACES_MAX} choices in braces"))
+            Err(format!(
+                "the braces in the pattern expand to more than {GLOB_BRACES_MAX} alternatives"
+            ))
         } else {
             Ok(())
         };
@@ -170,7 +174,7 @@ fn expand_braces(text: &str, into: &mut Vec<String>) -> Result<(), String> {
             _ => {}
         }
     }
-    Err("a { without its }".to_owned())
+    Err("the file pattern has an unclosed `{`".to_owned())
 }
 
 fn components(text: &str) -> Result<Vec<Component>, String> {
@@ -190,7 +194,9 @@ fn components(text: &str) -> Result<Vec<Component>, String> {
         });
     }
     match components.last() {
-        None | Some(Component::AnyDepth) => Err("it ends in a directory, not in a file".to_owned()),
+        None | Some(Component::AnyDepth) => {
+            Err("the pattern must end with a file name, not a directory".to_owned())
+        }
         Some(_) => Ok(components),
     }
 }
@@ -199,7 +205,8 @@ fn components(text: &str) -> Result<Vec<Component>, String> {
 fn compile(name: &str) -> Result<Pattern, String> {
     let mut chars: Vec<char> = name.replace("[^", "[!").chars().collect();
     chars.dedup_by(|a, b| *a == '*' && *b == '*');
-    Pattern::new(&String::from_iter(chars)).map_err(|_| "a [ without its ]".to_owned())
+    Pattern::new(&String::from_iter(chars))
+        .map_err(|_| "the file pattern has an unclosed `[`".to_owned())
 }
 
 fn matches(pattern: &Pattern, name: &str) -> bool {
@@ -278,8 +285,8 @@ mod tests {
         for (pattern, why) in [
             ("/var/log/", "directory"),
             ("/var/log/**", "directory"),
-            ("/var/{a", "without its }"),
-            ("/var/[a", "without its ]"),
+            ("/var/{a", "unclosed `{`"),
+            ("/var/[a", "unclosed `[`"),
         ] {
             let error = Glob::new(pattern).unwrap_err();
             assert!(error.contains(why) && error.contains(pattern), "{error}");

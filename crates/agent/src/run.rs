@@ -27,7 +27,7 @@ use crate::tailer::Tailer;
 #[derive(Debug, Error)]
 pub enum RunError {
     /// The state directory can't be used.
-    #[error("{path}: {error}")]
+    #[error("cannot use state directory {path}: {error}")]
     State {
         /// The directory, or its lock.
         path: PathBuf,
@@ -35,7 +35,7 @@ pub enum RunError {
         error: io::Error,
     },
     /// Another agent uses the state directory.
-    #[error("another agent uses {0}; end it, or give this one a state_dir of its own")]
+    #[error("another agent is using {0}; stop that agent, or set a different state_dir")]
     Locked(PathBuf),
     /// See [`CheckpointError`].
     #[error(transparent)]
@@ -44,7 +44,10 @@ pub enum RunError {
     #[error(transparent)]
     Flow(#[from] FlowError),
     /// A second signal came.
-    #[error("ended before everything was sent; the rest is sent when it is started again")]
+    #[error(
+        "the agent was stopped before it had sent all records; it will send the rest when \
+         restarted"
+    )]
     Forced,
     /// Signals can't be received.
     #[error(transparent)]
@@ -88,7 +91,11 @@ pub async fn run(config: Config) -> Result<(), RunError> {
         };
         flows.spawn(flow.run());
     }
-    info!("{} flows to {}", counters.len(), config.client.endpoint());
+    info!(
+        "started {} flows to {}",
+        counters.len(),
+        config.client.endpoint()
+    );
     let log_status = || {
         for (title, counters) in &counters {
             info!("{title}: {}", counters.line());
@@ -152,6 +159,6 @@ fn raise_open_files() {
         limit.current = Some(most.min(MACOS_OPEN_FILES_MAX));
     }
     if let Err(e) = setrlimit(Resource::Nofile, limit) {
-        warn!("the number of open files stays as it is: {e}");
+        warn!("failed to raise the open file limit: {e}");
     }
 }

@@ -40,7 +40,7 @@ impl Counters {
         for (counter, what) in [
             (&self.retried, "retried"),
             (&self.unfit, "not converted"),
-            (&self.pieces, "cut"),
+            (&self.pieces, "split"),
         ] {
             let count = read(counter);
             if count > 0 {
@@ -64,6 +64,6 @@ mod tests {
             "2 records and 0 bytes sent, 0 files, 0 bytes behind"
         );
         Counters::add(&counters.pieces, 1);
-        assert!(counters.line().ends_with(", 1 cut"));
+        assert!(counters.line().ends_with(", 1 split"));
     }
 }

@@ -82,11 +82,13 @@ impl Answer {
                 return Ok(word(&line));
             }
             if self.line.len() > ANSWER_BYTES_MAX {
-                return Err("its answer has no end".to_owned());
+                return Err("the node's acknowledgement exceeds the size limit".to_owned());
             }
             match self.response.chunk().await {
                 Ok(Some(part)) => self.line.extend_from_slice(&part),
-                Ok(None) if self.line.is_empty() => return Err("the node has ended it".to_owned()),
+                Ok(None) if self.line.is_empty() => {
+                    return Err("the node closed the connection".to_owned());
+                }
                 Ok(None) => self.line.extend_from_slice(b"\n"),
                 Err(error) => return Err(root_cause(&error)),
             }

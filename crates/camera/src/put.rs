@@ -86,7 +86,7 @@ pub async fn put(
                 Err(error) => say(&error.to_string()),
             }
         };
-        say(&format!("{} is there again", source.name));
+        say(&format!("reconnected to {}", source.name));
     }
     say(&format!("{}: {}", config.stream, sending.total));
     Ok(())
@@ -188,7 +188,7 @@ impl Sending<'_> {
                     .map(|fragment| fragment.duration_ms)
                     .sum();
                 (self.say)(&format!(
-                    "{why}; {} s wait to be sent",
+                    "{why}; {} s of video are waiting to be sent",
                     waiting_ms.div_ceil(1000)
                 ));
                 self.is_interrupted = true;
@@ -224,7 +224,7 @@ impl Sending<'_> {
                         }
                         self.sent += 1;
                     }
-                    Err(_) => return Ok(Some("the connection ended".to_owned())),
+                    Err(_) => return Ok(Some("the connection was closed".to_owned())),
                 },
                 word = answer.word() => match word {
                     Ok(word) => {
@@ -233,10 +233,10 @@ impl Sending<'_> {
                             pause.attempts = 0;
                         }
                     }
-                    Err(why) => return Ok(Some(format!("{} is gone ({why})", self.nodes.endpoint()))),
+                    Err(why) => return Ok(Some(format!("lost the connection to {} ({why})", self.nodes.endpoint()))),
                 },
                 () = sleep_until(heard_at + SILENCE_MAX), if self.sent > 0 => {
-                    return Ok(Some(format!("{} says nothing any more", self.nodes.endpoint())));
+                    return Ok(Some(format!("{} stopped responding", self.nodes.endpoint())));
                 }
             }
         }
@@ -256,7 +256,7 @@ impl Sending<'_> {
         }
         if lost_ms > 0 {
             (self.say)(&format!(
-                "{} s are lost: no node took them in time",
+                "dropped {} s of video that no node accepted in time",
                 lost_ms.div_ceil(1000)
             ));
         }
@@ -277,7 +277,10 @@ impl Sending<'_> {
             Word::Persisted(timecode_ms) => timecode_ms,
             Word::Received(timecode_ms) if !self.is_kept => timecode_ms,
             Word::Refused { timecode_ms, why } => {
-                (self.say)(&format!("{} refuses a fragment: {why}", self.config.stream));
+                (self.say)(&format!(
+                    "video stream {} rejected a fragment: {why}",
+                    self.config.stream
+                ));
                 // Sent again, it would be refused again.
                 if self
                     .waiting
@@ -300,7 +303,7 @@ impl Sending<'_> {
             self.total.ms += self.drop_first();
         }
         if std::mem::take(&mut self.is_interrupted) {
-            (self.say)(&format!("it goes on at {}", self.nodes.endpoint()));
+            (self.say)(&format!("resumed sending to {}", self.nodes.endpoint()));
         }
         if self.told_at.elapsed() > TOLD_EVERY {
             self.told_at = Instant::now();

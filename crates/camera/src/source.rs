@@ -21,7 +21,10 @@ use crate::limits::{
 #[derive(Debug, Error)]
 pub enum SourceError {
     /// It is not installed.
-    #[error("{program} cannot be started ({error}): install ffmpeg, which reads cameras and files")]
+    #[error(
+        "failed to start {program} ({error}); install ffmpeg, which is required to read cameras \
+         and video files"
+    )]
     Program {
         /// Which one of ffmpeg's programs.
         program: &'static str,
@@ -37,7 +40,7 @@ pub enum SourceError {
         why: String,
     },
     /// Sound alone is not sent.
-    #[error("{name} has no picture")]
+    #[error("{name} has no video track")]
     NoPicture {
         /// The source, without its password.
         name: String,
@@ -91,7 +94,7 @@ impl Source {
         SourceError::Unreadable {
             name: self.name.clone(),
             why: if said.is_empty() {
-                "ffmpeg does not say why".to_owned()
+                "ffmpeg failed without an error message".to_owned()
             } else {
                 said
             },

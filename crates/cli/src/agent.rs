@@ -25,17 +25,19 @@ pub(crate) struct Options {
 /// Whose configuration, and where its state is.
 #[derive(Args)]
 pub(crate) struct At {
-    /// A TOML file, or an agent.json of Amazon's agent.
+    /// Agent configuration: a TOML file, or an Amazon Kinesis Agent agent.json file.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Where it keeps how far files were sent, instead of state_dir in the file.
+    /// Directory for the checkpoints that record how much of each file was sent. Overrides
+    /// state_dir in the configuration.
     #[arg(long, value_name = "DIRECTORY")]
     state_dir: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Say what a configuration means, and which files it finds now; nothing is read or sent.
+    /// Validate an agent configuration and list the files that it matches, without sending
+    /// anything.
     Check {
         #[command(flatten)]
         at: At,
@@ -47,7 +49,7 @@ enum Command {
 /// Why the agent could not start, or has ended.
 #[derive(Debug, Error)]
 pub(crate) enum Error {
-    #[error("no configuration; give one by --config FILE")]
+    #[error("the agent needs a configuration file; specify --config FILE")]
     NoConfig,
     #[error(transparent)]
     Config(#[from] ConfigError),

@@ -12,25 +12,24 @@ use crate::words::print;
 /// What can be said of keys.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Show whether callers must prove who they are, or change it for the whole cluster.
-    #[command(after_help = "\
-Examples:
-  levada auth mode                what the cluster does now
-  levada auth mode report         let everybody in, and log who would be refused
-  levada auth mode enforce        refuse who has no key or no permission")]
+    /// Show or change the cluster's authentication mode.
+    #[command(after_help = "Examples:
+  levada auth mode           # show the current mode
+  levada auth mode report    # allow all requests, but log those that would be denied
+  levada auth mode enforce   # deny requests without valid credentials and permissions")]
     Mode {
-        /// open, report or enforce.
+        /// New mode: `open` (allow all requests), `report` (allow all, but log those that would be
+        /// denied) or `enforce`. Omit it to show the current mode.
         mode: Option<String>,
         #[command(flatten)]
         at: At,
     },
-    /// Make a key for the root of an account. It is shown once.
-    #[command(after_help = "\
-Examples:
-  levada auth root-key                           of the default account, also when the last one was lost
-  levada auth root-key --account 111122223333    the first key of another account")]
+    /// Create an access key for an account's root user. The secret key is shown only once.
+    #[command(after_help = "Examples:
+  levada auth root-key                          # for the default account, even if all its keys are lost
+  levada auth root-key --account 111122223333   # for another account")]
     RootKey {
-        /// The account, 12 digits; the node's own if none is named.
+        /// 12-digit account ID [default: the node's default account]
         #[arg(long, value_name = "ACCOUNT")]
         account: Option<String>,
         #[command(flatten)]
@@ -51,10 +50,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             }
             Ok(print(&match parse::<Mode>(&answer)?.mode {
                 Some(mode) => format!("{mode}\n"),
-                None => {
-                    "the cluster has no word of its own: each node does as its configuration says\n"
-                        .to_owned()
-                }
+                None => "no cluster-wide mode is set; each node uses the mode in its own \
+                     configuration\n"
+                    .to_owned(),
             })?)
         }
         Command::RootKey { account, at } => {

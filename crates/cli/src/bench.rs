@@ -28,25 +28,26 @@ Examples:
   levada bench --connections 16 --messages 100000 --size 256
   levada bench --endpoint http://10.0.0.2:4566 --batch
 
-A queue levada-bench-<pid> is made for it, and deleted after it.")]
+The benchmark creates a temporary queue named levada-bench-PID and deletes it afterwards.
+The p50, p99 and p99.9 columns are latency percentiles. A receive and its delete count as one request.")]
 pub(crate) struct Options {
     #[command(flatten)]
     node: NodeArgs,
     #[command(flatten)]
     scope: ScopeArgs,
-    /// Connections, each with one request under way.
+    /// Number of concurrent connections, each with one request in flight.
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=4096))]
     connections: u64,
-    /// Messages to send, receive and delete.
+    /// Number of messages to send, receive and delete.
     #[arg(long, default_value_t = 50_000, value_parser = clap::value_parser!(u64).range(1..))]
     messages: u64,
-    /// Bytes of a message's body.
+    /// Message body size in bytes.
     #[arg(long, default_value_t = 1_024, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     size: u64,
-    /// Send by tens. Receives and deletes always are.
+    /// Send messages in batches of 10. Receives and deletes are always batched.
     #[arg(long)]
     batch: bool,
-    /// Leave the queue and what is in it.
+    /// Do not delete the benchmark queue afterwards.
     #[arg(long)]
     keep: bool,
 }

@@ -10,23 +10,24 @@ use crate::words::print;
 /// What can be done with certificates.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Make certificates by which nodes know each other, and an authority for them, if there is none in the directory.
-    #[command(after_help = "\
-Example:
+    /// Create node certificates for mutual TLS. Also creates a certificate authority (CA) if the
+    /// output directory has none.
+    #[command(after_help = "Example:
   levada certs create --out certs node-1 node-2 node-3
-Each node gets ca.pem and its own two files: peers.tls.ca, peers.tls.certificate and peers.tls.key. Keep ca.key elsewhere: it lets new
-nodes in.")]
+
+Copy ca.pem and the node's certificate and key to each node, and set peers.tls.ca, peers.tls.certificate
+and peers.tls.key to their paths. Store ca.key securely: anyone who has it can issue node certificates.")]
     Create {
-        /// Names of the nodes, for their files.
+        /// Node names, used to name the certificate and key files.
         #[arg(required = true, value_parser = name)]
         nodes: Vec<String>,
-        /// Where the files go.
+        /// Output directory for the certificates and keys.
         #[arg(long, value_name = "DIR", default_value = "certs")]
         out: PathBuf,
-        /// The name that all nodes have in their certificates: peers.tls.name.
+        /// DNS name to put in every node certificate; must match the peers.tls.name setting.
         #[arg(long, default_value = levada_server::PEER_NAME_DEFAULT, value_parser = name)]
         name: String,
-        /// For how many days they are good.
+        /// Validity period of the certificates, in days.
         #[arg(long, default_value_t = 3_650, value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },
@@ -37,7 +38,11 @@ fn name(text: &str) -> Result<String, String> {
     let is_fit = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
     if text.is_empty() || !text.chars().all(is_fit) || text.starts_with(['.', '-']) || text == "ca"
     {
-        return Err("letters, digits, hyphens and dots are expected, and not \"ca\"".to_owned());
+        return Err(
+            "a name must start with a letter or digit, contain only letters, digits, hyphens and \
+             dots, and not be \"ca\""
+                .to_owned(),
+        );
     }
     Ok(text.to_owned())
 }

@@ -14,31 +14,34 @@ use crate::words::print;
 /// What can be asked about permissions.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Say whether a user or a role may do something, and what each policy says to it.
+    /// Check whether a user or role is allowed to perform an action, and show the result of each
+    /// policy.
     #[command(after_help = "\
 Examples:
   levada iam explain shop sqs:SendMessage arn:aws:sqs:us-east-1:000000000000:orders
   levada iam explain role/reader kinesis:GetRecords arn:aws:kinesis:us-east-1:000000000000:stream/clicks
   levada iam explain arn:aws:iam::111122223333:root sqs:ReceiveMessage arn:aws:sqs:us-east-1:000000000000:orders")]
     Explain(Explain),
-    /// Let an identity provider's tokens prove who somebody is, so that pods need no keys.
+    /// Register an OpenID Connect identity provider, so that workloads such as Kubernetes pods can
+    /// assume roles without access keys.
     #[command(after_help = "\
 Examples:
   kubectl get --raw /openid/v1/jwks > jwks.json
   levada iam issuer https://kubernetes.default.svc.cluster.local --keys jwks.json
-When the provider has new keys, say it again.")]
+
+Run the command again whenever the provider rotates its signing keys.")]
     Issuer(Issuer),
 }
 
 /// Who signs tokens, and by which keys.
 #[derive(Args)]
 pub(crate) struct Issuer {
-    /// The provider's URL, as its tokens have it in `iss`.
+    /// Issuer URL of the identity provider, as in the `iss` claim of its tokens.
     url: String,
-    /// A file with the keys that it publishes.
+    /// JSON Web Key Set (JWKS) file with the provider's public keys.
     #[arg(long, value_name = "FILE")]
     keys: PathBuf,
-    /// Whom its tokens must be for; several by several options.
+    /// Accepted token audience (`aud` claim). Can be repeated.
     #[arg(long, value_name = "NAME", default_value = "sts.amazonaws.com")]
     audience: Vec<String>,
     #[command(flatten)]
@@ -48,11 +51,12 @@ pub(crate) struct Issuer {
 /// Who wants to do what, and to what.
 #[derive(Args)]
 pub(crate) struct Explain {
-    /// A user's name, role/NAME, root, or an ARN of one.
+    /// Principal to check: a user name, role/NAME, root, or an ARN.
+    #[arg(value_name = "PRINCIPAL")]
     who: String,
-    /// The action as policies name it.
+    /// IAM action to check, such as sqs:SendMessage.
     action: String,
-    /// The ARN of what it is asked of, or *.
+    /// ARN of the resource to check, or `*`.
     #[arg(default_value = "*")]
     resource: String,
     #[command(flatten)]
@@ -78,7 +82,7 @@ async fn trust(issuer: Issuer) -> Result<(), Error> {
     }
     let auth::Issuer { arn } = parse(&answer)?;
     Ok(print(&format!(
-        "{arn}\nnext: let the trust policy of a role name it as Principal.Federated\n"
+        "{arn}\nnext: add this ARN as Principal.Federated to a role's trust policy\n"
     ))?)
 }
 
@@ -98,8 +102,8 @@ async fn explain(asked: Explain) -> Result<(), Error> {
     let explanation: Explanation = parse(&answer)?;
     let who = explanation.principal;
     let mut out = match explanation.denial {
-        None => format!("{who} may do it\n"),
-        Some(why) => format!("{who} may not do it, {why}\n"),
+        None => format!("{who} is allowed\n"),
+        Some(why) => format!("{who} is denied, {why}\n"),
     };
     let policies = explanation.policies.into_iter();
     let rows: Vec<Vec<String>> = policies

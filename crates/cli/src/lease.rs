@@ -21,8 +21,12 @@ const LEASE_KEY: &str = "leaseKey";
 /// What can be asked.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every application that keeps leases here, with its workers.
-    #[command(after_help = "\
+    /// List Kinesis Client Library (KCL) applications with their lease and worker counts.
+    #[command(after_help = "Columns:
+  leases    Shard leases in the application's lease table
+  workers   Workers that hold at least one lease
+  unowned   Leases that no worker holds
+
 Examples:
   levada lease list
   AWS_REGION=eu-west-1 levada lease list --json")]
@@ -30,15 +34,21 @@ Examples:
         #[command(flatten)]
         of: Of,
     },
-    /// The leases of an application: who holds each, its checkpoint, and how far behind its shard that is.
-    #[command(after_help = "\
+    /// Show the owner, checkpoint and lag of each shard lease of a KCL application.
+    #[command(after_help = "Columns:
+  worker       Worker that holds the lease
+  renewals     Number of times the lease was renewed or acquired
+  lag          Age of the oldest record after the checkpoint
+  checkpoint   Last checkpointed sequence number, or a position such as TRIM_HORIZON
+
 Examples:
   levada lease show orders-app --stream orders
-  levada lease show orders-app                   without the stream nothing is known of how far behind it is")]
+  levada lease show orders-app   # omits the lag of a single-stream application")]
     Show {
-        /// The application's name, which is its table's.
+        /// Application name, which is also the name of its lease table.
         application: String,
-        /// The stream that it reads. Applications that read several streams say which in their leases.
+        /// Stream that the application reads, used to calculate the lag. Not needed for
+        /// multi-stream applications.
         #[arg(long, value_name = "NAME")]
         stream: Option<String>,
         #[command(flatten)]
@@ -117,7 +127,7 @@ async fn applications(of: &Of) -> Result<String, Error> {
         return Ok(format!("{}\n", json!({ "applications": documents })));
     }
     if documents.is_empty() {
-        of.note_empty("applications that keep leases").await?;
+        of.note_empty("applications with a lease table").await?;
     }
     let mut out = String::new();
     align(&mut out, &rows);
@@ -129,7 +139,8 @@ async fn leases(of: &Of, application: &str, stream: Option<&str>) -> Result<Stri
     let missing = |what: &str, name: &str, list: &str| {
         let region = client.region();
         Error::Message(format!(
-            "there is no {what} {name} in {region}; `levada {list} list` shows those that there are"
+            "{what} {name} does not exist in {region}; run `levada {list} list` to see the \
+             available names"
         ))
     };
     let mut found = match scan(&client, application).await {
@@ -150,7 +161,7 @@ async fn leases(of: &Of, application: &str, stream: Option<&str>) -> Result<Stri
     }
     found.sort_by(|a, b| (&a.stream, &a.shard).cmp(&(&b.stream, &b.shard)));
     let mut rows = vec![
-        ["shard", "worker", "renewals", "behind", "checkpoint"]
+        ["shard", "worker", "renewals", "lag", "checkpoint"]
             .map(str::to_owned)
             .to_vec(),
     ];
@@ -193,7 +204,7 @@ async fn leases(of: &Of, application: &str, stream: Option<&str>) -> Result<Stri
     align(&mut out, &rows);
     if stream.is_none() && documents.iter().any(|lease| lease["stream"].is_null()) {
         // Writing to a String does not fail.
-        let _ = writeln!(out, "\nHow far behind they are is told with --stream NAME.");
+        let _ = writeln!(out, "\nSpecify --stream NAME to show the lag.");
     }
     Ok(out)
 }

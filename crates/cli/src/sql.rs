@@ -17,21 +17,21 @@ const ANY_KEY: &str = "any";
 /// Bytes of a file of SQL.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-pub(crate) const EXAMPLES: &str = "\
-Examples:
+pub(crate) const EXAMPLES: &str = "Examples:
   levada sql -e 'SELECT * FROM orders'
   levada sql standing.sql --chart
-  levada sql standing.sql --cluster http://flink:8083      on a cluster, by its SQL gateway
+  levada sql standing.sql --cluster http://flink:8083   # run on a Flink cluster through its SQL Gateway
 
-Tables are declared by themselves for the streams that a query names. docs/guides/sql.md has examples, and what a window waits for.";
+A table is declared automatically for each stream that the query uses, with columns inferred from
+sample records. Use --declare to see the declarations.";
 
 /// What is run, and where.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// A file with Flink SQL; - is the standard input.
+    /// File with the Flink SQL statements to run, or `-` for standard input.
     #[arg(value_name = "FILE", required_unless_present_any = ["execute", "stop", "pom"])]
     file: Option<PathBuf>,
-    /// The SQL itself.
+    /// SQL statements to run, instead of a file.
     #[arg(
         short,
         long,
@@ -40,53 +40,59 @@ pub(crate) struct Options {
         allow_hyphen_values = true
     )]
     execute: Option<String>,
-    /// Draw the figures of a query over time.
+    /// Plot the query's numeric results over time in the terminal.
     #[arg(long, conflicts_with = "json")]
     chart: bool,
-    /// Print an object a line, as is done where the output is no terminal.
+    /// Print each row as one line of JSON. This is the default when the output is not a terminal.
     #[arg(long)]
     json: bool,
-    /// Where streams are read from: `start`, `latest`, or a time such as 2026-12-24T18:00:00Z.
-    #[arg(long, value_name = "WHERE", default_value = "start", value_parser = parse_from)]
+    /// Position to start reading streams from: `start`, `latest`, or a time such as
+    /// 2026-12-24T18:00:00Z.
+    #[arg(long, value_name = "POSITION", default_value = "start", value_parser = parse_from)]
     from: Beginning,
-    /// Make the streams that are written and missing.
+    /// Create the query's output streams if they do not exist.
     #[arg(long)]
     create: bool,
-    /// Print the tables as they would be declared, and run nothing.
+    /// Print the generated CREATE TABLE statements without running the query.
     #[arg(long)]
     declare: bool,
-    /// Tasks of each step, if not as many as the streams need: a cluster must have room for them.
+    /// Number of parallel Flink tasks per operator; a Flink cluster needs enough free task slots
+    /// [default: derived from the input streams]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     parallelism: Option<u16>,
-    /// Run on the cluster of this SQL gateway of Flink. What is given to it is run without a question, so it should be in your own network.
+    /// Run the query on a Flink cluster through the SQL Gateway at this URL. The gateway has no
+    /// authentication, so keep it on a private network.
     #[arg(long, value_name = "URL")]
     cluster: Option<String>,
-    /// Stop a job of the cluster, and print the savepoint that it can go on from.
+    /// Stop the Flink job with this ID and print the path of a savepoint to resume from.
     #[arg(long, value_name = "JOB", requires = "cluster", conflicts_with_all = ["file", "execute"])]
     stop: Option<String>,
-    /// Where the savepoint is written, if the cluster does not say it: a directory or a bucket that all of its machines reach.
+    /// Directory or bucket URL to write the savepoint to; all Flink nodes must be able to access it
+    /// [default: the Flink cluster's savepoint directory]
     #[arg(long, value_name = "URL", requires = "stop")]
     savepoints: Option<String>,
-    /// Go on from a savepoint.
+    /// Resume the query from this Flink savepoint.
     #[arg(long, value_name = "PATH", requires = "cluster")]
     savepoint: Option<String>,
-    /// A directory in which a query that writes is remembered when it is ended: started again with it, it goes on where it was. On a cluster that
-    /// is done by --stop and --savepoint.
+    /// Directory in which a local INSERT query saves its state when stopped, and from which it
+    /// resumes. On a Flink cluster, use --stop and --savepoint instead.
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "cluster")]
     state: Option<PathBuf>,
-    /// The broker, as Flink reaches it [default: AWS_ENDPOINT_URL_KINESIS, LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's
+    /// URL of a Levada node, which must also be reachable from Flink [default:
+    /// AWS_ENDPOINT_URL_KINESIS, then LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's
     /// endpoint_url, http://127.0.0.1:4566]
     #[arg(long, alias = "endpoint-url", value_name = "URL")]
     endpoint: Option<String>,
-    /// The region [default: AWS_REGION, AWS_DEFAULT_REGION, the profile's region, us-east-1]
+    /// AWS region of the streams [default: AWS_REGION, then AWS_DEFAULT_REGION, the profile's
+    /// region, us-east-1]
     #[arg(long, value_name = "REGION")]
     region: Option<String>,
     #[command(flatten)]
     aws: ProfileArgs,
-    /// Where Flink is on this machine; ~/.cache/levada/flink if not given.
+    /// Directory of the local Flink installation [default: ~/.cache/levada/flink]
     #[arg(long, value_name = "DIRECTORY", env = "LEVADA_FLINK")]
     flink: Option<PathBuf>,
-    /// Print the project by which Maven puts a Flink there.
+    /// Print a Maven pom.xml that downloads Flink and its connectors.
     #[arg(long)]
     pom: bool,
 }
@@ -100,10 +106,11 @@ pub(crate) enum Error {
     File { file: PathBuf, error: io::Error },
     #[error("{}: {why}", .file.display())]
     Text { file: PathBuf, why: String },
-    #[error("the SQL gateway {0:?} cannot be used: {1}")]
+    #[error("invalid SQL Gateway URL {0:?}: {1}")]
     Gateway(String, levada_flink::BadAddress),
     #[error(
-        "temporary keys cannot be given to a cluster, as they end before its job does: take those of a user"
+        "temporary credentials cannot be used with --cluster because they would expire while the \
+         job runs; use an IAM user's access key"
     )]
     Temporary,
     #[error(transparent)]
@@ -119,7 +126,7 @@ fn parse_from(text: &str) -> Result<Beginning, String> {
         time if time.len() == 20 && time.ends_with('Z') && time.as_bytes()[10] == b'T' => {
             Ok(Beginning::Time(time.to_owned()))
         }
-        _ => Err("it is start, latest, or a time such as 2026-12-24T18:00:00Z".to_owned()),
+        _ => Err("expected start, latest, or a time such as 2026-12-24T18:00:00Z".to_owned()),
     }
 }
 
@@ -212,7 +219,7 @@ fn read(file: Option<PathBuf>, execute: Option<String>) -> Result<(String, Strin
     match read {
         Err(error) => return Err(Error::File { file, error }),
         Ok(length) if length as u64 == FILE_BYTES_MAX => {
-            let why = format!("it is longer than {FILE_BYTES_MAX} bytes");
+            let why = format!("the SQL file must be smaller than {FILE_BYTES_MAX} bytes");
             return Err(Error::Text { file, why });
         }
         Ok(_) => {}

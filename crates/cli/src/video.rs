@@ -16,17 +16,24 @@ use crate::words::print;
 /// What is to be done.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Send what a camera or a file shows into a video stream. A file ends, a camera until SIGTERM or SIGINT.
+    /// Send video from a camera or a file to a video stream. Runs until the end of the file, or
+    /// until interrupted.
     #[command(after_help = "\
 Examples:
   levada video put rtsp://admin:secret@10.0.0.9/stream1 --stream front-door
   levada video put yard.mp4 --stream yard
-  levada video put yard.mp4 --stream yard --live       at the pace at which it plays, as a camera would
+  levada video put yard.mp4 --stream yard --live   # send in real time, like a camera
 
-ffmpeg reads the source. H.264, H.265 and AAC are sent as they are.")]
+Requires ffmpeg. H.264, H.265 and AAC are sent without re-encoding.")]
     Put(PutOptions),
-    /// Every video stream: whether its camera sends, and what it keeps.
+    /// List video streams with their latest activity, recorded duration, retention period and bit
+    /// rate.
     #[command(after_help = "\
+Columns:
+  last received   Time at which the latest fragment arrived
+  recorded        Time span from the oldest to the newest stored video
+  retention       How long video is stored
+
 Examples:
   levada video list
   levada video list --json | jq '.video[] | select(.heard_ms < now * 1000 - 60000) | .name'")]
@@ -39,22 +46,23 @@ Examples:
 /// What is sent, and where to.
 #[derive(Args)]
 pub(crate) struct PutOptions {
-    /// A file, or the address of a camera.
+    /// Video file, or camera URL such as rtsp://HOST/PATH.
     source: String,
-    /// The video stream. It is made if it is missing.
+    /// Name of the video stream; it is created if it does not exist.
     #[arg(long, value_name = "NAME")]
     stream: String,
-    /// Hours for which a new video stream keeps what comes.
+    /// Retention period in hours; applies only when the video stream is created.
     #[arg(long, value_name = "HOURS", default_value_t = 24, value_parser = clap::value_parser!(u32).range(0..=87_600))]
     retention: u32,
-    /// Send a file at the pace at which it plays.
+    /// Send a file at playback speed instead of as fast as possible.
     #[arg(long)]
     live: bool,
-    /// A node; repeat it for failover [default: AWS_ENDPOINT_URL_KINESIS_VIDEO, LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's
-    /// endpoint_url, http://127.0.0.1:4566]
+    /// URL of a node; repeat the option for failover [default: AWS_ENDPOINT_URL_KINESIS_VIDEO, then
+    /// LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's endpoint_url, http://127.0.0.1:4566]
     #[arg(long, alias = "endpoint-url", value_name = "URL")]
     endpoint: Vec<String>,
-    /// The region [default: AWS_REGION, AWS_DEFAULT_REGION, the profile's region, us-east-1]
+    /// AWS region of the video stream [default: AWS_REGION, then AWS_DEFAULT_REGION, the profile's
+    /// region, us-east-1]
     #[arg(long, value_name = "REGION")]
     region: Option<String>,
     #[command(flatten)]
@@ -106,7 +114,13 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 }
 
 fn table(document: &VideoList) -> String {
-    let columns = ["video stream", "last heard", "has", "kept for", "kbit/s"];
+    let columns = [
+        "video stream",
+        "last received",
+        "recorded",
+        "retention",
+        "kbit/s",
+    ];
     table_of(columns, &document.streams, |stream| {
         let recording = stream.recording.as_ref();
         let received_ms = recording.and_then(|recording| recording.last_received_ms);
@@ -142,12 +156,12 @@ mod tests {
             { "name": "lost", "retention_hours": 1 },
         ]});
         let expected = "\
-video stream  last heard   has   kept for  kbit/s
-door          2000 ms ago  90 s  24 h      4000
-new           -            -     0 h       -
-lost          -            -     1 h       ?
+video stream  last received  recorded  retention  kbit/s
+door          2000 ms ago    90 s      24 h       4000
+new           -              -         0 h        -
+lost          -              -         1 h        ?
 
-? The leader of a partition does not answer; `levada cluster status` shows which.
+? = unknown, because a partition leader is not responding; see `levada cluster status`.
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);
     }

@@ -4,7 +4,7 @@
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     /// There was no complete response. The server may have executed the request.
-    #[error("{endpoint} could not be asked: {cause}")]
+    #[error("request to {endpoint} failed: {cause}")]
     Transport {
         /// The server.
         endpoint: String,
@@ -13,7 +13,7 @@ pub enum Error {
     },
     /// An error response of an AWS API.
     #[error(
-        "{endpoint} answered {action} with {status} {code}: {message}{}",
+        "{endpoint}: {action} failed with {status} {code}: {message}{}",
         credentials_hint(code)
     )]
     Service {
@@ -139,16 +139,19 @@ impl Error {
 
     /// The message for a command that expects a node at its `--endpoint`.
     pub fn with_node_hint(&self) -> String {
-        const OTHER: &str = "--endpoint or LEVADA_ENDPOINT names another";
+        const OTHER: &str = "specify a different address with --endpoint or LEVADA_ENDPOINT";
         match self {
             Self::Transport { endpoint, cause } if cause.contains("certificate") => format!(
-                "failed to verify {endpoint} ({cause}); name its CA certificate with --ca-bundle, AWS_CA_BUNDLE or the profile's ca_bundle"
+                "failed to verify {endpoint} ({cause}); specify its CA certificate with \
+                 --ca-bundle, AWS_CA_BUNDLE or the profile's ca_bundle"
             ),
             Self::Transport { endpoint, cause } => format!(
-                "no node answers at {endpoint} ({cause}): is the node running, and is that its address? `levada serve` starts one, {OTHER}"
+                "cannot reach a node at {endpoint} ({cause}); start one with `levada serve`, or \
+                 {OTHER}"
             ),
             Self::Unexpected { endpoint, status } => format!(
-                "what answers at {endpoint} is no node of Levada, or one of another version (status {status}): {OTHER}"
+                "the server at {endpoint} is not a Levada node, or runs an incompatible version \
+                 (HTTP status {status}); {OTHER}"
             ),
             other => other.to_string(),
         }

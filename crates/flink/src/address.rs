@@ -14,7 +14,7 @@ pub struct Address {
 
 /// A text is not the address of a Flink.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-#[error("it is not an address such as http://127.0.0.1:8081")]
+#[error("expected a URL such as http://127.0.0.1:8081")]
 pub struct BadAddress;
 
 impl Address {

@@ -21,7 +21,7 @@ pub struct JobId(String);
 
 /// A text is not the id of a job.
 #[derive(Clone, Copy, Debug, Error, PartialEq, Eq)]
-#[error("a job's id has 32 hexadecimal digits")]
+#[error("a Flink job ID must be 32 hexadecimal digits")]
 pub struct NoJobId;
 
 impl JobId {
@@ -150,7 +150,7 @@ impl Cluster {
     /// # Errors
     /// This process can speak to nobody.
     pub fn new(address: Address) -> Result<Self, FlinkError> {
-        let http = Http::new(address, "Flink")?;
+        let http = Http::new(address, "Flink cluster")?;
         Ok(Self { http })
     }
 

@@ -8,7 +8,7 @@ use crate::problem::Problem;
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub enum FlinkError {
     /// Nobody answers there. The call may have been heard all the same.
-    #[error("Flink at {address} does not answer: {why}")]
+    #[error("Flink at {address} is not responding: {why}")]
     Unanswered {
         /// Where.
         address: String,
@@ -22,7 +22,7 @@ pub enum FlinkError {
     #[error("{0}")]
     Unknown(Problem),
     /// What answers is no Flink, or one of another kind than expected.
-    #[error("what answers at {address} is no {expected}: {why}")]
+    #[error("the server at {address} is not a {expected}: {why}")]
     Foreign {
         /// Where.
         address: String,
@@ -32,7 +32,7 @@ pub enum FlinkError {
         why: String,
     },
     /// More than the limit that is named.
-    #[error("{what} has more than {limit} bytes")]
+    #[error("{what} exceeds the limit of {limit} bytes")]
     TooLong {
         /// What is too long.
         what: &'static str,

@@ -107,7 +107,7 @@ impl Http {
         let unanswered = |error: reqwest::Error| FlinkError::Unanswered {
             address: self.address.to_string(),
             why: if error.is_timeout() {
-                format!("not within {} s", time.as_secs())
+                format!("timed out after {} s", time.as_secs())
             } else {
                 innermost(&error)
             },
@@ -118,7 +118,7 @@ impl Http {
         while let Some(chunk) = response.chunk().await.map_err(unanswered)? {
             if answer.len() + chunk.len() > ANSWER_BYTES_MAX {
                 return Err(FlinkError::TooLong {
-                    what: "Flink's answer",
+                    what: "Flink's response",
                     limit: ANSWER_BYTES_MAX,
                 });
             }
@@ -142,13 +142,13 @@ impl Http {
             serde_json::from_slice::<Value>(answer).ok()
         };
         let Some(parsed) = parsed else {
-            return Err(self.foreign(format!("it answers {status}")));
+            return Err(self.foreign(format!("unexpected response with HTTP status {status}")));
         };
         if status.is_success() {
             return Ok(parsed);
         }
         let Some(errors) = parsed["errors"].as_array() else {
-            return Err(self.foreign(format!("it answers {status}")));
+            return Err(self.foreign(format!("unexpected response with HTTP status {status}")));
         };
         // The first says where in Flink something went wrong, the last has the causes.
         let problem = errors.iter().rev().find_map(|error| {
@@ -156,7 +156,7 @@ impl Http {
             (!problem.message.is_empty()).then_some(problem)
         });
         let problem = problem.unwrap_or_else(|| Problem {
-            message: format!("Flink answers {status}"),
+            message: format!("Flink returned HTTP status {status}"),
             ..Problem::default()
         });
         Err(match status {

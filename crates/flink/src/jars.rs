@@ -64,7 +64,9 @@ impl Cluster {
         let name = answer["filename"].as_str().unwrap_or_default();
         match name.rsplit(['/', '\\']).next() {
             Some(id) if !id.is_empty() => Ok(Jar(id.to_owned())),
-            _ => Err(self.http.foreign("it names no uploaded file".to_owned())),
+            _ => Err(self
+                .http
+                .foreign("the response to the JAR upload contains no file name".to_owned())),
         }
     }
 

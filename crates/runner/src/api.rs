@@ -155,7 +155,7 @@ async fn answer(request: Request<Incoming>, asked: &mpsc::Sender<Asked>) -> Repl
         return refusal(
             StatusCode::FORBIDDEN,
             "Forbidden",
-            "This is for a function only",
+            "Only the function's process may call the Runtime API",
         );
     }
     let (reply, answered) = oneshot::channel();
@@ -297,7 +297,7 @@ fn broken() -> Reply {
     refusal(
         StatusCode::INTERNAL_SERVER_ERROR,
         "InternalServerError",
-        "The request did not end, or the function is being ended",
+        "The request was incomplete, or the function is shutting down",
     )
 }
 

@@ -35,7 +35,8 @@ pub enum Ending {
     },
     /// It never asked for an event.
     #[error(
-        "the command ended before it asked for an event ({words}): is it a function, started by its runtime client as in `python3 -m awslambdaric app.handler`?",
+        "the function's process exited before requesting an event ({words}); check that the \
+         command starts a Lambda runtime client, as in `python3 -m awslambdaric app.handler`",
         words = exit_words(*.0)
     )]
     Early(ExitStatus),
@@ -44,7 +45,8 @@ pub enum Ending {
     Exit(ExitStatus),
     /// It had more memory than it may.
     #[error(
-        "it was killed: it had {peak_mb} MB of memory and may have {memory_mb}; --memory sets more"
+        "the function's process was killed: it used {peak_mb} MB of memory, and the limit is \
+         {memory_mb} MB (raise it with --memory)"
     )]
     Memory {
         /// What it had.
@@ -53,7 +55,10 @@ pub enum Ending {
         memory_mb: u64,
     },
     /// An event took too long.
-    #[error("it was killed: an event took longer than the function's timeout; --timeout sets more")]
+    #[error(
+        "the function's process was killed: an invocation exceeded the timeout (raise it with \
+         --timeout)"
+    )]
     Timeout,
     /// It was stopped because the next event needs other settings.
     #[error("the function's configuration changed")]
@@ -62,7 +67,7 @@ pub enum Ending {
     #[error("failed to fetch the function's configuration: {0}")]
     Unconfigured(String),
     /// The system could not start it.
-    #[error("the command cannot be started: {0}")]
+    #[error("failed to start the function's command: {0}")]
     Start(#[from] std::io::Error),
 }
 
@@ -130,7 +135,10 @@ impl Child {
                 Ok(turn) => turn,
                 Err(_) => {
                     if !is_told {
-                        self.log.tell("it has not asked for an event yet: does it import much, or is it no function, started by its runtime client?");
+                        self.log.tell(
+                            "the function has not requested an event yet; either it is slow to \
+                             initialize, or the command does not start a Lambda runtime client",
+                        );
                     }
                     is_told = true;
                     continue;

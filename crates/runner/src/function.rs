@@ -52,17 +52,21 @@ impl Function {
             variables.partition(|(name, value)| is_configurable(name, value));
         for (name, _) in ignored {
             self.output.say_failure(&format!(
-                "ignoring the configured variable {name:?}: set it in the supervisor's environment instead"
+                "ignoring the configured variable {name:?}: set it in the environment of `levada \
+                 functions run` instead"
             ));
         }
         if let Some(handler) = &known.handler
             && known.handler != self.handler
         {
             match self.command.last_mut() {
-                Some(last) if self.has_handler_argument && is_plain_handler(handler) => *last = handler.into(),
+                Some(last) if self.has_handler_argument && is_plain_handler(handler) => {
+                    *last = handler.into()
+                }
                 Some(last) if *last == **handler => {}
                 _ => self.output.say_failure(&format!(
-                    "the handler changed to {handler:?}, but the command did not: if it names a handler, restart the supervisor with the new one"
+                    "the handler changed to {handler:?}, but the command did not; if the command \
+                     specifies a handler, restart `levada functions run` with the new one"
                 )),
             }
         }

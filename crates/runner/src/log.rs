@@ -163,7 +163,7 @@ impl Lines {
         let mut line = std::mem::take(&mut self.begun);
         if self.left_out > 0 {
             let left_out = std::mem::take(&mut self.left_out);
-            line.extend_from_slice(format!(" … ({left_out} more bytes are left out)").as_bytes());
+            line.extend_from_slice(format!(" … ({left_out} more bytes truncated)").as_bytes());
         }
         self.tell(&line);
         line.clear();
@@ -252,10 +252,7 @@ mod tests {
         writer.write_all(b"\nnext\n").unwrap();
         log.catch_up();
         let tail = String::from_utf8(log.tail()).unwrap();
-        let said = format!(
-            "x … ({} more bytes are left out)\nnext\n",
-            LINE_BYTES_MAX / 2
-        );
+        let said = format!("x … ({} more bytes truncated)\nnext\n", LINE_BYTES_MAX / 2);
         assert!(tail.ends_with(&said), "{}", &tail[tail.len() - 80..]);
     }
 

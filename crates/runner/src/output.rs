@@ -140,7 +140,7 @@ impl Shared {
             let now = moment(SystemTime::now());
             let _ = writeln!(
                 batch,
-                "{now} [levada] {left_out} lines are left out here: the output took none"
+                "{now} [levada] {left_out} log lines were dropped because the output was blocked"
             );
         }
     }
@@ -201,7 +201,7 @@ mod tests {
         (0..20).for_each(|_| output.line(Voice::Slot(1), &line));
         output.end_within(Duration::ZERO);
         let mut all = taken.recv().unwrap();
-        while !all.contains("are left out here") {
+        while !all.contains("log lines were dropped") {
             all.push_str(&taken.recv().unwrap());
         }
         assert!(all.len() < 2 * OUTPUT_WAITING_BYTES_MAX);

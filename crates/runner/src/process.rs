@@ -15,7 +15,7 @@ use tokio::net::unix::pipe;
 #[derive(Debug, Error)]
 pub enum CommandError {
     /// None of the directories in `PATH` has it.
-    #[error("{0}: command not found in PATH; a program in this directory is ./{0}")]
+    #[error("{0}: command not found in PATH; to run a program in the current directory, use ./{0}")]
     NotFound(String),
     /// There is no such file, or it is not executable.
     #[error("{path}: {error}")]
@@ -134,7 +134,7 @@ pub fn become_child(parent: u32, command: &[OsString]) -> io::Error {
         }
         // It may have ended before.
         if std::os::unix::process::parent_id() != parent {
-            return io::Error::other("the supervisor has ended");
+            return io::Error::other("the parent levada process has exited");
         }
     }
     #[cfg(not(target_os = "linux"))]

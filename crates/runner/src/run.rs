@@ -54,7 +54,8 @@ pub struct Config {
 pub enum RunError {
     /// The name is none for a function.
     #[error(
-        "{0:?} is no name of a function: it has up to 64 letters, digits, - and _, and a version or an alias behind a colon"
+        "invalid function name {0:?}: use up to 64 letters, digits, - and _, optionally followed \
+         by :VERSION or :ALIAS"
     )]
     Name(String),
     /// See [`CommandError`].
@@ -67,7 +68,7 @@ pub enum RunError {
     #[error("{}", .0.with_node_hint())]
     Call(#[from] levada_client::Error),
     /// A source is not there, or cannot be had.
-    #[error("{arn} gives the function nothing: {error}")]
+    #[error("failed to add {arn} as an event source: {error}")]
     Source {
         /// The source.
         arn: String,
@@ -75,10 +76,13 @@ pub enum RunError {
         error: Box<levada_client::Error>,
     },
     /// It would be given what belongs to others.
-    #[error("the node runs all versions alike, as it is older: run {0} without a version")]
+    #[error(
+        "the node is too old to run function versions separately; upgrade it, or run {0} without \
+         a version"
+    )]
     Unversioned(String),
     /// A second signal came.
-    #[error("ended before all was done; what was under way comes again")]
+    #[error("stopped before all invocations had finished; the interrupted events will be retried")]
     Forced,
     /// Signals can't be received.
     #[error(transparent)]
@@ -190,7 +194,8 @@ pub(crate) async fn supervise(
                 if stop.send_replace(true) {
                     return Err(RunError::Forced);
                 }
-                output.say("no more events are taken; those under way may end. A second signal ends them");
+                output.say("shutting down after the running invocations finish; send a second signal to \
+                     stop immediately");
             }
         }
     }
@@ -219,7 +224,7 @@ async fn register(
         })?;
     }
     output.say(&format!(
-        "{}: {} at a time, {} s and {} MB each",
+        "{}: {} invocations at a time, timeout {} s, memory {} MB",
         known.arn, config.concurrency, known.timeout_secs, known.memory_mb
     ));
     let has_handler_argument = match (config.command.as_slice(), &known.handler) {

@@ -80,7 +80,7 @@ impl Slot {
                         || matches!(ending, Ending::Timeout | Ending::Reconfigured)
                     {
                         pause.reset();
-                        self.tell(&format!("{ending}; it is started again"));
+                        self.tell(&format!("{ending}; restarting"));
                         continue;
                     }
                     ending
@@ -97,7 +97,7 @@ impl Slot {
             }
             let wait = pause.next();
             let secs = wait.as_secs_f64();
-            self.tell(&format!("{ending}; it is started again in {secs:.1} s"));
+            self.tell(&format!("{ending}; restarting in {secs:.1} s"));
             tokio::select! {
                 () = sleep(wait) => {}
                 () = stopped(&mut self.stop) => break,
@@ -255,11 +255,12 @@ impl Slot {
         let why = match left {
             Ok(Ok(_)) => return,
             Ok(Err(error)) => error.to_string(),
-            Err(_) => "no node took it".to_owned(),
+            Err(_) => "no node responded in time".to_owned(),
         };
         if done.is_some() {
             self.tell(&format!(
-                "a result is lost, and its event may come again: {why}"
+                "failed to report an invocation's result, so its event may be delivered again: \
+                 {why}"
             ));
         }
     }

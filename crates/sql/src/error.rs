@@ -15,7 +15,7 @@ pub enum SqlError {
     #[error("{0}")]
     Wrong(Wrong),
     /// The file has no statement.
-    #[error("there is nothing to run: a query begins with SELECT or INSERT INTO")]
+    #[error("no SQL statement to run; start a query with SELECT or INSERT INTO")]
     Empty,
     /// Flink is not on this machine, or does not start.
     #[error(transparent)]
@@ -84,7 +84,10 @@ pub(crate) fn plain(problem: &Problem) -> String {
         ));
     }
     if words.contains("doesn't support consuming update") {
-        words.push_str("\nA stream takes new records only, and this query changes what it has told: count in windows (docs/guides/sql.md)");
+        words.push_str(
+            "\nStreams are append-only, but this query updates earlier results; aggregate over a \
+             time window instead, for example with TUMBLE",
+        );
     }
     words
 }

@@ -66,7 +66,7 @@ impl Job {
                     return match self.told.is_empty() {
                         true => Ok(()),
                         false => Err(SqlError::Flink(FlinkError::Refused(Problem {
-                            message: format!("it has broken too often: {}", self.told),
+                            message: format!("the Flink job failed too many times: {}", self.told),
                             position: None,
                         }))),
                     };
@@ -78,7 +78,7 @@ impl Job {
                 let words = plain(&problem);
                 if words != self.told {
                     say(&format!(
-                        "it has broken, and starts again from its last checkpoint: {words}"
+                        "the Flink job failed and is restarting from its last checkpoint: {words}"
                     ));
                     self.told = words;
                 }
@@ -97,19 +97,26 @@ impl Job {
             STOP_MAX,
             self.cluster.stop_and_save(&self.id, Some(&directory)),
         );
-        match (saying("writing what was counted", stopping).await, state) {
+        match (
+            saying("flushing results and writing a savepoint", stopping).await,
+            state,
+        ) {
             (Ok(Ok(savepoint)), Some(state)) => {
                 if let Err(error) = fs::write(note(state, self.number), savepoint) {
                     say(&format!(
-                        "{}: {error}; the next start begins anew",
+                        "failed to write {}: {error}; the next run cannot resume from this \
+                         savepoint",
                         note(state, self.number).display()
                     ));
                 }
             }
             (Ok(Ok(_)), None) => {}
-            (Ok(Err(error)), _) => say(&format!("the job has ended without a savepoint: {error}")),
+            (Ok(Err(error)), _) => say(&format!(
+                "the Flink job stopped without a savepoint: {error}"
+            )),
             (Err(_), _) => say(&format!(
-                "the job has ended without a savepoint, which took longer than {} s",
+                "the Flink job stopped without a savepoint: writing the savepoint timed out \
+                 after {} s",
                 STOP_MAX.as_secs()
             )),
         }

@@ -61,8 +61,10 @@ pub struct Place {
 pub enum LocalError {
     /// JARs are missing.
     #[error(
-        "queries are run by Apache Flink, and there is no {missing} in {}. With Java 11 or 17 and Maven (Debian and Ubuntu: `apt install maven`) \
-         it comes by:\n  levada sql --pom > flink.xml\n  mvn -f flink.xml package\n--cluster URL runs queries on a Flink elsewhere", .directory.display()
+        "Apache Flink is required to run queries, but {missing} was not found in {}. Install \
+         Java 11 or 17 and Maven (Debian and Ubuntu: `apt install maven`), then download \
+         Flink:\n  levada sql --pom > flink.xml\n  mvn -f flink.xml package\nAlternatively, use \
+         an existing Flink cluster with --cluster URL", .directory.display()
     )]
     Missing {
         /// The directory.
@@ -72,8 +74,8 @@ pub enum LocalError {
     },
     /// There is no Java.
     #[error(
-        "queries are run by Apache Flink, which needs Java 11 or 17, and {} cannot be started: {error}. Debian and Ubuntu have it by \
-         `apt install default-jre-headless`; JAVA_HOME names another one", .java.display()
+        "Apache Flink needs Java 11 or 17, but {} failed to start: {error}. Install Java (Debian \
+         and Ubuntu: `apt install default-jre-headless`), or set JAVA_HOME", .java.display()
     )]
     Java {
         /// The program.
@@ -82,7 +84,7 @@ pub enum LocalError {
         error: io::Error,
     },
     /// It ended while it started.
-    #[error("Flink ended while it started ({status}): {said}")]
+    #[error("Flink exited during startup ({status}): {said}")]
     Ended {
         /// How.
         status: ExitStatus,
@@ -90,13 +92,13 @@ pub enum LocalError {
         said: String,
     },
     /// It does not answer.
-    #[error("Flink has not started within {} s: {said}", START_MAX.as_secs())]
+    #[error("Flink did not start within {} s: {said}", START_MAX.as_secs())]
     Silent {
         /// What it said last.
         said: String,
     },
     /// The system refuses something.
-    #[error("Flink cannot be started: {0}")]
+    #[error("failed to start Flink: {0}")]
     Io(#[from] io::Error),
     /// See [`FlinkError`].
     #[error(transparent)]
@@ -404,7 +406,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let place = place(directory.path());
         let said = || place.start(true, &[], &[]).err().unwrap().to_string();
-        assert!(said().contains("no flink-sql-gateway in"), "{}", said());
+        assert!(
+            said().contains("flink-sql-gateway was not found in"),
+            "{}",
+            said()
+        );
         assert!(said().contains("mvn -f flink.xml package"), "{}", said());
         for (folder, jar) in [
             ("opt", "flink-sql-gateway-1.20.3.jar"),
@@ -414,7 +420,7 @@ mod tests {
             fs::write(directory.path().join(folder).join(jar), "").unwrap();
         }
         assert!(
-            said().contains("needs Java 11 or 17, and /nowhere/java cannot be started"),
+            said().contains("needs Java 11 or 17, but /nowhere/java failed to start"),
             "{}",
             said()
         );

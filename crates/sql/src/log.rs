@@ -60,7 +60,7 @@ impl Log {
     pub(crate) fn last(&self) -> String {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match known.last.is_empty() {
-            true => "it said nothing".to_owned(),
+            true => "no log output".to_owned(),
             false => known
                 .last
                 .iter()

@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- What `levada sql` runs queries by: Apache Flink, its SQL gateway, its connectors for streams and its plugin for buckets, from Maven Central.
-     `mvn -f FILE package` puts them into ~/.cache/levada/flink. -->
+<!-- Dependencies of `levada sql`: Apache Flink, its SQL Gateway, its stream connectors and its S3 plugin.
+     `mvn -f FILE package` downloads them from Maven Central to ~/.cache/levada/flink. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>dev.levada</groupId>

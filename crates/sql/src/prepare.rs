@@ -86,7 +86,7 @@ impl<'a> Run<'a> {
 
     async fn missing(&self, statement: &Statement<'_>, named: &Named, more: &str) -> SqlError {
         let near = nearest(self.broker, &named.name).await;
-        let near = near.map_or_else(String::new, |near| format!("; is it {near}?"));
+        let near = near.map_or_else(String::new, |near| format!(" (did you mean {near}?)"));
         let problem = Problem {
             message: String::new(),
             position: Some(Edited::place(statement.text, named.at)),
@@ -94,7 +94,7 @@ impl<'a> Run<'a> {
         SqlError::Wrong(Wrong {
             file: self.query.file.clone(),
             at: statement.locate(problem).position,
-            message: format!("there is no stream or table {}{near}{more}", named.name),
+            message: format!("stream or table {} does not exist{near}{more}", named.name),
         })
     }
 
@@ -185,7 +185,7 @@ impl<'a> Run<'a> {
     ) -> Result<(), SqlError> {
         let Some(kind) = sinks::find(self.broker, &sink.name, self.query.makes).await? else {
             return Err(self
-                .missing(statement, sink, "; --create makes a stream")
+                .missing(statement, sink, "; use --create to create the stream")
                 .await);
         };
         let (range, renamed) = sinks::query(statement.text, sink);

@@ -87,12 +87,12 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
     }
     for (stream, count) in started.local.iter().flat_map(|local| local.log.skipped()) {
         say(&format!(
-            "{stream}: {count} records were no JSON objects and were left out"
+            "{stream}: skipped {count} records that were not JSON objects"
         ));
     }
     if let Some(local) = started.local.filter(|local| started.ran && local.learns()) {
         let ending = saying(
-            "keeping what makes the next start faster; Ctrl-C skips that",
+            "caching Java classes to speed up the next start; press Ctrl-C to skip",
             local.end(),
         );
         tokio::select! {
@@ -139,7 +139,7 @@ pub async fn stop(
             set(&session, "execution.checkpointing.savepoint-dir", directory).await?;
         }
         let statement = format!("STOP JOB {} WITH SAVEPOINT", text(job));
-        let page = saying("the savepoint is being written", session.run(&statement)).await?;
+        let page = saying("writing the savepoint", session.run(&statement)).await?;
         let path = page
             .rows
             .first()
@@ -245,7 +245,8 @@ async fn execute(
                 .push(Job::new(port, job.clone(), started.jobs.len() + 1)?);
         } else if let Some(job) = page.job.filter(|_| writes) {
             say(&format!(
-                "it runs as job {job}; --cluster URL --stop {job} stops it with a savepoint"
+                "the query runs as job {job}; to stop it with a savepoint, run `levada sql \
+                 --cluster URL --stop {job}`"
             ));
             say(
                 "inferred types are not checked after this command exits: declare a table yourself if its types can vary",
@@ -260,7 +261,7 @@ async fn execute(
         }
     }
     if !started.jobs.is_empty() {
-        say("running; Ctrl-C ends it");
+        say("running; press Ctrl-C to stop");
     }
     while let Some(job) = started.jobs.last_mut() {
         job.ended().await?;

@@ -56,7 +56,7 @@ impl Sources {
             return Ok(());
         }
         say(&format!(
-            "{name} has no JSON yet; its first record will say what its columns are"
+            "{name} has no JSON records yet; its columns will be inferred from the first one"
         ));
         let filled = async {
             while stream.records().next().is_none() {
@@ -65,7 +65,7 @@ impl Sources {
             }
             Ok(())
         };
-        saying("waiting for it", filled).await
+        saying("waiting for the first record", filled).await
     }
 
     /// How many tasks are to read all of them.
@@ -82,7 +82,7 @@ impl Sources {
         (access, from, parallelism): (&Access, &From, usize),
     ) -> Result<String, Error> {
         let Some(stream) = self.streams.iter().find(|stream| stream.name == name) else {
-            return Err(Error::Invalid(format!("there is no stream {name}")));
+            return Err(Error::Invalid(format!("stream {name} does not exist")));
         };
         let mut columns = Columns::default();
         stream
@@ -104,7 +104,9 @@ impl Sources {
         if *from != From::Latest && !is_apart(stream, parallelism) {
             wait += stream.span(broker, said_by).await?;
             say(&format!(
-                "{name}: {parallelism} tasks read its {} shards, so windows wait for {} s, as long as it lasts so far; --from latest waits for none of it",
+                "{name}: {parallelism} tasks share {} shards and may read old records out of \
+                 order, so window results are delayed by {} s (the time span of the stored \
+                 records); use --from latest to avoid the delay",
                 stream.shards.len(),
                 wait.as_secs()
             ));
@@ -132,14 +134,17 @@ impl Sources {
 
 fn tell(stream: &Stream, columns: &Columns, time_name: &str, time: Option<(&str, Form)>) {
     let (name, good) = (&stream.name, stream.records().count());
-    let time = time.map_or_else(|| "the arrival".to_owned(), |(column, _)| column.to_owned());
+    let time = time.map_or_else(
+        || "the arrival time".to_owned(),
+        |(column, _)| column.to_owned(),
+    );
     say(&format!(
-        "{name}: {} columns, by {good} records; {time_name} is {time}",
+        "{name}: {} columns inferred from {good} records; {time_name} is {time}",
         columns.len()
     ));
     if stream.foreign > 0 {
         say(&format!(
-            "{name}: {} of {} records are no JSON objects; such records are left out",
+            "{name}: {} of {} sampled records are not JSON objects; such records are skipped",
             stream.foreign, stream.looked_at
         ));
     }

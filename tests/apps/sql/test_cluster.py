@@ -147,7 +147,7 @@ def test_a_job_survives_the_death_of_what_it_runs_on(way, sql, kinesis, node, cl
 
     def job(*more: str) -> str:
         query = sql(*start, *more)
-        query.shows("it runs as job ")
+        query.shows("the query runs as job ")
         return re.findall(r"job (\w{32})", query.log())[0]
 
     first = job()

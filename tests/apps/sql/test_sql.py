@@ -51,7 +51,7 @@ def test_rows_are_lines_and_what_is_no_json_is_counted(sql, kinesis):
     put(kinesis, "truck-positions", positions(3, 4))
     query = sql("-e", "SELECT truck, `at`.lat AS lat, rowtime FROM truck-positions LIMIT 4")
     query.shows('{"truck":"truck-3","lat":0.42857142857142855,"rowtime":"2023-11-14T22:13:20.15Z"}\n')
-    query.shows("truck-positions: 1 records were no JSON objects and were left out")
+    query.shows("truck-positions: skipped 1 records that were not JSON objects")
 
 
 def test_records_that_a_producer_packed_into_one_are_rows(sql, kinesis):
@@ -60,7 +60,7 @@ def test_records_that_a_producer_packed_into_one_are_rows(sql, kinesis):
     kinesis.put_record(StreamName="truck-positions", Data=aggregate(packed), PartitionKey="-")
     query = sql("-e", "SELECT truck, rowtime FROM truck-positions LIMIT 4")
     query.shows('{"truck":"truck-3","rowtime":"2023-11-14T22:13:20.15Z"}\n')
-    assert "truck-positions: 3 columns, by 4 records" in query.log()
+    assert "truck-positions: 3 columns inferred from 4 records" in query.log()
 
 
 def test_a_wide_stream_is_told_as_soon_as_a_narrow_one(sql, kinesis):

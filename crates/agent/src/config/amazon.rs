@@ -75,7 +75,9 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
         _ => None,
     };
     if file.text("assumeRoleARN")?.is_some() {
-        return Err("assumeRoleARN: not supported here; select a profile that has role_arn".into());
+        return Err(
+            "assumeRoleARN is not supported; use an AWS profile that sets role_arn instead".into(),
+        );
     }
     let state_dir = file.text("checkpointFile")?.map(|path| {
         // That file is a database of Amazon's agent, and is left alone.
@@ -90,7 +92,11 @@ pub(super) fn read(text: &str) -> Result<WrittenFile, String> {
     file.note_unknown(&mut notes);
     let endpoint = endpoint_of(endpoints, &flows)?;
     if endpoint.is_none() {
-        notes.push("neither kinesis.endpoint nor firehose.endpoint is set: AWS's own are not taken for them".to_owned());
+        notes.push(
+            "neither kinesis.endpoint nor firehose.endpoint is set; unlike the Amazon Kinesis \
+             Agent, this agent does not default to the AWS endpoints"
+                .to_owned(),
+        );
     }
     Ok(WrittenFile {
         region: endpoint.as_deref().and_then(region_of),
@@ -112,7 +118,11 @@ fn endpoint_of(
     let has_deliveries = flows.iter().any(|flow| flow.delivery_stream.is_some());
     let are_both = has_streams && has_deliveries && kinesis.is_some() && firehose.is_some();
     if are_both && kinesis != firehose {
-        return Err("kinesis.endpoint and firehose.endpoint differ, and flows go to both: an agent has one broker".to_owned());
+        return Err(
+            "kinesis.endpoint and firehose.endpoint differ, but an agent supports only one \
+             endpoint; use the same URL for both, or run two agents"
+                .to_owned(),
+        );
     }
     let endpoint = if has_deliveries {
         firehose.or(kinesis)
@@ -237,7 +247,7 @@ impl Keys {
                 place: place.to_owned(),
                 members,
             }),
-            _ => Err(format!("{place} is not an object")),
+            _ => Err(format!("{place} must be a JSON object")),
         }
     }
 
@@ -283,7 +293,7 @@ impl Keys {
     }
 
     fn unsupported(&self, key: &str, value: &str) -> String {
-        format!("{}: {key} is {value}, which is not known here", self.place)
+        format!("{}: unsupported value for {key}: {value}", self.place)
     }
 
     /// Adds a note for each unknown key.
@@ -292,7 +302,7 @@ impl Keys {
         notes.extend(
             self.members
                 .keys()
-                .map(|key| format!("{place}: {key} is not heeded")),
+                .map(|key| format!("{place}: {key} is not supported and is ignored")),
         );
     }
 }

@@ -25,7 +25,8 @@ use crate::limits;
 use crate::split::Splitter;
 use written::{CsvTable, LogTable, WrittenFile, WrittenFlow};
 
-const NO_KEYS: &str = "there are no keys; set AWS_PROFILE, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or credentials_file";
+const NO_KEYS: &str = "no credentials found; set AWS_PROFILE, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
+     credentials_file";
 const STATE_DIR_DEFAULT: &str = "./levada-agent";
 /// Bytes of a configuration.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
@@ -137,7 +138,7 @@ impl Config {
     /// Describes the configuration for people: endpoint, access key, and how many files match now.
     pub fn describe(&self) -> String {
         let mut text = format!(
-            "to {} in {}, with the {}\nstate in {}\n",
+            "sending to {} in {}, with the {}\nstate directory: {}\n",
             self.client.endpoint(),
             self.client.region(),
             self.identity,
@@ -151,7 +152,7 @@ impl Config {
                     problems.push(format!("{}: {e}", path.display()));
                 });
             }
-            let _ = writeln!(text, "{}: {} files now", flow.title, found.len());
+            let _ = writeln!(text, "{}: {} matching files", flow.title, found.len());
             for problem in problems {
                 let _ = writeln!(text, "  cannot read {problem}");
             }
@@ -166,7 +167,9 @@ impl Config {
 fn read(path: &Path) -> Result<String, String> {
     let metadata = std::fs::metadata(path).map_err(|e| e.to_string())?;
     if metadata.len() > FILE_BYTES_MAX {
-        return Err(format!("it has more than {FILE_BYTES_MAX} bytes"));
+        return Err(format!(
+            "the configuration file exceeds {FILE_BYTES_MAX} bytes"
+        ));
     }
     let bytes = std::fs::read(path).map_err(|e| e.to_string())?;
     text_of(bytes).map_err(|e| e.to_string())
@@ -200,8 +203,8 @@ fn settings(
     {
         let (id, secret) = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY");
         match (set(id), set(secret)) {
-            (Some(_), None) => return Err(format!("{id} is set, and {secret} is not")),
-            (None, Some(_)) => return Err(format!("{secret} is set, and {id} is not")),
+            (Some(_), None) => return Err(format!("{id} is set, but {secret} is not; set both")),
+            (None, Some(_)) => return Err(format!("{secret} is set, but {id} is not; set both")),
             _ => {}
         }
     }
@@ -210,7 +213,7 @@ fn settings(
     let is_region = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if region.is_empty() || !region.chars().all(is_region) {
         return Err(format!(
-            "region = {region:?} is not a region such as us-east-1"
+            "invalid region {region:?}: expected a name such as us-east-1"
         ));
     }
     Ok(settings)
@@ -235,7 +238,8 @@ fn checked(
     )?;
     if written.flows.is_empty() || written.flows.len() > limits::FLOWS_MAX {
         return Err(format!(
-            "it has {} flows; 1 to {} are possible: [[flows]] with files and a stream or a queue",
+            "the configuration has {} flows, but must have 1 to {}; define each in a [[flows]] \
+             section with `files` and a `stream`, `queue` or `delivery_stream`",
             written.flows.len(),
             limits::FLOWS_MAX
         ));
@@ -244,7 +248,7 @@ fn checked(
     for (index, flow) in written.flows.into_iter().enumerate() {
         let flow = checked_flow(flow).map_err(|why| format!("flow {}: {why}", index + 1))?;
         if flows.iter().any(|other| other.name == flow.name) {
-            return Err(format!("there are two flows of {}", flow.title));
+            return Err(format!("two flows send {}; remove one of them", flow.title));
         }
         flows.push(flow);
     }
@@ -269,9 +273,14 @@ fn endpoint(text: &str) -> Result<String, String> {
     let is_odd = |c: char| c.is_whitespace() || "/?#@".contains(c);
     if host.is_none_or(|host| host.is_empty() || host.contains(is_odd)) {
         // An endpoint with a password in it is not repeated.
-        let shown = if text.contains('@') { "it" } else { text };
+        let shown = if text.contains('@') {
+            "the value"
+        } else {
+            text
+        };
         return Err(format!(
-            "endpoint: {shown} is not a URL such as http://127.0.0.1:4566, without a path"
+            "endpoint: {shown} is invalid; expected a URL such as http://127.0.0.1:4566, without \
+             a path or a password"
         ));
     }
     Ok(text.to_owned())
@@ -282,7 +291,7 @@ fn checked_flow(flow: WrittenFlow) -> Result<FlowConfig, String> {
     let key = key_rule(flow.partition_key.as_deref(), flow.partition_field, &target)?;
     let patterns = flow.files.list();
     if patterns.is_empty() {
-        return Err("files is empty".to_owned());
+        return Err("`files` must contain at least one file pattern".to_owned());
     }
     let files: Vec<Glob> = patterns
         .iter()
@@ -294,13 +303,14 @@ fn checked_flow(flow: WrittenFlow) -> Result<FlowConfig, String> {
         Some("end") => true,
         Some(other) => {
             return Err(format!(
-                "start = {other:?} is neither \"beginning\" nor \"end\""
+                "invalid start = {other:?}: expected \"beginning\" or \"end\""
             ));
         }
     };
     let start = flow.multiline_start.map(|pattern| {
-        Regex::new(&pattern)
-            .map_err(|e| format!("multiline_start: {pattern:?} is not a regular expression: {e}"))
+        Regex::new(&pattern).map_err(|e| {
+            format!("multiline_start: {pattern:?} is not a valid regular expression: {e}")
+        })
     });
     let record_bytes_max = match target {
         Target::Stream(_) => limits::STREAM_RECORD_BYTES_MAX,
@@ -385,12 +395,18 @@ fn target(
             Ok(Target::Queue(queue))
         }
         (None, None, Some(stream)) if is_named(&stream) => Ok(Target::DeliveryStream(stream)),
-        (Some(stream), None, None) => Err(format!("stream = {stream:?} is not a stream's name")),
-        (None, Some(queue), None) => Err(format!("queue = {queue:?} is not a queue's name or URL")),
-        (None, None, Some(stream)) => Err(format!(
-            "delivery_stream = {stream:?} is not a delivery stream's name"
+        (Some(stream), None, None) => {
+            Err(format!("stream = {stream:?} is not a valid stream name"))
+        }
+        (None, Some(queue), None) => Err(format!(
+            "queue = {queue:?} is not a valid queue name or URL"
         )),
-        _ => Err("it needs either a stream or a queue, or a delivery_stream".to_owned()),
+        (None, None, Some(stream)) => Err(format!(
+            "delivery_stream = {stream:?} is not a valid delivery stream name"
+        )),
+        _ => Err(
+            "specify exactly one destination: `stream`, `queue` or `delivery_stream`".to_owned(),
+        ),
     }
 }
 
@@ -400,10 +416,12 @@ fn key_rule(rule: Option<&str>, field: Option<String>, target: &Target) -> Resul
         (Some("field"), Some(field)) => KeyRule::Field(field),
         (Some("field"), None) => {
             return Err(
-                "partition_key = \"field\" needs partition_field, the member's name".into(),
+                "partition_key = \"field\" requires partition_field, the name of the JSON field \
+                 to use as the key"
+                    .into(),
             );
         }
-        (_, Some(_)) => return Err("partition_field needs partition_key = \"field\"".into()),
+        (_, Some(_)) => return Err("partition_field requires partition_key = \"field\"".into()),
         (Some("random"), None) => KeyRule::Random,
         (Some("file"), None) => KeyRule::File,
         (Some("record"), None) => KeyRule::Record,
@@ -412,13 +430,15 @@ fn key_rule(rule: Option<&str>, field: Option<String>, target: &Target) -> Resul
         (None, None) => KeyRule::Random,
         (Some(other), None) => {
             return Err(format!(
-                "partition_key = {other:?} is none of \"random\", \"file\", \"record\" and \"field\""
+                "invalid partition_key = {other:?}: expected \"random\", \"file\", \"record\" or \
+                 \"field\""
             ));
         }
     };
     if is_queue && rule == KeyRule::Random {
         return Err(
-            "partition_key = \"random\" would give each message a group of its own; a queue takes \"file\", \"record\" or \"field\""
+            "partition_key = \"random\" cannot be used with a queue, because every message would \
+             be in a separate message group; use \"file\", \"record\" or \"field\""
                 .into(),
         );
     }
@@ -436,7 +456,7 @@ fn conversions(
     }
     match (csv, log) {
         (Some(_), Some(_)) => {
-            return Err("csv_to_json and log_to_json exclude each other".to_owned());
+            return Err("csv_to_json and log_to_json cannot be used together".to_owned());
         }
         (Some(table), None) => conversions.push(csv_conversion(table.names, &table.delimiter)?),
         (None, Some(table)) => {
@@ -451,7 +471,10 @@ fn conversions(
 
 fn csv_conversion(names: Vec<String>, delimiter: &str) -> Result<Conversion, String> {
     if names.is_empty() || delimiter.is_empty() {
-        return Err("csv_to_json needs names, and a delimiter that is not empty".to_owned());
+        return Err(
+            "csv_to_json requires at least one column in `names` and a non-empty `delimiter`"
+                .to_owned(),
+        );
     }
     Ok(Conversion::Csv(Csv::new(names, delimiter)))
 }
@@ -469,7 +492,8 @@ fn log_pattern(
         (Some("syslog"), None) => LogFormat::Syslog,
         _ => {
             return Err(
-                "it needs a format (\"apache_common\", \"apache_combined\", \"apache_error\", \"syslog\") or a pattern"
+                "specify either a log format (\"apache_common\", \"apache_combined\", \
+                 \"apache_error\" or \"syslog\") or a pattern"
                     .to_owned(),
             );
         }
@@ -511,7 +535,9 @@ fn within(
     };
     match usize::try_from(value) {
         Ok(value) if (min..=max).contains(&value) => Ok(value),
-        _ => Err(format!("{name} = {value} is not within {min} to {max}")),
+        _ => Err(format!(
+            "{name} = {value} is out of range: expected {min} to {max}"
+        )),
     }
 }
 
@@ -530,7 +556,7 @@ fn millis(
         return Ok(duration);
     }
     Err(format!(
-        "{name} = {value} is not within {} to {}",
+        "{name} = {value} is out of range: expected {} to {}",
         min.as_millis(),
         max.as_millis()
     ))

@@ -93,14 +93,14 @@ fn what_is_wrong_is_named() {
         ("endpoint = 'queues'".to_owned(), "endpoint: queues"),
         (
             "endpoint = 'http://me:word@host'".to_owned(),
-            "endpoint: it is not",
+            "endpoint: the value is invalid",
         ),
         (
             format!("{flow}stream = 'a'\nqueue = 'b'"),
-            "either a stream or a queue",
+            "exactly one destination",
         ),
-        (flow.to_owned(), "either a stream or a queue"),
-        (format!("{flow}stream = 'a b'"), "not a stream's name"),
+        (flow.to_owned(), "exactly one destination"),
+        (format!("{flow}stream = 'a b'"), "not a valid stream name"),
         (format!("{flow}stream = 'a'\ncolour = 1"), "colour"),
         (format!("{flow}stream = 'a'\nstart = 'middle'"), "middle"),
         (
@@ -117,7 +117,7 @@ fn what_is_wrong_is_named() {
         ),
         (
             format!("{flow}queue = 'a'\npartition_key = 'random'"),
-            "a group of its own",
+            "a separate message group",
         ),
         (
             format!("{flow}queue = 'a'\nmax_record_bytes = 2000000"),
@@ -178,7 +178,7 @@ fn a_file_of_amazons_agent_is_understood() {
     assert_eq!(config.state_dir, Path::new("/tmp/checkpoints/levada-agent"));
     assert_eq!(
         config.notes,
-        ["the file: cloudwatch.emitMetrics is not heeded"]
+        ["the file: cloudwatch.emitMetrics is not supported and is ignored"]
     );
     let [one, two] = &config.flows[..] else {
         panic!("{:?}", config.flows)
@@ -235,7 +235,7 @@ fn the_broker_is_where_the_flows_of_amazons_agent_go() {
         "http://there:1",
         &[stream, delivery],
     ));
-    assert!(both.unwrap_err().contains("one broker"));
+    assert!(both.unwrap_err().contains("only one endpoint"));
     let aws = load(&file("", "firehose.eu-west-1.amazonaws.com", &[delivery]));
     assert_eq!(aws.unwrap().client.region(), "eu-west-1");
 }

@@ -58,12 +58,13 @@ impl LogPattern {
     pub(crate) fn new(expression: &str, names: Option<Vec<String>>) -> Result<Self, String> {
         let whole = format!(r"(?s)\A(?:{expression})\z");
         let compiled = Regex::new(&whole)
-            .map_err(|e| format!("{expression:?} is not a regular expression: {e}"))?;
+            .map_err(|e| format!("{expression:?} is not a valid regular expression: {e}"))?;
         let groups = compiled.captures_len() - 1;
         let names = match names {
             Some(names) if names.len() != groups => {
                 return Err(format!(
-                    "{} names for the {groups} groups of {expression:?}",
+                    "{} field names were specified for the {groups} capture groups of \
+                     {expression:?}; specify one name per group",
                     names.len()
                 ));
             }
@@ -77,7 +78,8 @@ impl LogPattern {
         };
         if names.iter().all(Option::is_none) {
             return Err(format!(
-                "no group of {expression:?} has a name; write (?<name>...), or give names"
+                "pattern {expression:?} has no named capture group; use (?<name>...), or set \
+                 `names`"
             ));
         }
         Ok(Self {
@@ -169,12 +171,12 @@ mod tests {
             "{\"v\":\"two\\nlines\"}"
         );
         for (expression, names, why) in [
-            ("(", None, "not a regular expression"),
-            ("(a)", None, "no group"),
+            ("(", None, "not a valid regular expression"),
+            ("(a)", None, "no named capture group"),
             (
                 "(a)(b)",
                 Some(vec!["a".to_owned()]),
-                "1 names for the 2 groups",
+                "1 field names were specified for the 2 capture groups",
             ),
         ] {
             let error = LogPattern::new(expression, names).unwrap_err();

@@ -176,7 +176,7 @@ impl Sender {
         };
         if is_due {
             outage.logged_at = Some(now);
-            warn!("{}: tried again until it succeeds: {why}", self.title);
+            warn!("{}: failed to send records, retrying: {why}", self.title);
         }
     }
 
@@ -185,7 +185,7 @@ impl Sender {
             && outage.logged_at.is_some()
         {
             let seconds = outage.since.elapsed().as_secs();
-            info!("{}: goes on after {seconds} s", self.title);
+            info!("{}: sending resumed after {seconds} s", self.title);
         }
     }
 }

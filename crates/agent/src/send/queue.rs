@@ -95,7 +95,7 @@ pub(super) async fn send(
     let mut codes = entries("Failed").iter().filter_map(|e| e["Code"].as_str());
     Ok(Some(Refused {
         why: format!(
-            "SendMessageBatch refused {} of {}: {code}: {}",
+            "SendMessageBatch rejected {} of {} messages: {code}: {}",
             places.len(),
             records.len(),
             shortened(said("Message"))

@@ -113,7 +113,7 @@ fn refused(
     }
     Ok(Some(Refused {
         why: format!(
-            "{action} refused {} of {count}: {code}: {}",
+            "{action} rejected {} of {count} records: {code}: {}",
             places.len(),
             shortened(message)
         ),

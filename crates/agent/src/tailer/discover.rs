@@ -116,7 +116,7 @@ impl Tailer {
             self.rewritten(key, now);
         }
         for (path, e) in failed {
-            self.log_error(&path, "cannot be looked at", &e);
+            self.log_error(&path, "cannot be checked for changes", &e);
         }
     }
 
@@ -237,7 +237,7 @@ impl Tailer {
         if self.sources.len() >= limits::FILES_MAX {
             let e = io::Error::other(format!("more than {} files", limits::FILES_MAX));
             let pattern = PathBuf::from(self.flow.files[0].text());
-            self.log_error(&pattern, "matches too much", &e);
+            self.log_error(&pattern, "matches too many files", &e);
             return None;
         }
         let key = self.next_key;
@@ -296,7 +296,7 @@ impl Tailer {
             .and_then(|file| Source::new(own_key, log_path.clone(), file, 0, now));
         let begun = match begun {
             Ok(begun) => begun,
-            Err(e) => return self.log_error(&log_path, "was emptied and cannot be looked at", &e),
+            Err(e) => return self.log_error(&log_path, "was truncated and cannot be reopened", &e),
         };
         let (generation, is_at_log_path) =
             (source.generation.wrapping_add(1), source.is_at_log_path);
@@ -310,15 +310,16 @@ impl Tailer {
         match &copy {
             Some(copy) => {
                 info!(
-                    "{path} was emptied; the rest of it is read from {}",
+                    "{path} was truncated; reading its remaining data from the rotated copy {}",
                     copy.path.display()
                 );
             }
             None if lost => warn!(
-                "{path} was emptied when {} of its bytes were not read, and there is no copy of it beside it that could be told",
+                "{path} was truncated with {} bytes unread, and no rotated copy was found; those \
+                 bytes will not be sent",
                 size - offset
             ),
-            None => info!("{path} was emptied"),
+            None => info!("{path} was truncated"),
         }
         let since_ns = copy.as_ref().map_or(modified_ns, |copy| copy.modified_ns);
         let count = self.sources.len();

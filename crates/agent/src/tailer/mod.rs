@@ -175,7 +175,7 @@ impl Tailer {
         }
         self.saved = Some(now);
         if let Err(e) = self.save() {
-            error!("the checkpoint cannot be written, it is tried again: {e}");
+            error!("failed to write the checkpoint file, retrying: {e}");
         }
     }
 
@@ -396,7 +396,7 @@ impl Tailer {
     fn log_error(&mut self, path: &Path, what: &str, error: &io::Error) {
         if self.logged.len() < LOGGED_MAX && self.logged.insert(path.to_owned()) {
             warn!(
-                "{}: {} {what}, it is tried again: {error}",
+                "{}: {} {what}, retrying: {error}",
                 self.flow.title,
                 path.display()
             );

@@ -30,7 +30,8 @@ impl Tailer {
                 }
                 None => {
                     warn!(
-                        "{}, of which {} bytes were sent, is gone; what it held besides is not sent",
+                        "{} no longer exists; {} bytes of it were sent, and any remaining data \
+                         is lost",
                         position.path.display(),
                         position.offset
                     );

@@ -134,7 +134,7 @@ mod tests {
         });
         let expected = "\
 cluster 00ff, seen by n1, not ready: no leader
-under way: add b:1 -
+membership change in progress: add b:1 -
 
 node  peers  clients  state  leads
 n1    a:1    a:2      self   1      draining
@@ -157,11 +157,11 @@ partition  leader  term  last  applied  lag
         let expected = "\
 cluster 00ff, seen by n1, ready
 
-node  peers  clients  state  leads  copies  zone
-n1    a:1    a:2      up     1      1       east
+node  peers  clients  state  leads  replicas  zone
+n1    a:1    a:2      up     1      1         east
 n2    a:1    a:2      up     1      1
 
-partition  leader  term  last  applied  lag  set
+partition  leader  term  last  applied  lag  replicas
 1          n2      -     -     -        -    n2
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);

@@ -30,24 +30,23 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// What is looked at; without any of it the node at the default endpoint.
 #[derive(Args)]
-#[command(after_help = "\
-Examples:
-  levada doctor                                     the cluster, by the node at 127.0.0.1:4566
-  levada doctor --config /etc/levada.toml           the file, and the directory that it names
-  levada doctor --data ./levada-data                a directory, best while no node uses it
-  levada doctor --endpoint http://10.0.0.2:4566     a running cluster; run it on one of its nodes
+#[command(after_help = "Examples:
+  levada doctor                                   # check the cluster through the local node
+  levada doctor --config /etc/levada.toml         # check a configuration and its data directory
+  levada doctor --data ./levada-data              # check a data directory
+  levada doctor --endpoint http://10.0.0.2:4566   # check a cluster; run this on one of its nodes
 
-Exit code: 0 if all is well, 3 if somebody should see to something, 1 if something does not work.")]
+Exit code: 0 if all checks pass, 3 if there are only warnings, 1 if there are problems.")]
 pub(crate) struct Options {
-    /// A configuration file.
+    /// Configuration file to check, along with its data directory.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// A data directory.
+    /// Data directory to check. Stop its node first for a complete check.
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
     #[command(flatten)]
     node: NodeArgs,
-    /// Answer with a JSON document.
+    /// Print the output as JSON.
     #[arg(long)]
     json: bool,
 }
@@ -72,7 +71,8 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         // misspelt.
         let findings = if is_named && !dir.exists() {
             vec![Finding::problem(format!(
-                "there is no directory {}: name the one that `levada serve` was given, ./levada-data if it was given none",
+                "data directory {} does not exist; specify the directory that `levada serve` \
+                 uses (./levada-data by default)",
                 dir.display()
             ))]
         } else {
@@ -140,7 +140,7 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
         Ok((status, Err(error), _)) => {
             let mut findings = check_cluster(&status, None);
             findings.push(Finding::warning(format!(
-                "the node does not say what the others report: {error}"
+                "failed to get the status of the other nodes: {error}"
             )));
             findings
         }

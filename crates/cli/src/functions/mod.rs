@@ -14,12 +14,12 @@ pub(crate) use self::run::launcher;
 /// What is to be done.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Run a function as processes of this machine, without containers, until SIGTERM or SIGINT.
+    /// Run a Lambda function as local processes, without containers, until interrupted.
     #[command(after_help = run::EXAMPLES)]
     Run(run::Options),
     #[command(flatten)]
     View(view::Command),
-    /// What each child of `run` begins as.
+    /// Internal launcher for the processes that `levada functions run` starts.
     #[command(hide = true)]
     Child(run::ChildOptions),
 }
@@ -34,7 +34,7 @@ pub(crate) enum Error {
     #[error(transparent)]
     Source(#[from] SourceError),
     /// The system does not run the command, as a script without its first line.
-    #[error("{command} cannot be run: {error}")]
+    #[error("failed to run {command}: {error}")]
     Child { command: String, error: io::Error },
     #[error(transparent)]
     View(#[from] crate::error::Error),

@@ -18,37 +18,42 @@ Examples:
   levada functions run count --concurrency 4 --memory 512 -- java -cp 'lib/*' \\
     com.amazonaws.services.lambda.runtime.api.client.AWSLambda example.Handler::handle
 
-The command is the function with the runtime client that AWS publishes for its language.";
+COMMAND must start your handler with the AWS Lambda runtime interface client for its language.";
 
 /// Which function, and how.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// The function's name. The broker knows it from now on. NAME:VERSION and NAME:ALIAS run that alone; what nobody runs by itself is
-    /// run with the function.
+    /// Function name; the function is created if it does not exist.
+    ///
+    /// Use NAME:VERSION or NAME:ALIAS to handle only that version or alias. A plain NAME also
+    /// handles all versions and aliases that are not run separately.
     name: String,
-    /// The command that runs it.
+    /// Command that starts the function, with its arguments.
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
-    /// A node; repeat it for failover [default: AWS_ENDPOINT_URL_LAMBDA, LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's
-    /// endpoint_url, http://127.0.0.1:4566]
+    /// URL of a node; repeat the option for failover [default: AWS_ENDPOINT_URL_LAMBDA, then
+    /// LEVADA_ENDPOINT, AWS_ENDPOINT_URL, the profile's endpoint_url, http://127.0.0.1:4566]
     #[arg(long, alias = "endpoint-url", value_name = "URL")]
     endpoint: Vec<String>,
-    /// The region [default: AWS_REGION, AWS_DEFAULT_REGION, the profile's region, us-east-1]
+    /// AWS region of the function [default: AWS_REGION, then AWS_DEFAULT_REGION, the profile's
+    /// region, us-east-1]
     #[arg(long, value_name = "REGION")]
     region: Option<String>,
     #[command(flatten)]
     aws: ProfileArgs,
-    /// Events that are worked on at one time, each by a process of its own; as many as the machine has cores if not given.
+    /// Maximum number of concurrent invocations, each in its own process [default: the number of
+    /// CPU cores]
     #[arg(long, value_name = "N", value_parser = parse_concurrency)]
     concurrency: Option<usize>,
-    /// Seconds for an event; then its process is killed. It stays as it is if not given: 3 for a new function.
+    /// Invocation timeout in seconds, after which the process is killed [default: the function's
+    /// current timeout, or 3 for a new function]
     #[arg(long, value_name = "SECS", value_parser = clap::value_parser!(u32).range(1..))]
     timeout: Option<u32>,
-    /// Memory of each process with all that it starts; beyond it is killed. It stays as it is if not given: 128 for a new
-    /// function.
+    /// Memory limit in MB for each process and its children; a process that exceeds it is killed
+    /// [default: the function's current limit, or 128 for a new function]
     #[arg(long, value_name = "MB", value_parser = clap::value_parser!(u32).range(1..))]
     memory: Option<u32>,
-    /// The ARN of a queue, a stream or a topic whose events the function gets from now on. It may be given several times.
+    /// ARN of a queue, stream or topic to add as an event source of the function. Can be repeated.
     #[arg(long, value_name = "ARN")]
     on: Vec<String>,
 }
@@ -56,9 +61,10 @@ pub(crate) struct Options {
 /// Whose child it is, and what it becomes.
 #[derive(Args)]
 pub(crate) struct ChildOptions {
-    /// The process with whose end it ends.
+    /// Parent process ID; the command is killed when that process exits.
     #[arg(long)]
     of: u32,
+    /// Command to run, with its arguments.
     #[arg(last = true, required = true)]
     command: Vec<OsString>,
 }
@@ -66,7 +72,7 @@ pub(crate) struct ChildOptions {
 fn parse_concurrency(text: &str) -> Result<usize, String> {
     let number = text.parse().ok();
     let number = number.filter(|number| (1..=CONCURRENCY_MAX).contains(number));
-    number.ok_or_else(|| format!("it is a number from 1 to {CONCURRENCY_MAX}"))
+    number.ok_or_else(|| format!("expected a number from 1 to {CONCURRENCY_MAX}"))
 }
 
 /// Runs a function.

@@ -17,9 +17,10 @@ const LINE_CHARS_MAX: usize = 4 * 1_024;
 /// One function, and one of what it is given.
 #[derive(Args)]
 pub(crate) struct Given {
-    /// The function's name.
+    /// Function name.
     name: String,
-    /// The ARN of a queue or a stream; everything that the function is given if not named.
+    /// Apply only to the event source (queue or stream) with this ARN [default: all of the
+    /// function's event sources]
     #[arg(long, value_name = "ARN")]
     source: Option<String>,
     #[command(flatten)]
@@ -29,8 +30,15 @@ pub(crate) struct Given {
 /// What can be asked of functions.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every function: who runs it, what waits for it, and what has failed last.
-    #[command(after_help = "\
+    /// List functions with their processes, invocation counts, backlog and last error.
+    #[command(after_help = "Columns:
+  idle          Processes waiting for an event
+  busy          Processes handling an event
+  invocations   Completed invocations
+  errors        Invocations that failed
+  backlog       Messages and records waiting in the function's event sources
+  last error    Error from the last batch of an event source
+
 Examples:
   levada functions list
   levada functions list --json | jq '.functions[] | select(.errors > 0)'")]
@@ -38,37 +46,39 @@ Examples:
         #[command(flatten)]
         of: Of,
     },
-    /// One function: what each queue and stream has for it, why one does not go on, and the next attempt.
+    /// Show a function's settings and statistics, and the backlog and last error of each event
+    /// source.
     #[command(after_help = "\
 Example:
   levada functions show resize")]
     Show {
-        /// The function's name.
+        /// Function name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// The latest logs of a function, from wherever it runs.
+    /// Print the logs of a function's most recent invocations.
     #[command(after_help = "\
 Example:
   levada functions logs resize")]
     Logs {
-        /// The function's name.
+        /// Function name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Give a function nothing more; what is under way ends. What waits goes on waiting.
+    /// Pause a function's event source mappings. Running invocations finish, and unprocessed events
+    /// stay in their queue or stream.
     #[command(after_help = "\
 Example:
   levada functions pause resize")]
     Pause(Given),
-    /// Go on where a function was paused.
+    /// Resume a function's paused event source mappings.
     #[command(after_help = "\
 Example:
   levada functions resume resize")]
     Resume(Given),
-    /// Give a function the records of a stream again.
+    /// Reset a function's position in a stream, to reprocess or skip records.
     #[command(after_help = "\
 Examples:
   levada functions rewind count
@@ -77,8 +87,8 @@ Examples:
     Rewind {
         #[command(flatten)]
         given: Given,
-        /// Where it begins: `start`, `latest`, or a time in milliseconds since 1970.
-        #[arg(long, value_name = "WHERE", default_value = "start")]
+        /// New stream position: `start`, `latest`, or a Unix timestamp in milliseconds.
+        #[arg(long, value_name = "POSITION", default_value = "start")]
         to: String,
     },
 }
@@ -118,7 +128,7 @@ fn log(document: &Logs) -> String {
 /// One function in words.
 fn page(document: &FunctionDetails) -> String {
     let mut out = format!(
-        "{}, a function of account {} in {}: {} s and {} MB for an event\n",
+        "{}, a function of account {} in {}: timeout {} s, memory {} MB\n",
         document.function.name,
         document.origin.account,
         document.origin.region,
@@ -129,19 +139,17 @@ fn page(document: &FunctionDetails) -> String {
     if document.function.processes() == Some(0) {
         let name = &document.function.name;
         say(format!(
-            "nobody runs it: levada functions run {name} -- COMMAND"
+            "not running; start it with: levada functions run {name} -- COMMAND"
         ));
     } else {
         let (idle, busy) = (
             figure(document.function.idle),
             figure(document.function.busy),
         );
-        say(format!(
-            "{idle} processes wait for an event, {busy} work on one"
-        ));
+        say(format!("processes: {idle} idle, {busy} busy"));
     }
     say(format!(
-        "{} invocations, {} of them failed; {} ms each",
+        "{} invocations, {} of them failed; average duration {} ms",
         figure(document.function.invocations),
         figure(document.function.errors),
         figure(document.function.average_ms),
@@ -159,7 +167,7 @@ fn page(document: &FunctionDetails) -> String {
         let behind =
             behind.map_or_else(String::new, |_| format!(", {} behind", age(source.lag_ms)));
         say(format!(
-            "{}: {} wait{behind}{is_paused}",
+            "{}: {} waiting{behind}{is_paused}",
             source.arn,
             figure(source.waiting),
         ));
@@ -173,12 +181,12 @@ fn page(document: &FunctionDetails) -> String {
 fn table(document: &FunctionList) -> String {
     let columns = [
         "function",
-        "waits",
-        "works",
-        "done",
-        "failed",
-        "for it",
-        "last failure",
+        "idle",
+        "busy",
+        "invocations",
+        "errors",
+        "backlog",
+        "last error",
     ];
     table_of(columns, &document.functions, |function| {
         let error = function.sources.iter().find_map(|source| source.error());
@@ -208,11 +216,11 @@ mod tests {
             { "name": "count", "idle": null, "busy": null, "invocations": null, "errors": null, "sources": [] },
         ]});
         let expected = "\
-function  waits  works  done  failed  for it  last failure
-resize    2      1      9     1       7       E: no\\u{1b}
-count     ?      ?      ?     ?       0       -
+function  idle  busy  invocations  errors  backlog  last error
+resize    2     1     9            1       7        E: no\\u{1b}
+count     ?     ?     ?            ?       0        -
 
-? The leader of a partition does not answer; `levada cluster status` shows which.
+? = unknown, because a partition leader is not responding; see `levada cluster status`.
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);
     }

@@ -43,7 +43,7 @@ pub(super) fn read(
 ) -> Result<Definitions, String> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(format!(
-            "more than {FILE_BYTES_MAX} bytes, and so no configuration"
+            "the configuration file exceeds {FILE_BYTES_MAX} bytes"
         ));
     }
     let text = text_of(bytes).map_err(|error| error.to_string())?;
@@ -62,7 +62,8 @@ fn read_text(
             return refuse(
                 line,
                 format!(
-                    "include {what} is not followed: put what it holds in its place, or import that file by itself and take the line out"
+                    "include {what} is not supported; replace the line with the included file's \
+                     content, or remove it and import that file separately"
                 ),
             );
         }
@@ -83,7 +84,7 @@ fn read_text(
             ("queues", _) => {
                 return refuse(
                     found.line,
-                    "queues is no object such as queues { orders {} }",
+                    "`queues` must be an object, such as queues { orders {} }",
                 );
             }
             _ => reader.server_setting(key, found),
@@ -92,7 +93,7 @@ fn read_text(
     if !document.root.contains_key("queues") {
         return refuse(
             1,
-            "there is no queues { ... } in this file: is it an ElasticMQ configuration?",
+            "no queues { ... } section found; check that the file is an ElasticMQ configuration",
         );
     }
     reader.name_dead_letters(&mut queues);
@@ -129,7 +130,13 @@ impl Reader {
             if !names.contains(&target) && names.contains(&fifo) {
                 target = fifo;
             } else if !names.contains(&target) {
-                self.note(line, &format!("{target}, where dead letters of {queue} go, is not among the queues: add {target} {{}}, unless it is there already"));
+                self.note(
+                    line,
+                    &format!(
+                        "{target}, the dead-letter queue of {queue}, is not defined in this file; \
+                     add {target} {{}} unless the queue already exists"
+                    ),
+                );
             }
             let policy = json!({ "deadLetterTargetArn": format!("{PLACE}{target}"), "maxReceiveCount": receives_max });
             for named in queues.iter_mut().filter(|named| named.name == queue) {
@@ -144,20 +151,20 @@ impl Reader {
     fn server_setting(&mut self, key: &str, found: &Found) {
         let said = match key {
             "auto-create-queues" => {
-                "a queue is there when it is made, and not when it is first asked for; name those that are wanted under queues"
+                "Levada does not create queues on first use; list the queues that you need under \
+                 `queues`"
             }
             "queues-storage" => {
-                "queues that were made while ElasticMQ ran are in the file that this names, which can be imported too"
+                "to include the queues that were created at runtime, also import the file that \
+                 this setting points to"
             }
             "messages-storage" | "message-persistence" => {
-                "messages stay where they are; Levada keeps its own on disk"
+                "stored messages are not migrated, and Levada always stores messages on disk"
             }
-            "aws" => {
-                "queues are made in the region and for the account that the application signs for: --region and --access-key"
-            }
-            _ => "this is for ElasticMQ's server; `levada serve` has settings of its own",
+            "aws" => "select the region and account with --region and --access-key",
+            _ => "the setting applies only to the ElasticMQ server",
         };
-        self.note(found.line, &format!("{key} is not taken over: {said}"));
+        self.note(found.line, &format!("{key} is not imported: {said}"));
     }
 
     fn queue(&mut self, name: &str, found: &Found) -> Result<Queue, Problem> {
@@ -167,7 +174,7 @@ impl Reader {
             _ => {
                 return refuse(
                     line,
-                    format!("queue {name} is no object such as {name} {{}}"),
+                    format!("queue {name} must be an object, such as {name} {{}}"),
                 );
             }
         };
@@ -199,12 +206,21 @@ impl Reader {
                 );
             }
         } else if is_by_content == Some(true) {
-            self.note(line, &format!("contentBasedDeduplication of {name} is not taken over: only a FIFO queue has it"));
+            self.note(
+                line,
+                &format!(
+                    "contentBasedDeduplication of {name} is not imported: it applies only to FIFO \
+                 queues"
+                ),
+            );
         }
         if full_name.parse::<QueueName>().is_err() {
             return refuse(
                 line,
-                format!("{full_name:?} cannot name a queue: up to 80 letters, digits, - and _"),
+                format!(
+                    "{full_name:?} is not a valid queue name: use up to 80 letters, digits, - \
+                     and _"
+                ),
             );
         }
         if let Some(found) = either(&mut left, ["deadLettersQueue", "dead-letters-queue"]) {
@@ -228,18 +244,20 @@ impl Reader {
         for (key, found) in left {
             let said = match key.as_str() {
                 "copyTo" | "copy-to" => {
-                    "no queue copies to another: send to a topic that both have subscribed to, with raw message delivery (docs/services/sns.md)"
+                    "queues cannot copy messages; subscribe both queues to an SNS topic with raw \
+                     message delivery, and publish to the topic"
                 }
                 "moveTo" | "move-to" => {
-                    "no queue passes on what it is sent: have the sender name the other queue"
+                    "queues cannot forward messages; send directly to the destination queue"
                 }
                 _ => {
-                    "ElasticMQ's documentation names no such setting of a queue; is it misspelt, or a queue whose name needs quotes?"
+                    "unknown ElasticMQ queue setting; check its spelling, and quote queue names \
+                     that contain a dot"
                 }
             };
             self.note(
                 found.line,
-                &format!("{key} of {name} is not taken over: {said}"),
+                &format!("{key} of {name} is not imported: {said}"),
             );
         }
     }
@@ -260,7 +278,7 @@ impl Reader {
             let example = unit.example();
             return refuse(
                 line,
-                format!("{name} of {queue} is {text:?}, and should be such as {example}"),
+                format!("{name} of {queue} is {text:?}; expected a value such as {example}"),
             );
         };
         let whole = amount.trunc();
@@ -268,7 +286,9 @@ impl Reader {
             self.note(
                 line,
                 &format!(
-                    "{name} of {queue} is {text}, which is {whole} whole seconds; ElasticMQ takes a number without a unit for milliseconds, and leaves out parts of a second too"
+                    "{name} of {queue} is {text}, which is {whole} whole seconds; as in \
+                     ElasticMQ, a number without a unit means milliseconds, and fractions of a \
+                     second are dropped"
                 ),
             );
         }
@@ -277,7 +297,7 @@ impl Reader {
             let unit = unit.name();
             return refuse(
                 line,
-                format!("{name} of {queue} is {text}, and should be from {least} to {most} {unit}"),
+                format!("{name} of {queue} is {text}, but must be from {least} to {most} {unit}"),
             );
         }
         Ok(Some(whole.to_string()))
@@ -307,12 +327,13 @@ fn flag(queue: &str, members: &mut Members, names: [&str; 2]) -> Result<Option<b
         None if names[0] == "fifo" => refuse(
             found.line,
             format!(
-                "{queue}.fifo is a key within a key; put a name with a dot in quotes: \"{queue}.fifo\""
+                "{queue}.fifo is parsed as a nested key; put a queue name with a dot in quotes: \
+                 \"{queue}.fifo\""
             ),
         ),
         _ => refuse(
             found.line,
-            format!("{} of {queue} is neither true nor false", names[0]),
+            format!("{} of {queue} must be true or false", names[0]),
         ),
     }
 }
@@ -322,7 +343,8 @@ fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
         return refuse(
             found.line,
             format!(
-                "deadLettersQueue of {queue} is no object such as {{ name = dead, maxReceiveCount = 3 }}"
+                "deadLettersQueue of {queue} must be an object, such as {{ name = dead, \
+                 maxReceiveCount = 3 }}"
             ),
         );
     };
@@ -344,13 +366,13 @@ fn dead_letters(queue: &str, found: &Found) -> Result<DeadLetters, Problem> {
     let Some(number) = number.filter(|number| (1..=RECEIVE_COUNT_MAX).contains(number)) else {
         return refuse(
             count.line,
-            format!("maxReceiveCount of {queue} is no number from 1 to {RECEIVE_COUNT_MAX}"),
+            format!("maxReceiveCount of {queue} must be a number from 1 to {RECEIVE_COUNT_MAX}"),
         );
     };
     if let Some((key, found)) = members.first_key_value() {
         return refuse(
             found.line,
-            format!("deadLettersQueue of {queue} has {key}, which ElasticMQ does not know"),
+            format!("deadLettersQueue of {queue} has the unknown setting {key}"),
         );
     }
     Ok(DeadLetters {
@@ -384,7 +406,9 @@ fn tags(queue: &str, found: &Found) -> Result<Texts, Problem> {
         Ok(()) => Ok(tags),
         Err(line) => refuse(
             line,
-            format!("tags of {queue} are no keys and texts such as {{ team = shop }}"),
+            format!(
+                "tags of {queue} must be an object with string values, such as {{ team = shop }}"
+            ),
         ),
     }
 }
@@ -446,7 +470,7 @@ mod tests {
             "line 6: colour of a",
             "line 4: copyTo of a",
             "line 1: rest-sqs",
-            "line 8: x, where dead letters of a go",
+            "line 8: x, the dead-letter queue of a",
         ];
         for begin in begins {
             assert!(
@@ -468,23 +492,23 @@ mod tests {
             ),
             (
                 "queues {\n a { delay = 1 hour } }",
-                "line 2: delay of a is 1 hour, and should be from 0 to 900",
+                "line 2: delay of a is 1 hour, but must be from 0 to 900",
             ),
             (
                 "queues { \"a b\" {} }",
-                "line 1: \"a b\" cannot name a queue",
+                "line 1: \"a b\" is not a valid queue name",
             ),
             ("queues { a { fifo = maybe } }", "line 1: fifo of a"),
             (
                 "queues { a {\n deadLettersQueue { name = b } } }",
                 "line 2: deadLettersQueue of a has no maxReceiveCount",
             ),
-            ("queues { a = 1 }", "line 1: queue a is no object"),
+            ("queues { a = 1 }", "line 1: queue a must be an object"),
             (
                 "\ninclude \"more.conf\"",
-                "line 2: include \"more.conf\" is not followed",
+                "line 2: include \"more.conf\" is not supported",
             ),
-            ("a = 1", "line 1: there is no queues"),
+            ("a = 1", "line 1: no queues"),
         ] {
             let error = of(text).unwrap_err();
             assert!(error.starts_with(said), "{error}");

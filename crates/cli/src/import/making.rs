@@ -163,7 +163,7 @@ impl Importer<'_> {
         let Some(url) = reading::queue_url(self.server, &wanted.name).await? else {
             // Somebody has deleted it meanwhile.
             return Ok((
-                Outcome::Refused("it is not there any more".to_owned()),
+                Outcome::Refused("the queue was deleted during the import".to_owned()),
                 Vec::new(),
             ));
         };

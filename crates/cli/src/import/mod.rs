@@ -31,33 +31,40 @@ const DIFFERS: u8 = 3;
 
 /// What is brought where. `--endpoint` is the destination: a node, or another server with AWS's API.
 #[derive(Args)]
-#[command(after_help = "\
-Examples:
-  levada import elasticmq.conf --dry-run        what would be made
+#[command(after_help = "Examples:
+  levada import elasticmq.conf --dry-run
   levada import elasticmq.conf
-  levada import http://localhost:9324           queues of a running ElasticMQ
-  levada import http://localhost:4566 --endpoint http://127.0.0.1:4600
-                                                queues, topics and streams of LocalStack, when Levada has another port
-  AWS_REGION=eu-west-1 levada import https://sqs.eu-west-1.amazonaws.com
-  levada import http://127.0.0.1:4566 --endpoint http://localhost:9324
-                                                and back
 
-The region and the keys are for both ends: AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN belong to the access key, and who checks no
-signature takes any. No message is brought over. A second time nothing changes. docs/guides/migration.md tells the whole way.
-Exit code: 0 if all is there as wanted, 3 if something differs and was left, 1 if something was refused.")]
+  # Import from a running ElasticMQ server
+  levada import http://localhost:9324
+
+  # Import from LocalStack into a Levada node on port 4600
+  levada import http://localhost:4566 --endpoint http://127.0.0.1:4600
+
+  # Import from AWS
+  AWS_REGION=eu-west-1 levada import https://sqs.eu-west-1.amazonaws.com
+
+  # Export from Levada to ElasticMQ
+  levada import http://127.0.0.1:4566 --endpoint http://localhost:9324
+
+Only definitions are imported, not messages. The command is safe to repeat.
+The same region and credentials are used for the source and the destination (--endpoint).
+
+Exit code: 0 on success, 3 if an existing resource differs and was not updated, 1 if a resource failed to import.")]
 pub(crate) struct Options {
-    /// A configuration of ElasticMQ, or the URL of a server: ElasticMQ, LocalStack, AWS, or Levada.
+    /// Source to import from: an ElasticMQ configuration file, or the URL of ElasticMQ, LocalStack,
+    /// AWS or Levada.
     #[arg(value_name = "FILE|URL")]
     source: String,
     #[command(flatten)]
     node: NodeArgs,
-    /// Change what is there and differs.
+    /// Update existing resources whose settings differ from the source.
     #[arg(long)]
     update: bool,
-    /// Say what would be done, and do nothing.
+    /// Show what would be imported, without changing anything.
     #[arg(long)]
     dry_run: bool,
-    /// Answer with a JSON document.
+    /// Print the output as JSON.
     #[arg(long)]
     json: bool,
     /// For both ends.
@@ -75,7 +82,8 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         let from = to.at(Endpoint::parse(&options.source)?);
         if from.endpoint().url() == to.endpoint().url() {
             return Err(Error::Message(format!(
-                "{} is where things are and where they are to be made; --endpoint or LEVADA_ENDPOINT names another",
+                "{} is both the source and the destination; specify a different destination with \
+                 --endpoint or LEVADA_ENDPOINT",
                 to.endpoint()
             )));
         }
@@ -119,7 +127,8 @@ fn of_file(path: &Path) -> Result<Definitions, Error> {
     let wrong = |why: String| Error::Message(format!("{}: {why}", path.display()));
     let bytes = std::fs::read(path).map_err(|error| {
         wrong(format!(
-            "{error}; name a configuration of ElasticMQ, or a server by a URL such as http://localhost:9324"
+            "{error}; specify an ElasticMQ configuration file, or a server URL such as \
+             http://localhost:9324"
         ))
     })?;
     elasticmq::read(bytes, &|name| std::env::var(name).ok()).map_err(wrong)

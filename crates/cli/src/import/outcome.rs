@@ -64,16 +64,16 @@ pub(super) fn differences(
 impl Row {
     fn in_words(&self, is_dry_run: bool) -> String {
         let outcome = match (&self.outcome, is_dry_run) {
-            (Outcome::Made, false) => "made",
-            (Outcome::MadeUnconfirmed, false) => "made, and asked to confirm",
-            (Outcome::Made, true) => "would be made",
-            (Outcome::MadeUnconfirmed, true) => "would be made, and asked to confirm",
-            (Outcome::Same, _) => "is there",
+            (Outcome::Made, false) => "created",
+            (Outcome::MadeUnconfirmed, false) => "created, pending confirmation",
+            (Outcome::Made, true) => "would be created",
+            (Outcome::MadeUnconfirmed, true) => "would be created, pending confirmation",
+            (Outcome::Same, _) => "up to date",
             (Outcome::Changed, false) => "changed",
             (Outcome::Changed, true) => "would be changed",
-            (Outcome::Differs, _) => "is there and left",
+            (Outcome::Differs, _) => "exists with different settings",
             (Outcome::Refused(why), _) => {
-                return format!("refused: {}", one_line(why, 4 * VALUE_CHARS_MAX));
+                return format!("failed: {}", one_line(why, 4 * VALUE_CHARS_MAX));
             }
         };
         if self.differences.is_empty() {
@@ -148,12 +148,15 @@ pub(super) fn words(rows: &[Row], notes: &[String], is_dry_run: bool) -> String 
     let same = count(|outcome| *outcome == Outcome::Same);
     let differ = count(|outcome| *outcome == Outcome::Differs);
     let refused = count(|outcome| matches!(outcome, Outcome::Refused(_)));
-    let _ = write!(out, "{made} made, {changed} changed, {same} there already");
+    let _ = write!(out, "{made} created, {changed} changed, {same} up to date");
     if differ > 0 {
-        let _ = write!(out, ", {differ} left as they are: --update changes them");
+        let _ = write!(
+            out,
+            ", {differ} with different settings (use --update to change them)"
+        );
     }
     if refused > 0 {
-        let _ = write!(out, ", {refused} refused");
+        let _ = write!(out, ", {refused} failed");
     }
     let _ = writeln!(
         out,

@@ -79,11 +79,11 @@ fn if_served<T>(
 ) -> Result<Vec<T>, Error> {
     match found {
         Err(error) if error.is_unsupported() => {
-            notes.push(format!("{} serves no {what}", server.endpoint()));
+            notes.push(format!("{} does not support {what}", server.endpoint()));
             Ok(Vec::new())
         }
         Err(error) if error.is_denied() => {
-            notes.push(format!("no {what} are brought over: {error}"));
+            notes.push(format!("{what} were not imported: {error}"));
             Ok(Vec::new())
         }
         found => found,
@@ -120,9 +120,9 @@ async fn queues(server: &Client, notes: &mut Vec<String>) -> Result<Vec<Queue>, 
             match queue(server, &url).await {
                 Ok(queue) => queues.push(queue),
                 // The queue was deleted meanwhile.
-                Err(error) if error.is_missing() => {
-                    notes.push(format!("{url} is not there any more"))
-                }
+                Err(error) if error.is_missing() => notes.push(format!(
+                    "skipped {url}: the queue was deleted during the import"
+                )),
                 Err(error) => return Err(error),
             }
         }

@@ -258,7 +258,9 @@ impl Importer<'_> {
         }
         Err(Error::Transport {
             endpoint: self.server.endpoint().to_string(),
-            cause: format!("stream {name} is not ready after a minute, but {last:?}"),
+            cause: format!(
+                "stream {name} did not become active within a minute (last status: {last:?})"
+            ),
         })
     }
 }

@@ -40,7 +40,7 @@ impl Api {
         let variable = |name: &str| {
             std::env::var(name).map_err(|_| {
                 Error::Message(format!(
-                    "{name} is not set: this command runs in a pod of a StatefulSet"
+                    "{name} is not set; run this command inside a pod of a Kubernetes StatefulSet"
                 ))
             })
         };
@@ -58,7 +58,9 @@ impl Api {
             tls: connector(&read("ca.crt")?)?,
             host: variable("KUBERNETES_SERVICE_HOST")?,
             port: port.parse().map_err(|_| {
-                Error::Message(format!("KUBERNETES_SERVICE_PORT is {port:?}, and no port"))
+                Error::Message(format!(
+                    "KUBERNETES_SERVICE_PORT is not a valid port number: {port:?}"
+                ))
             })?,
             token: String::from_utf8_lossy(&read("token")?).trim().to_owned(),
         })
@@ -71,7 +73,7 @@ impl Api {
             .await
             .map_err(|_| {
                 Error::Message(format!(
-                    "the API server at {} does not answer within {} s",
+                    "the Kubernetes API server at {} did not respond within {} s",
                     self.host,
                     REQUEST_MAX.as_secs()
                 ))
@@ -80,10 +82,11 @@ impl Api {
         match status {
             200 => wanted(body),
             401 | 403 => Err(Error::Message(format!(
-                "the API server does not let this pod look at the StatefulSet {name}: its service account needs `get` on its scale"
+                "the Kubernetes API server denied access to StatefulSet {name}; grant the pod's \
+                 service account `get` on statefulsets/scale"
             ))),
             other => Err(Error::Message(format!(
-                "the API server answered {other} for {path}"
+                "the Kubernetes API server returned HTTP {other} for {path}"
             ))),
         }
     }
@@ -91,7 +94,10 @@ impl Api {
     /// The whole answer, head and body.
     async fn get(&self, path: &str) -> Result<Vec<u8>, Error> {
         let server = ServerName::try_from(self.host.clone()).map_err(|e| {
-            Error::Message(format!("KUBERNETES_SERVICE_HOST is {:?}: {e}", self.host))
+            Error::Message(format!(
+                "invalid KUBERNETES_SERVICE_HOST {:?}: {e}",
+                self.host
+            ))
         })?;
         let stream = TcpStream::connect((self.host.as_str(), self.port)).await?;
         let mut stream = self.tls.connect(server, stream).await?;
@@ -119,7 +125,9 @@ impl Api {
 /// TLS that trusts certificates of this authority only.
 fn connector(authority: &[u8]) -> Result<TlsConnector, Error> {
     let unusable = |e: &dyn std::fmt::Display| {
-        Error::Message(format!("{ACCOUNT_DIR}/ca.crt cannot be used: {e}"))
+        Error::Message(format!(
+            "failed to load the CA certificate {ACCOUNT_DIR}/ca.crt: {e}"
+        ))
     };
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(authority) {
@@ -145,25 +153,28 @@ fn split(answer: &[u8]) -> Result<(u16, &[u8]), Error> {
             answer.get(head..).unwrap_or(&[]),
         )),
         Ok(httparse::Status::Partial) => Err(Error::Message(
-            "the API server's answer is cut off".to_owned(),
+            "the Kubernetes API server's response is truncated".to_owned(),
         )),
         Err(e) => Err(Error::Message(format!(
-            "the API server's answer is not HTTP: {e}"
+            "the Kubernetes API server's response is not valid HTTP: {e}"
         ))),
     }
 }
 
 /// The replicas of a Scale. One without that member has none.
 fn wanted(body: &[u8]) -> Result<u64, Error> {
-    let document: Value = serde_json::from_slice(body)
-        .map_err(|e| Error::Message(format!("the API server's answer is no JSON: {e}")))?;
+    let document: Value = serde_json::from_slice(body).map_err(|e| {
+        Error::Message(format!(
+            "the Kubernetes API server's response is not valid JSON: {e}"
+        ))
+    })?;
     let is_scale = document["kind"] == "Scale";
     let replicas = &document["spec"]["replicas"];
     match replicas.as_u64() {
         Some(count) if is_scale => Ok(count),
         None if is_scale && replicas.is_null() => Ok(0),
         _ => Err(Error::Message(
-            "the API server's answer is not the scale of a StatefulSet".to_owned(),
+            "the Kubernetes API server's response is not a valid Scale object".to_owned(),
         )),
     }
 }

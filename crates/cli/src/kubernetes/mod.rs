@@ -36,16 +36,16 @@ const REQUESTS_MAX: u32 = 3;
 /// Where the pod is.
 #[derive(Args)]
 pub(crate) struct Pod {
-    /// The pod's name, which ends in its ordinal.
+    /// Name of this pod, including its StatefulSet ordinal, such as levada-0.
     #[arg(long, value_name = "NAME", env = "POD_NAME")]
     pod: String,
-    /// The pod's namespace.
+    /// Kubernetes namespace of this pod.
     #[arg(long, value_name = "NAME", env = "POD_NAMESPACE")]
     namespace: String,
-    /// The headless service that gives the pods their names.
+    /// Name of the headless Service that provides the pods' DNS names.
     #[arg(long, value_name = "NAME", env = "LEVADA_KUBERNETES_SERVICE")]
     service: String,
-    /// The cluster's domain.
+    /// DNS domain of the Kubernetes cluster.
     #[arg(
         long,
         value_name = "DOMAIN",
@@ -53,7 +53,7 @@ pub(crate) struct Pod {
         default_value = "cluster.local"
     )]
     domain: String,
-    /// Where peers listen.
+    /// Port for traffic between nodes.
     #[arg(
         long,
         value_name = "PORT",
@@ -68,20 +68,25 @@ pub(crate) struct Pod {
 /// What a pod runs.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Keep the cluster's members those that the StatefulSet wants, until SIGTERM.
+    /// Run as a sidecar that adds and removes cluster nodes to match the StatefulSet's replica
+    /// count.
     Members {
         #[command(flatten)]
         pod: Pod,
     },
-    /// Before the node is stopped: wait until the cluster has let go of a pod that is not wanted any more; hand over
-    /// what any other one leads.
+    /// Prepare a node for shutdown; use this command as the pod's preStop hook.
+    ///
+    /// On a scale-down, it waits until the node has been removed from the cluster. Otherwise it
+    /// transfers the node's partition leadership to other nodes.
     PreStop {
         #[command(flatten)]
         pod: Pod,
-        /// For how long the node still serves before it hands over, while the services forget it.
+        /// Seconds to keep serving before transferring leadership, so that Kubernetes Services can
+        /// stop routing to the pod.
         #[arg(long, value_name = "SECONDS", default_value_t = 5)]
         linger_secs: u64,
-        /// For how long the cluster may take to let go of a pod.
+        /// Maximum number of seconds to wait for the node's removal from the cluster on a
+        /// scale-down.
         #[arg(long, value_name = "SECONDS", default_value_t = 270)]
         leave_secs: u64,
     },
@@ -121,7 +126,8 @@ impl Pod {
         )
         .ok_or_else(|| {
             Error::Message(format!(
-                "{:?} is no pod of a StatefulSet: its name does not end in a hyphen and a number",
+                "invalid StatefulSet pod name {:?}: expected a name that ends in a hyphen and a \
+                 number, such as levada-0",
                 self.pod
             ))
         })
@@ -139,7 +145,7 @@ impl Pod {
 async fn keep_members(pod: &Pod) -> Result<(), Error> {
     let names = pod.names()?;
     say(&format!(
-        "keeping the members of {} those that its StatefulSet wants",
+        "keeping the cluster membership in sync with StatefulSet {}",
         names.set
     ))?;
     let mut said = String::new();
@@ -172,24 +178,20 @@ async fn reconcile(pod: &Pod, names: &Names) -> Result<String, Error> {
         None => Ok(String::new()),
         Some(Step::Remove(address)) => {
             operate("remove", json!({ "node": address })).await?;
-            Ok(format!(
-                "{wanted} replicas are wanted: {address} is being taken out"
-            ))
+            Ok(format!("scaling to {wanted} replicas: removing {address}"))
         }
         Some(Step::Cancel(address)) => {
             operate("cancel", json!({})).await?;
             Ok(format!(
-                "{wanted} replicas are wanted: {address} is not expected any more"
+                "scaling to {wanted} replicas: cancelled adding {address}"
             ))
         }
         Some(Step::Add(address)) if is_listening(&address).await => {
             operate("add", json!({ "address": address })).await?;
-            Ok(format!(
-                "{wanted} replicas are wanted: {address} is expected"
-            ))
+            Ok(format!("scaling to {wanted} replicas: adding {address}"))
         }
         Some(Step::Add(address)) => Ok(format!(
-            "{wanted} replicas are wanted: waiting for the pod at {address}"
+            "scaling to {wanted} replicas: waiting for the pod at {address}"
         )),
     }
 }
@@ -211,12 +213,12 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
             .admin::<Value>("cluster/step-down", &json!({}))
             .await?;
         return say(&format!(
-            "{} partitions were handed over",
+            "transferred leadership of {} partitions",
             parse::<StepDown>(&done)?.handed_over
         ));
     }
     say(&format!(
-        "{} is not wanted any more: waiting to be taken out",
+        "the StatefulSet was scaled down; waiting for {} to be removed from the cluster",
         pod.pod
     ))?;
     let began = Instant::now();
@@ -224,11 +226,11 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
     while began.elapsed() < leave_max {
         match pod.node.status::<Value>().await {
             Ok(document) if parse::<Status>(&document)?.node.is_some() => {}
-            _ => return say("taken out"),
+            _ => return say("the node was removed from the cluster"),
         }
         tokio::time::sleep(LEAVE_POLL_EVERY).await;
     }
-    say("not taken out in time; the cluster goes on with that when it can")
+    say("timed out waiting for the node's removal; the cluster will finish it in the background")
 }
 
 /// Whether the StatefulSet still wants this pod. If that can't be found out, the pod is assumed to stay.

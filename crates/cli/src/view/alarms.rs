@@ -11,8 +11,12 @@ use crate::words::{one_line, print};
 /// What can be asked of alarms.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every alarm: its state, and why.
-    #[command(after_help = "\
+    /// List alarms with their current state and the reason for it.
+    #[command(after_help = "Columns:
+  state    OK, ALARM or INSUFFICIENT_DATA
+  since    Time of the last state change
+  reason   Why the alarm is in this state
+
 Examples:
   levada alarms list
   levada alarms list --json | jq '.alarms[] | select(.state == \"ALARM\")'")]
@@ -20,31 +24,31 @@ Examples:
         #[command(flatten)]
         of: Of,
     },
-    /// One alarm: what it watches, the figures that decided, and what happened to it.
+    /// Show an alarm's state, condition, actions and history.
     #[command(after_help = "\
 Example:
   levada alarms show orders-wait")]
     Show {
-        /// The alarm's name.
+        /// Alarm name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Make the alarms that queues should have: messages that wait for long, and dead letters that arrive.
+    /// Create recommended queue alarms, for old messages and for messages in dead-letter queues.
     #[command(after_help = "\
 Examples:
   levada alarms ready --tell arn:aws:sns:us-east-1:000000000000:on-call
   levada alarms ready --tell arn:aws:sns:us-east-1:000000000000:on-call --queue orders --wait 30
 
-It can be run again: an alarm of the same name is replaced, and keeps its state.")]
+The command is safe to repeat: it updates existing alarms of the same name and preserves their state.")]
     Ready {
-        /// The ARN of the topic or the function that is told.
+        /// ARN of the SNS topic or Lambda function that the alarms notify.
         #[arg(long, value_name = "ARN")]
         tell: String,
-        /// For this queue alone, and its dead letters.
+        /// Create alarms only for this queue and its dead-letter queue [default: all queues]
         #[arg(long, value_name = "NAME")]
         queue: Option<String>,
-        /// Seconds that a message may wait.
+        /// Alarm threshold for the age of a queue's oldest message, in seconds.
         #[arg(long, value_name = "SECS", default_value_t = 300)]
         wait: u32,
         #[command(flatten)]
@@ -83,14 +87,14 @@ fn page(document: &AlarmDetails) -> String {
         one_line(&document.alarm.reason, VALUE_CHARS_MAX * 2)
     ));
     say(match document.alarm.condition() {
-        Some(condition) => format!("it watches {}: {condition}", document.alarm.metric),
-        None => format!("it watches {}", document.alarm.metric),
+        Some(condition) => format!("metric {}: {condition}", document.alarm.metric),
+        None => format!("rule: {}", document.alarm.metric),
     });
     let tells = &document.alarm.actions;
     say(match (&tells[..], document.alarm.actions_enabled) {
-        ([], _) => "it tells nobody".to_owned(),
-        (_, false) => "its actions are switched off".to_owned(),
-        (tells, true) => format!("it tells {}", tells.join(", ")),
+        ([], _) => "actions: none".to_owned(),
+        (_, false) => "actions: disabled".to_owned(),
+        (tells, true) => format!("actions: {}", tells.join(", ")),
     });
     for item in &document.history {
         let when = ago(document.origin.at_ms, item.at_ms);
@@ -103,7 +107,7 @@ fn page(document: &AlarmDetails) -> String {
 }
 
 fn table(document: &AlarmList) -> String {
-    let columns = ["alarm", "state", "since", "why"];
+    let columns = ["alarm", "state", "since", "reason"];
     table_of(columns, &document.alarms, |alarm| {
         [
             alarm.name.clone(),
@@ -125,7 +129,7 @@ mod tests {
             { "name": "orders-wait", "state": "ALARM", "since_ms": 2_000, "reason": "too old\u{1b}" },
         ]});
         let expected = "\
-alarm        state  since     why
+alarm        state  since     reason
 orders-wait  ALARM  18 s ago  too old\\u{1b}
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);

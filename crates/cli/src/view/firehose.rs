@@ -14,8 +14,12 @@ use crate::words::{bytes_in_words, in_words, one_line, print};
 /// What can be asked of delivery streams.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every delivery stream: where it delivers to, what waits, and what the destination has said against it.
-    #[command(after_help = "\
+    /// List delivery streams with their destination, backlog and last error.
+    #[command(after_help = "Columns:
+  waiting      Records not yet delivered
+  oldest       Age of the oldest undelivered record
+  last error   Most recent delivery error (`refusal` in the JSON output)
+
 Examples:
   levada firehose list
   levada firehose list --json | jq '.streams[] | select(.refusal)'")]
@@ -23,48 +27,49 @@ Examples:
         #[command(flatten)]
         of: Of,
     },
-    /// One delivery stream: what is on its way, what waits, and when that leaves.
+    /// Show a delivery stream's current upload, backlog, buffering hints and last error.
     #[command(after_help = "\
 Example:
   levada firehose show clicks")]
     Show {
-        /// The delivery stream's name.
+        /// Delivery stream name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Delivers at once what waits now, without looking at the buffering hints.
+    /// Deliver a delivery stream's buffered records now, ignoring its buffering hints.
     #[command(after_help = "\
 Example:
   levada firehose flush clicks")]
     Flush {
-        /// The delivery stream's name.
+        /// Delivery stream name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Where a record would go: its object's key, its partition, or why it would fail. It is put nowhere.
+    /// Show the object key and output that a record would produce, or why it would fail, without
+    /// delivering the record.
     #[command(after_help = "\
 Examples:
   levada firehose preview clicks '{\"customer\": 7}'
   levada firehose preview clicks - < record.json")]
     Preview {
-        /// The delivery stream's name.
+        /// Delivery stream name.
         name: String,
-        /// The record; `-` reads it from the standard input.
+        /// Record data, or `-` to read it from standard input.
         record: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Puts records in again that could not be delivered, and deletes their objects below the error prefix.
-    #[command(after_help = "\
-Example:
+    /// Resubmit a delivery stream's failed records from its S3 error prefix, then delete the error
+    /// objects.
+    #[command(after_help = "Example:
   AWS_ENDPOINT_URL_S3=https://s3.example.com levada firehose replay clicks
 
-The store and its keys are taken from AWS's variables, as for `levada backup`. A command that is cut off may put the records
-of one object in a second time when it is run again.")]
+The object store's endpoint and credentials come from the AWS environment variables or profile.
+If the command is interrupted, running it again may duplicate the records of one object.")]
     Replay {
-        /// The delivery stream's name.
+        /// Delivery stream name.
         name: String,
         #[command(flatten)]
         of: Of,
@@ -92,7 +97,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             if of.at.json {
                 format!("{:#}\n", json!({ "objects": objects, "records": records }))
             } else {
-                format!("{records} records of {objects} objects are in {name} again\n")
+                format!("resubmitted {records} records from {objects} objects to {name}\n")
             }
         }
     };
@@ -102,7 +107,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 /// One delivery stream in words.
 fn page(document: &DeliveryStreamDetails) -> String {
     let mut out = format!(
-        "{}, a delivery stream of account {} in {}, to {}\n",
+        "{}, a delivery stream of account {} in {}, delivers to {}\n",
         document.stream.name,
         document.origin.account,
         document.origin.region,
@@ -111,12 +116,12 @@ fn page(document: &DeliveryStreamDetails) -> String {
     let mut say = |line: String| out.push_str(&(line + "\n"));
     let stream = &document.stream;
     if let Some(source) = &stream.source {
-        say(format!("it delivers the records of {source}"));
+        say(format!("source: {source}"));
     }
     if let Some(upload) = &stream.upload {
         let (since, size) = (in_words(upload.age_ms), bytes_in_words(upload.bytes));
         say(format!(
-            "on its way for {since}: {size} for {}",
+            "upload in progress for {since}: {size} to {}",
             upload.object
         ));
     }
@@ -125,13 +130,13 @@ fn page(document: &DeliveryStreamDetails) -> String {
         Some(age_ms) => format!(", the oldest for {}", in_words(age_ms)),
     };
     say(format!(
-        "{} records wait{oldest}; they leave at {} or after {}",
+        "{} records waiting{oldest}; the buffer is flushed at {} or after {}",
         figure(stream.waiting),
         bytes_in_words(stream.buffer_bytes),
         in_words(stream.buffer_interval_ms)
     ));
     if let Some(error) = last_error(stream, document.origin.at_ms) {
-        say(format!("refused {error}"));
+        say(format!("last error {error}"));
     }
     out
 }
@@ -147,10 +152,12 @@ fn preview(document: &Preview) -> String {
     let mut out = String::new();
     let mut say = |line: String| out.push_str(&(line + "\n"));
     if let Some(function) = &document.function {
-        say(format!("{function} changes it before, and was not invoked"));
+        say(format!(
+            "this preview skips the transformation function {function}"
+        ));
     }
     if let Some(receiver) = &document.receiver {
-        say(format!("to {receiver}"));
+        say(format!("destination: {receiver}"));
     }
     for object in &document.objects {
         say(object.object.clone());
@@ -169,7 +176,13 @@ fn preview(document: &Preview) -> String {
 }
 
 fn table(document: &DeliveryStreamList) -> String {
-    let columns = ["delivery stream", "to", "waiting", "oldest", "last refusal"];
+    let columns = [
+        "delivery stream",
+        "destination",
+        "waiting",
+        "oldest",
+        "last error",
+    ];
     table_of(columns, &document.streams, |stream| {
         [
             stream.name.clone(),
@@ -199,11 +212,11 @@ mod tests {
                 .unwrap_or_default()
                 .to_owned()
         };
-        let leave = "they leave at 1024 B or after 61 s";
-        assert_eq!(shown(0, None), format!("0 records wait; {leave}"));
+        let leave = "the buffer is flushed at 1024 B or after 61 s";
+        assert_eq!(shown(0, None), format!("0 records waiting; {leave}"));
         assert_eq!(
             shown(2, Some(20_000)),
-            format!("2 records wait, the oldest for 20 s; {leave}")
+            format!("2 records waiting, the oldest for 20 s; {leave}")
         );
     }
 
@@ -214,11 +227,11 @@ mod tests {
             { "name": "views", "destination": "https://a", "waiting": null, "oldest_age_ms": null, "refusal": null },
         ]});
         let expected = "\
-delivery stream  to         waiting  oldest  last refusal
-clicks           s3://logs  3        61 s    18 s ago: no bucket\\u{1b}
-views            https://a  ?        -       -
+delivery stream  destination  waiting  oldest  last error
+clicks           s3://logs    3        61 s    18 s ago: no bucket\\u{1b}
+views            https://a    ?        -       -
 
-? The leader of a partition does not answer; `levada cluster status` shows which.
+? = unknown, because a partition leader is not responding; see `levada cluster status`.
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);
     }

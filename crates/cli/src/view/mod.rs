@@ -30,7 +30,7 @@ pub(crate) const VALUE_CHARS_MAX: usize = 200;
 const UNKNOWN: &str = "?";
 /// The explanation of [`UNKNOWN`] below a table.
 const UNKNOWN_MEANS: &str =
-    "\n? The leader of a partition does not answer; `levada cluster status` shows which.\n";
+    "\n? = unknown, because a partition leader is not responding; see `levada cluster status`.\n";
 
 /// The node to ask, and whose things are meant.
 #[derive(Args)]
@@ -60,7 +60,8 @@ impl Of {
         let client = self.client().await?;
         Ok(writeln!(
             std::io::stderr(),
-            "no {what} in {}; --region or AWS_REGION names another region, --access-key or AWS_ACCESS_KEY_ID another account",
+            "no {what} in {}; select another region with --region or AWS_REGION, or another \
+             account with --access-key or AWS_ACCESS_KEY_ID",
             client.region()
         )?)
     }

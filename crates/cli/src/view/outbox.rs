@@ -22,19 +22,22 @@ const CELL_CHARS_MAX: usize = 60;
 const POLL_EVERY: Duration = Duration::from_secs(1);
 /// How much later than its own time an entry may appear, in milliseconds, as the nodes' clocks differ.
 const LATE_MAX_MS: u64 = 60_000;
-const EMPTY: &str = "\
-the outbox is empty
+const EMPTY: &str = "the outbox is empty
 
-Mails, text messages and pushes to phones come here while nothing is configured that sends them, and stay for a day.
-Subscribe an address to a topic, and the mail that asks to confirm is here:
-  aws sns subscribe --protocol email --notification-endpoint ann@example.com --topic-arn ...
+Email, SMS and push messages with no configured transport are stored in the outbox for one day.
+To try it, subscribe an email address to a topic; the confirmation email will appear here:
+  aws --endpoint-url http://127.0.0.1:4566 sns subscribe --protocol email --notification-endpoint ann@example.com --topic-arn ...
 ";
 
 /// What can be asked of the outbox.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// What is there, the newest last.
-    #[command(after_help = "\
+    /// List the email, SMS and push messages in the outbox, oldest first.
+    #[command(after_help = "Columns:
+  stored    Time at which the message was stored in the outbox
+  sent      Whether the message was also sent to its recipient
+  subject   Subject, or the start of the body if there is no subject
+
 Examples:
   levada outbox list
   levada outbox list --json | jq -r '.entries[].confirm_url | strings'")]
@@ -42,19 +45,18 @@ Examples:
         #[command(flatten)]
         at: At,
     },
-    /// One message whole, with its links.
-    #[command(after_help = "\
-Examples:
-  levada outbox show                     the newest
-  levada outbox show 52e08f1c33a07d4b    one of the list
+    /// Show the full text of an outbox message, including any confirmation link.
+    #[command(after_help = "Examples:
+  levada outbox show                    # show the newest message
+  levada outbox show 52e08f1c33a07d4b
   curl \"$(levada outbox show --json | jq -r .confirm_url)\"")]
     Show {
-        /// As the list has it; without it the newest.
+        /// Message ID from `levada outbox list` [default: the newest message]
         id: Option<String>,
         #[command(flatten)]
         at: At,
     },
-    /// Wait for messages, and print each as it comes.
+    /// Print new outbox messages as they arrive, until interrupted.
     #[command(after_help = "\
 Examples:
   levada outbox follow
@@ -105,14 +107,14 @@ async fn entry(at: &At, id: Option<&str>) -> Result<Value, Error> {
 async fn follow(at: &At) -> Result<(), Error> {
     let mut seen = Seen::default();
     seen.add(&entries(at, 0).await?);
-    say("waiting for what comes to the outbox; Ctrl-C ends it")?;
+    say("waiting for new outbox messages; press Ctrl-C to stop")?;
     let mut is_away = false;
     loop {
         tokio::time::sleep(POLL_EVERY).await;
         let new = match new_entries(at, &mut seen).await {
             Err(error @ (Error::Io(_) | Error::Client(levada_client::Error::Transport { .. }))) => {
                 if !is_away {
-                    say(&format!("{error}; it is tried again"))?;
+                    say(&format!("{error}; retrying"))?;
                 }
                 is_away = true;
                 continue;
@@ -179,7 +181,7 @@ fn table(document: &EntryList) -> String {
     if entries.is_empty() {
         return EMPTY.to_owned();
     }
-    let mut rows = vec![heads(["id", "came", "sent", "protocol", "to", "subject"])];
+    let mut rows = vec![heads(["id", "stored", "sent", "protocol", "to", "subject"])];
     let mut reasons = BTreeSet::new();
     for entry in entries {
         let about = entry.subject.as_ref().unwrap_or(&entry.preview);
@@ -237,7 +239,7 @@ fn message(details: &EntryDetails) -> String {
     line("From:", entry.from.as_deref().unwrap_or_default());
     line("To:", &entry.to);
     line("Subject:", entry.subject.as_deref().unwrap_or_default());
-    line("Came:", &ago(details.now_ms, entry.at_ms));
+    line("Stored:", &ago(details.now_ms, entry.at_ms));
     line(
         "Sent:",
         &match &entry.unsent_reason {
@@ -277,7 +279,7 @@ mod tests {
         let document = json!({ "at_ms": 100_000, "entries": [entry(), sms] });
         let expected = format!(
             "\
-id                came      sent  protocol  to               subject
+id                stored    sent  protocol  to               subject
 52e08f1c33a07d4b  12 s ago  no    email     ann@example.com  Hi\\u{{1b}}
 52e08f1c33a07d4b  12 s ago  yes   email     ann@example.com  {}...
 
@@ -299,7 +301,7 @@ Id:      52e08f1c33a07d4b
 From:    Shop
 To:      ann@example.com
 Subject: Hi\\u{1b}
-Came:    12 s ago
+Stored:  12 s ago
 Sent:    no: no mail server
 
 visit

@@ -38,49 +38,62 @@ const SHOWN_ELSEWHERE: [&str; 6] = [
 /// What can be asked of queues.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every queue, or those whose names begin with PREFIX: what waits there, for how long, and where dead letters go.
-    #[command(after_help = "\
+    /// List queues with their message counts, oldest message age and dead-letter queue.
+    #[command(after_help = "Columns:
+  waiting        Messages available to receive
+  in flight      Messages received but not yet deleted
+  delayed        Messages whose delivery delay has not elapsed
+  oldest         Age of the oldest message
+  in/s           Messages added per second (with --rates)
+  out/s          Messages deleted, expired or moved to another queue per second (with --rates)
+  dead letters   Messages in the dead-letter queue
+
 Examples:
   levada queues list
-  levada queues list orders- --rates             two looks, a second apart
-  AWS_REGION=eu-west-1 levada queues list --json | jq '.queues[] | select(.waiting > 1000)'
-
-`out` counts what has left a queue, however: deleted, expired, moved, or dead.")]
+  levada queues list orders- --rates
+  AWS_REGION=eu-west-1 levada queues list --json | jq '.queues[] | select(.waiting > 1000)'")]
     List {
-        /// What the names begin with.
+        /// List only queues whose names start with this prefix.
         prefix: Option<String>,
-        /// Tell how many messages come and go in a second.
+        /// Also show incoming and outgoing messages per second, measured over one second.
         #[arg(long)]
         rates: bool,
         #[command(flatten)]
         of: Of,
     },
-    /// One queue: its attributes, its dead letters, and what each partition holds of it.
-    #[command(after_help = "\
+    /// Show a queue's attributes, tags, dead-letter queue and message counts per partition.
+    #[command(after_help = "Columns:
+  leader       Node that leads the partition
+  waiting      Messages available to receive
+  in flight    Messages received but not yet deleted
+  delayed      Messages whose delivery delay has not elapsed
+  oldest       Age of the oldest message
+  total sent   Messages added since the queue was created
+
 Example:
   levada queues show orders")]
     Show {
-        /// The queue's name.
+        /// Queue name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Messages that wait in a queue, the oldest first, as they are: none is claimed, and no receive is counted.
-    #[command(after_help = "\
-Examples:
+    /// Show a queue's available messages, oldest first, without changing their visibility or
+    /// receive count.
+    #[command(after_help = "Examples:
   levada queues peek orders-dead
   levada queues peek orders --count 100 --json | jq '.messages[].body'
-  levada queues peek orders --after 3:12,5:40    goes on where an earlier look ended
+  levada queues peek orders --after 3:12,5:40   # show the next page
 
-What is claimed or delayed is not shown. The order is that of sending, and not always that in which consumers are served.")]
+In-flight and delayed messages are not shown. Consumers may receive the messages in a different order.")]
     Peek {
-        /// The queue's name.
+        /// Queue name.
         name: String,
-        /// How many messages, 100 at most.
+        /// Number of messages to show, up to 100.
         #[arg(long, default_value_t = 10)]
         count: usize,
-        /// Where an earlier look ended, as it said.
-        #[arg(long, value_name = "PLACE")]
+        /// Continue from the cursor printed by a previous `levada queues peek`.
+        #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
         of: Of,
@@ -199,7 +212,7 @@ fn table(document: &Listing) -> String {
     if has_rates {
         rows[0].extend(heads(["in/s", "out/s"]));
     }
-    rows[0].extend(heads(["dead letters to", "dead"]));
+    rows[0].extend(heads(["dead-letter queue", "dead letters"]));
     rows.extend(document.queues.iter().map(|ListedQueue { queue, rates }| {
         let mut row = vec![queue.name.clone()];
         row.extend(figures(&queue.counts));
@@ -265,7 +278,7 @@ fn page(description: &Description) -> String {
     );
     let made = ago(document.origin.at_ms, document.created_at_ms);
     let changed = ago(document.origin.at_ms, document.modified_at_ms);
-    let _ = writeln!(out, "made {made}, changed {changed}");
+    let _ = writeln!(out, "created {made}, modified {changed}");
     let _ = writeln!(
         out,
         "{waiting} waiting, the oldest for {oldest}; {in_flight} in flight, {delayed} delayed"
@@ -274,7 +287,7 @@ fn page(description: &Description) -> String {
         let there = if dead_letters.exists {
             format!("which holds {}", figure(dead_letters.messages))
         } else {
-            "which does not exist: messages stay here".to_owned()
+            "which does not exist, so messages stay in this queue".to_owned()
         };
         let _ = writeln!(
             out,
@@ -284,7 +297,7 @@ fn page(description: &Description) -> String {
     }
     let sources = &document.dead_letter_sources;
     if !sources.is_empty() {
-        let _ = writeln!(out, "takes the dead letters of {}", sources.join(", "));
+        let _ = writeln!(out, "dead-letter queue for {}", sources.join(", "));
     }
     let mut rows = vec![heads([
         "partition",
@@ -293,7 +306,7 @@ fn page(description: &Description) -> String {
         "in flight",
         "delayed",
         "oldest",
-        "ever taken",
+        "total sent",
     ])];
     rows.extend(document.partitions.iter().map(|part| {
         let mut row = vec![part.partition.to_string(), or_dash(part.leader.as_ref())];
@@ -315,7 +328,7 @@ fn messages(document: &Peek) -> String {
     }
     // Writing to a String does not fail.
     if document.messages.is_empty() {
-        let _ = writeln!(out, "nothing waits in {}", document.queue);
+        let _ = writeln!(out, "no messages available in {}", document.queue);
     }
     let silent: Vec<String> = document
         .unavailable_partitions
@@ -325,12 +338,16 @@ fn messages(document: &Peek) -> String {
     if !silent.is_empty() {
         let _ = writeln!(
             out,
-            "What partition {} holds is missing: no leader answers.",
+            "Messages in partition {} are not shown because no leader is responding.",
             silent.join(" and ")
         );
     }
     if document.more {
-        let _ = writeln!(out, "There is more: --after {}", document.after);
+        let _ = writeln!(
+            out,
+            "More messages are available; continue with --after {}",
+            document.after
+        );
     }
     out
 }
@@ -349,7 +366,7 @@ fn write_message(out: &mut String, document: &Peek, message: &Message) {
         .first_received_at_ms
         .map(|at| ago(document.at_ms, at))
     {
-        facts.push(format!("first {first}"));
+        facts.push(format!("first received {first}"));
     }
     let place = format!(
         "partition {}, position {}",
@@ -365,7 +382,7 @@ fn write_message(out: &mut String, document: &Peek, message: &Message) {
         ("sequence number", &message.sequence_number),
         ("sender", &message.sender_id),
         ("trace", &message.trace_header),
-        ("died in", &message.dead_letter_source),
+        ("source queue", &message.dead_letter_source),
         ("unreadable", &message.error),
     ] {
         if let Some(value) = value {
@@ -404,19 +421,19 @@ mod tests {
               "dead_letters": null },
         ]});
         let expected = "\
-queue   waiting  in flight  delayed  oldest  dead letters to  dead
-orders  1200     3          0        61 s    dead             7
-lost    ?        ?          ?        -       gone             no such queue
-plain   0        0          0        -       -                -
+queue   waiting  in flight  delayed  oldest  dead-letter queue  dead letters
+orders  1200     3          0        61 s    dead               7
+lost    ?        ?          ?        -       gone               no such queue
+plain   0        0          0        -       -                  -
 
-? The leader of a partition does not answer; `levada cluster status` shows which.
+? = unknown, because a partition leader is not responding; see `levada cluster status`.
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);
         let with_rates = json!({ "queues": [{ "name": "q", "waiting": 0, "in_flight": 0, "delayed": 0,
             "oldest_age_ms": null, "in_per_s": 2.26, "out_per_s": 1234.5 }]});
         let expected = "\
-queue  waiting  in flight  delayed  oldest  in/s  out/s  dead letters to  dead
-q      0        0          0        -       2.3   1234   -                -
+queue  waiting  in flight  delayed  oldest  in/s  out/s  dead-letter queue  dead letters
+q      0        0          0        -       2.3   1234   -                  -
 ";
         assert_eq!(table(&parse(&with_rates).unwrap()), expected);
     }
@@ -453,7 +470,7 @@ q      0        0          0        -       2.3   1234   -                -
             ],
         });
         let expected = "\
-8a-7f  sent 30 s ago, received 2 times, first 500 ms ago, partition 3, position 7
+8a-7f  sent 30 s ago, received 2 times, first received 500 ms ago, partition 3, position 7
   group: g
   b (Binary): /w==
   n (Number): 1
@@ -463,14 +480,14 @@ q      0        0          0        -       2.3   1234   -                -
 unreadable  never received, partition 3, position 8
   unreadable: it is damaged
 
-What partition 4 holds is missing: no leader answers.
-There is more: --after 3:8
+Messages in partition 4 are not shown because no leader is responding.
+More messages are available; continue with --after 3:8
 ";
         assert_eq!(messages(&parse(&document).unwrap()), expected);
         let empty = json!({ "queue": "orders", "messages": [], "more": false });
         assert_eq!(
             messages(&parse(&empty).unwrap()),
-            "nothing waits in orders\n"
+            "no messages available in orders\n"
         );
     }
 
@@ -486,11 +503,11 @@ There is more: --after 3:8
         });
         let expected = "\
 orders, a standard queue of account 000000000000 in us-east-1
-made 100 s ago, changed 10 s ago
+created 100 s ago, modified 10 s ago
 2 waiting, the oldest for 5000 ms; 1 in flight, 0 delayed
 after 5 receives a message goes to dead, which holds 4
 
-partition  leader  waiting  in flight  delayed  oldest   ever taken
+partition  leader  waiting  in flight  delayed  oldest   total sent
 3          n1      2        1          0        5000 ms  9
 
 attribute          value

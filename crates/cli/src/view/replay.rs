@@ -73,7 +73,9 @@ pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
         let data = lines.map(|line| Some(line.ok()?.raw_data));
         let data: Option<VecDeque<String>> = data.collect();
         let lines = data.ok_or_else(|| {
-            Error::Message(format!("{key} has something else than failed records"))
+            Error::Message(format!(
+                "cannot replay object {key}: it contains data that is not a Firehose error record"
+            ))
         })?;
         replayed.records += lines.len() as u64;
         put(&client, name, lines).await?;
@@ -123,7 +125,8 @@ async fn put(client: &Client, name: &str, mut left: VecDeque<String>) -> Result<
             .collect();
         refused = if again.len() == count { refused + 1 } else { 0 };
         if refused == REFUSED_MAX {
-            let why = "the delivery stream takes no records now; what was not put again is still in the bucket";
+            let why = "the delivery stream keeps rejecting records; the remaining records are still in \
+                 the bucket, so run the command again later";
             return Err(Error::Message(why.to_owned()));
         }
         left.extend(again);

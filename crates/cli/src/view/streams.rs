@@ -27,8 +27,14 @@ const KEY_CHARS_MAX: usize = 256;
 /// What can be asked of streams.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every stream: its shards, who reads it, for how long records are kept.
-    #[command(after_help = "\
+    /// List streams with their shard counts, consumers and retention period.
+    #[command(after_help = "Columns:
+  mode          Capacity mode: provisioned or on demand
+  open shards   Shards that accept new records
+  closed        Shards closed by a split or merge
+  consumers     Registered enhanced fan-out consumers
+  queues        Queues that read from the stream
+
 Examples:
   levada streams list
   AWS_REGION=eu-west-1 levada streams list --json")]
@@ -36,32 +42,37 @@ Examples:
         #[command(flatten)]
         of: Of,
     },
-    /// One stream: its shards with their hash keys and what is kept in each, its consumers, the queues on it.
-    #[command(after_help = "\
-Example:
-  levada streams show orders
+    /// Show a stream's shards, record counts, consumers and attached queues.
+    #[command(after_help = "Columns:
+  partition   Cluster partition that stores the shard
+  records     Records currently retained
+  size        Size of the retained records, estimated from the shard's average record size
+  newest      Age of the newest record
+  hash keys   Hash key range of the shard
+  parents     Shards that were split or merged to create the shard
 
-How many bytes a shard keeps is told from all that it ever took: `about`.")]
+Example:
+  levada streams show orders")]
     Show {
-        /// The stream's name.
+        /// Stream name.
         name: String,
         #[command(flatten)]
         of: Of,
     },
-    /// Records of a stream, the oldest first, read as any consumer reads them: that changes nothing.
+    /// Show a stream's oldest records, without affecting its consumers' positions.
     #[command(after_help = "\
 Examples:
   levada streams peek orders
   levada streams peek orders --shard shardId-000000000002 --count 100 --json | jq '.records[].data'
 
-Where shards have AWS's limits, this counts against them.")]
+If per-shard throughput limits are enabled, these reads count against them.")]
     Peek {
-        /// The stream's name.
+        /// Stream name.
         name: String,
-        /// Of this shard only.
+        /// Read only the shard with this ID [default: all shards]
         #[arg(long, value_name = "SHARD")]
         shard: Option<String>,
-        /// How many records, 10,000 at most.
+        /// Number of records to show, up to 10,000.
         #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=RECORDS_MAX))]
         count: u64,
         #[command(flatten)]
@@ -135,7 +146,7 @@ fn page(document: &StreamDetails) -> String {
     let made = ago(document.origin.at_ms, document.stream.created_at_ms);
     let _ = writeln!(
         out,
-        "made {made}; records are kept for {} h",
+        "created {made}; records are retained for {} h",
         document.stream.retention_hours
     );
     let kept: Option<u64> = document.shards.iter().map(|shard| shard.records).sum();
@@ -152,7 +163,7 @@ fn page(document: &StreamDetails) -> String {
         bytes.map_or_else(unknown, bytes_in_words)
     );
     let consumers = document.consumers.iter().map(|consumer| {
-        let state = if consumer.active { "" } else { " (being made)" };
+        let state = if consumer.active { "" } else { " (creating)" };
         format!("{}{state}", consumer.name)
     });
     let queues = document
@@ -175,7 +186,7 @@ fn page(document: &StreamDetails) -> String {
         "state",
         "partition",
         "records",
-        "about",
+        "size",
         "newest",
         "hash keys",
         "parents",
@@ -340,7 +351,7 @@ fn records(document: &PeekedRecords) -> String {
         out.push('\n');
     }
     if out.is_empty() {
-        let _ = writeln!(out, "nothing is kept in {}", document.stream);
+        let _ = writeln!(out, "no records in {}", document.stream);
     }
     out
 }
@@ -376,19 +387,19 @@ orders  ACTIVE  on demand  4            0       1          2       24 h
         });
         let expected = "\
 orders, a stream of account 000000000000 in us-east-1: ACTIVE, provisioned
-made 100 s ago; records are kept for 24 h
+created 100 s ago; records are retained for 24 h
 12 records, about 12 B
 consumers: c
 queues: q (CREATING)
 
-shard  state   partition  records  about  newest  hash keys  parents
-s-0    closed  3          5        5 B    -       0 - 9
-s-1    open    3          7        7 B    -       0 - 9      s-0
+shard  state   partition  records  size  newest  hash keys  parents
+s-0    closed  3          5        5 B   -       0 - 9
+s-1    open    3          7        7 B   -       0 - 9      s-0
 ";
         assert_eq!(page(&parse(&document).unwrap()), expected);
         document["shards"][0]["records"] = Value::Null;
         assert!(page(&parse(&document).unwrap()).contains("? records, about 12 B"));
-        assert!(page(&parse(&document).unwrap()).contains("does not answer"));
+        assert!(page(&parse(&document).unwrap()).contains("is not responding"));
     }
 
     #[test]
@@ -420,7 +431,7 @@ s-0  49  arrived 10 s ago, key k
         assert_eq!(records(&parse(&document).unwrap()), expected);
         assert_eq!(
             records(&parse(&json!({ "stream": "orders" })).unwrap()),
-            "nothing is kept in orders\n"
+            "no records in orders\n"
         );
     }
 }

@@ -21,8 +21,12 @@ const ENDPOINT_CHARS_MAX: usize = 100;
 /// What can be asked of topics.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Every topic, and how many have subscribed to it.
-    #[command(after_help = "\
+    /// List topics with their subscription counts.
+    #[command(after_help = "Columns:
+  type            Standard or FIFO
+  subscriptions   Confirmed subscriptions
+  pending         Subscriptions awaiting confirmation
+
 Examples:
   levada topics list
   AWS_REGION=eu-west-1 levada topics list --json")]
@@ -30,16 +34,20 @@ Examples:
         #[command(flatten)]
         of: Of,
     },
-    /// One topic: its subscriptions, whether they are confirmed, their filters, what waits for them, and why.
-    #[command(after_help = "\
+    /// Show a topic's subscriptions with their state, filter policy, backlog and last delivery
+    /// error.
+    #[command(after_help = "Columns:
+  state        Whether the subscription is confirmed or pending
+  backlog      Messages not yet delivered; `-` for SQS subscriptions, which deliver directly to the queue
+  oldest       Age of the oldest undelivered message
+  filter       Subscription filter policy
+  last error   Most recent failed delivery attempt known to the current partition leaders
+
 Examples:
   levada topics show orders
-  levada topics show orders --json | jq '.subscriptions[] | select(.backlog > 100)'
-
-What is for a queue goes there at once, and has no backlog here: look at the queue. The last error is the last attempt to deliver
-that failed, as the nodes know it that lead now.")]
+  levada topics show orders --json | jq '.subscriptions[] | select(.backlog > 100)'")]
     Show {
-        /// The topic's name.
+        /// Topic name.
         name: String,
         #[command(flatten)]
         of: Of,
@@ -60,7 +68,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 }
 
 fn table(document: &TopicList) -> String {
-    let columns = ["topic", "kind", "subscriptions", "pending"];
+    let columns = ["topic", "type", "subscriptions", "pending"];
     table_of(columns, &document.topics, |topic| {
         [
             topic.name.clone(),
@@ -85,7 +93,7 @@ fn page(document: &TopicDetails) -> String {
     let made = ago(document.origin.at_ms, document.topic.created_at_ms);
     let _ = writeln!(
         out,
-        "made {made}; {} subscriptions, {} wait to be confirmed, {} were deleted",
+        "created {made}; subscriptions: {} confirmed, {} pending, {} deleted",
         document.topic.confirmed, document.topic.pending, document.topic.deleted
     );
     let mut rows = vec![heads([
@@ -130,7 +138,7 @@ fn last_error(now_ms: u64, error: Option<&DeliveryError>) -> String {
     };
     let mut out = ago(now_ms, error.at_ms);
     if error.delivered_since {
-        out.push_str(", delivered since");
+        out.push_str(", since recovered");
     }
     out.push(':');
     if let Some(status) = error.status {
@@ -151,7 +159,7 @@ mod tests {
     fn topics_read_as_a_table() {
         let document = json!({ "topics": [{ "name": "orders.fifo", "fifo": true, "confirmed": 3, "pending": 1 }]});
         let expected = "\
-topic        kind  subscriptions  pending
+topic        type  subscriptions  pending
 orders.fifo  FIFO  3              1
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);
@@ -175,17 +183,17 @@ orders.fifo  FIFO  3              1
         });
         let expected = "\
 orders, a standard topic of account 000000000000 in us-east-1
-made 100 s ago; 2 subscriptions, 1 wait to be confirmed, 0 were deleted
+created 100 s ago; subscriptions: 2 confirmed, 1 pending, 0 deleted
 
 protocol  endpoint           state      backlog  oldest  filter     last error
 sqs       arn:q              confirmed  -        -       {\"a\":[1]}  -
 https     https://a/\\u{1b}b  pending    4        61 s    -          12 s ago: 503 busy\\u{1b}
-https     https://c          confirmed  ?        -       -          10 s ago, delivered since: no TLS
+https     https://c          confirmed  ?        -       -          10 s ago, since recovered: no TLS
 
 attribute    value
 DisplayName  Orders
 
-? The leader of a partition does not answer; `levada cluster status` shows which.
+? = unknown, because a partition leader is not responding; see `levada cluster status`.
 ";
         assert_eq!(page(&parse(&document).unwrap()), expected);
     }

@@ -70,7 +70,7 @@ impl SqlGateway {
     /// # Errors
     /// This process can speak to nobody.
     pub fn new(address: Address) -> Result<Self, FlinkError> {
-        let http = Http::new(address, "SQL gateway of Flink")?;
+        let http = Http::new(address, "Flink SQL Gateway")?;
         Ok(Self { http })
     }
 
@@ -88,7 +88,10 @@ impl SqlGateway {
         let answer = self.http.get::<Value>(&[VERSION, "info"]).await;
         let answer = answer.map_err(|error| self.http.foreign_if_unknown(error))?;
         let version = answer["version"].as_str();
-        let version = version.ok_or_else(|| self.http.foreign("it tells no version".to_owned()))?;
+        let version = version.ok_or_else(|| {
+            self.http
+                .foreign("the response contains no Flink version".to_owned())
+        })?;
         Ok(version.to_owned())
     }
 

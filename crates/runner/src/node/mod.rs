@@ -67,7 +67,7 @@ impl Line {
                     if self.nodes.has_failed.swap(false, Ordering::Relaxed) {
                         self.nodes
                             .output
-                            .say(&format!("{} answers", client.endpoint()));
+                            .say(&format!("reconnected to {}", client.endpoint()));
                     }
                     return Ok(response);
                 }

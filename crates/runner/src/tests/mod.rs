@@ -207,7 +207,10 @@ async fn a_process_is_killed_for_its_memory() {
     let message = "RequestId: event-1 Error: Runtime exited with error: signal: killed";
     assert_eq!(outcome.json()["errorMessage"], message);
     let said = supervisor.stop().await;
-    assert!(said.contains("MB of memory and may have 100"), "{said}");
+    assert!(
+        said.contains("MB of memory, and the limit is 100"),
+        "{said}"
+    );
 }
 
 #[tokio::test]
@@ -277,7 +280,7 @@ async fn a_second_signal_ends_all_at_once() {
 async fn a_function_that_never_starts_ends_the_supervisor() {
     for (act, words) in [
         ("refuse", "Runtime.ImportModuleError: no module named app"),
-        ("exit", "is it a function"),
+        ("exit", "exited before requesting an event"),
     ] {
         let node = Node::start(act, ENOUGH_MS, MEMORY_MB).await;
         let ended = Supervisor::at(&node).ended.await.unwrap();
@@ -294,5 +297,5 @@ async fn a_function_that_was_killed_while_it_started_is_started_again() {
     let supervisor = Supervisor::at(&node);
     let outcome = node.invoke(json!({"do": "say", "text": "again"})).await;
     assert_eq!(outcome.json()["text"], "again");
-    assert!(supervisor.stop().await.contains("it is started again"));
+    assert!(supervisor.stop().await.contains("; restarting"));
 }

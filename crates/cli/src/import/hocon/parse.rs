@@ -78,13 +78,21 @@ pub(super) fn parse(text: &str) -> Result<Written, Problem> {
     parser.skip_lines();
     let mut root = Object::new();
     match parser.peek() {
-        Some('[') => return problem(parser.line, "this is a list and no configuration"),
+        Some('[') => {
+            return problem(
+                parser.line,
+                "the top level of the configuration must be an object, not a list",
+            );
+        }
         Some('{') => {
             parser.take();
             parser.members(&mut root, Some(parser.line))?;
             parser.skip_lines();
             if let Some(c) = parser.peek() {
-                return problem(parser.line, format!("{c} behind the file's closing brace"));
+                return problem(
+                    parser.line,
+                    format!("unexpected `{c}` after the file's closing brace"),
+                );
             }
         }
         _ => parser.members(&mut root, None)?,
@@ -107,7 +115,7 @@ fn no_value(of: &str, key: &str, found: Option<char>) -> String {
         Some(c) => c.to_string(),
     };
     format!(
-        "{of} {:?} is followed by {before}, and not by a value",
+        "{of} {:?} is followed by {before}; expected a value",
         key.trim()
     )
 }
@@ -166,14 +174,16 @@ impl Parser<'_> {
             match (self.peek(), opened) {
                 (None, None) => break,
                 (None, Some(line)) => {
-                    return problem(line, "the brace that is opened here is never closed");
+                    return problem(line, "the `{` on this line is never closed");
                 }
                 (Some('}'), Some(_)) => {
                     self.take();
                     break;
                 }
-                (Some('}'), None) => return problem(self.line, "} closes nothing"),
-                (Some(','), _) => return problem(self.line, "a comma with nothing before it"),
+                (Some('}'), None) => {
+                    return problem(self.line, "unexpected `}` without a matching opening brace");
+                }
+                (Some(','), _) => return problem(self.line, "unexpected comma"),
                 _ if self.include()? => {}
                 _ => self.member(object)?,
             }
@@ -191,7 +201,7 @@ impl Parser<'_> {
         if self.depth > DEPTH_MAX {
             return problem(
                 self.line,
-                format!("more than {DEPTH_MAX} objects and lists within each other"),
+                format!("objects and lists are nested more than {DEPTH_MAX} levels deep"),
             );
         }
         Ok(())
@@ -227,7 +237,7 @@ impl Parser<'_> {
         if self.path.len() > DEPTH_MAX {
             return problem(
                 line,
-                format!("more than {DEPTH_MAX} keys within each other"),
+                format!("keys are nested more than {DEPTH_MAX} levels deep"),
             );
         }
         let is_added = self.take_if("+=");
@@ -289,7 +299,10 @@ impl Parser<'_> {
                     let end = key[kept..].trim_end_matches(is_blank).len();
                     key.truncate(kept + end);
                     if key.is_empty() {
-                        return problem(line, format!("{of} has nothing before or behind a dot"));
+                        return problem(
+                            line,
+                            format!("{of} has an empty name before or after a dot"),
+                        );
                     }
                     keys.push(std::mem::take(&mut key));
                     if is_over {
@@ -382,10 +395,11 @@ impl Parser<'_> {
             let found = self.peek().unwrap_or_default();
             let why = if matches!(found, '=' | ':' | '{') {
                 format!(
-                    "{found} in a value: is a comma or the end of a line missing before the key?"
+                    "unexpected `{found}` in a value; check for a missing comma or line break \
+                     before the key"
                 )
             } else {
-                format!("{found} can stand in a value only in quotes")
+                format!("a value that contains `{found}` must be in quotes")
             };
             return problem(line, why);
         }
@@ -401,18 +415,20 @@ impl Parser<'_> {
         loop {
             self.skip_lines();
             match self.peek() {
-                None => return problem(opened, "the bracket that is opened here is never closed"),
+                None => return problem(opened, "the `[` on this line is never closed"),
                 Some(']') => {
                     self.take();
                     break;
                 }
-                Some(',') => return problem(self.line, "a comma with nothing before it"),
+                Some(',') => return problem(self.line, "unexpected comma"),
                 _ => items.push(self.value()?),
             }
             self.skip_lines();
             match self.peek() {
                 Some(',') => drop(self.take()),
-                Some('}') => return problem(self.line, "} closes no object: ] is missing"),
+                Some('}') => {
+                    return problem(self.line, "expected `]` to close the list, found `}`");
+                }
                 _ => {}
             }
         }
@@ -425,7 +441,10 @@ impl Parser<'_> {
         let line = self.line;
         if self.take_if("\"\"\"") {
             let Some(end) = self.rest.find("\"\"\"") else {
-                return problem(line, "the text that begins here with \"\"\" never ends");
+                return problem(
+                    line,
+                    "unterminated multi-line string: missing closing \"\"\"",
+                );
             };
             // More than three quotes: the first ones belong to the string.
             let more = self.rest[end..].bytes().take_while(|b| *b == b'"').count() - 3;
@@ -441,10 +460,7 @@ impl Parser<'_> {
                 Some('"') => return Ok(text),
                 Some('\\') => text.push(self.escaped(line)?),
                 None | Some('\n') => {
-                    return problem(
-                        line,
-                        "the text that begins here with \" does not end in its line",
-                    );
+                    return problem(line, "unterminated string: missing closing \" on this line");
                 }
                 Some(c) => text.push(c),
             }
@@ -468,13 +484,13 @@ impl Parser<'_> {
                 };
                 match char::decode_utf16(units).next() {
                     Some(Ok(c)) => c,
-                    _ => return problem(line, "\\u is followed by half a character"),
+                    _ => return problem(line, "invalid \\u escape: unpaired UTF-16 surrogate"),
                 }
             }
             _ => {
                 return problem(
                     line,
-                    "\\ in quotes begins none of JSON's escapes; write \\\\ for \\",
+                    "invalid escape sequence in a string; write \\\\ for a literal backslash",
                 );
             }
         })
@@ -488,7 +504,7 @@ impl Parser<'_> {
             .filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()));
         let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
         let Some(unit) = unit else {
-            return problem(line, "\\u is not followed by four hexadecimal digits");
+            return problem(line, "\\u must be followed by four hexadecimal digits");
         };
         self.rest = &self.rest[4..];
         Ok(unit)

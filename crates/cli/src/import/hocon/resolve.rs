@@ -92,10 +92,7 @@ impl<'a> Resolver<'a> {
         }
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return problem(
-                line,
-                "objects or substitutions lead too deep into each other",
-            );
+            return problem(line, "objects or substitutions are nested too deeply");
         }
         let found = match self.shape(given)? {
             Shape::Nothing => None,
@@ -219,7 +216,7 @@ impl<'a> Resolver<'a> {
         }
         problem(
             line,
-            "values of different kinds side by side: is a comma or the end of a line missing between them?",
+            "cannot concatenate values of different types; check for a missing comma or line break",
         )
     }
 
@@ -255,7 +252,8 @@ impl<'a> Resolver<'a> {
             None => problem(
                 *line,
                 format!(
-                    "${{{name}}} is set neither in the file nor in the environment; ${{?{name}}} may be missing"
+                    "${{{name}}} is not defined in the file or the environment; write \
+                     ${{?{name}}} to make it optional"
                 ),
             ),
         }
@@ -288,7 +286,10 @@ impl<'a> Resolver<'a> {
     fn spend(&mut self, line: usize, work: usize) -> Result<(), Problem> {
         self.work += work;
         if self.work > WORK_MAX {
-            return problem(line, "the file's substitutions multiply without end");
+            return problem(
+                line,
+                "the file's substitutions expand beyond the size limit",
+            );
         }
         Ok(())
     }

@@ -89,14 +89,14 @@ fn a_key_that_names_itself_finds_what_it_was_before() {
         "p = a, p = ${p}\":b\", l = [1], l += 2, l += 3, m += 4, o { x = 1 }, o = ${o} { y = 2 }",
         json!({"p": "a:b", "l": ["1", "2", "3"], "m": ["4"], "o": {"x": "1", "y": "2"}}),
     );
-    refused("a = ${b}\nb = ${a}", 2, "set neither");
+    refused("a = ${b}\nb = ${a}", 2, "is not defined");
 }
 
 #[test]
 fn what_is_wrong_is_said_with_its_line() {
     refused("a = 1\nb {\n c = 2\n", 2, "never closed");
-    refused("a = 1\n}", 2, "closes nothing");
-    refused("a = 1\n\nb = \"x\ny\"", 3, "does not end");
+    refused("a = 1\n}", 2, "without a matching");
+    refused("a = 1\n\nb = \"x\ny\"", 3, "unterminated string");
     refused("q { name = x max = 3 }", 1, "comma");
     refused("a\nb = 1", 1, "followed by the end of the line");
     refused("a = 1\nb = ${NONE}", 2, "${?NONE}");
@@ -105,7 +105,7 @@ fn what_is_wrong_is_said_with_its_line() {
     refused("a = x@y", 1, "quotes");
     refused("a..b = 1", 1, "dot");
     refused("[1]", 1, "list");
-    refused("a = {} 5", 1, "different kinds");
+    refused("a = {} 5", 1, "different types");
 }
 
 #[test]

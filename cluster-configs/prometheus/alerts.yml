@@ -1,4 +1,4 @@
-# Rules for Prometheus: what somebody should be told of. docs/services/cloudwatch.md says how to use them.
+# Prometheus alerting rules for Levada. See docs/services/cloudwatch.md for setup.
 groups:
   - name: levada
     rules:
@@ -7,36 +7,36 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          action: "The others go on as long as they are a majority. `levada cluster status` through one of them."
+          summary: "{{ $labels.instance }} is not responding"
+          action: "Run `levada cluster status` on another node. The cluster stays available while a majority of its nodes are running."
       - alert: LevadaNodeIsNotReady
         expr: levada_ready == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          action: "GET /health/ready says why."
+          action: "Request GET /health/ready on that node to see the reason."
       - alert: LevadaPartitionHasNoLeader
         expr: min by (partition) (levada_partition_has_leader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "Partition {{ $labels.partition }} takes nothing"
-          action: "A majority of its nodes is away: start them. `levada doctor` says which."
+          summary: "Partition {{ $labels.partition }} has no leader and cannot accept writes"
+          action: "Run `levada doctor` to find the unreachable nodes, and start them. A partition needs a majority of its replicas."
       - alert: LevadaCopyIsBehind
         expr: levada_partition_lag_entries > 100000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A copy of partition {{ $labels.partition }} is far behind"
-          action: "Until it has caught up no other node may fail. Look at its disk and its network."
+          summary: "A replica of partition {{ $labels.partition }} is far behind its leader"
+          action: "Check the lagging node's disk and network. Do not stop another node until the replica has caught up."
       - alert: LevadaMessagesWait
         expr: levada_queue_oldest_message_age_seconds > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Messages of {{ $labels.queue }} wait for more than a quarter of an hour"
-          action: "`levada queues show {{ $labels.queue }}`: nobody receives, or not enough."
+          summary: "The oldest message in {{ $labels.queue }} is more than 15 minutes old"
+          action: "Run `levada queues show {{ $labels.queue }}`, and check that consumers are running and keeping up."
       - alert: LevadaClockIsSkewed
         expr: levada_clock_skewed == 1
         for: 1m
@@ -56,12 +56,12 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} takes more than 50 ms for a sync"
-          action: "Each send waits for it. Look at what else writes there."
+          summary: "Average fsync latency on {{ $labels.instance }} is above 50 ms"
+          action: "Every send waits for fsync. Check for other processes that write to the same disk."
       - alert: LevadaRequestsFail
         expr: sum by (instance) (rate(levada_requests_total{result="failed"}[5m])) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Requests fail at {{ $labels.instance }}"
-          action: "Its log says why, with the ids that callers have."
+          summary: "Requests are failing on {{ $labels.instance }}"
+          action: "Check the node's log for the errors and their request IDs."

@@ -1,8 +1,8 @@
 apiVersion: v2
 name: levada
-description: A replicated message broker that speaks the API of Amazon SQS, as a StatefulSet.
+description: A replicated message broker compatible with Amazon SQS, SNS and Kinesis, deployed as a StatefulSet.
 type: application
-# The chart's own version; the broker's is appVersion, and the image's tag unless image.tag says otherwise.
+# The chart version. appVersion is the Levada version and the default image tag.
 version: 0.2.0
 appVersion: 0.2.0
 kubeVersion: ">=1.27.0-0"

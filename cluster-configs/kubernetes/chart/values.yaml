@@ -1,53 +1,54 @@
-# Every value of the chart, with its default. docs/operations/kubernetes.md tells what happens by itself and what does not.
+# Default values for the Levada chart. See docs/operations/kubernetes.md for installation and operation.
 
-# How many nodes: 3 survive one failure, 5 survive two. `kubectl scale` is as good as this value; 0 puts the cluster
-# away with its volumes.
+# Number of Levada nodes: 3 tolerate one node failure, 5 tolerate two. You can also change it with `kubectl scale`.
+# Scaling to 0 stops the cluster; its volumes are retained if storage.whenScaled is Retain.
 replicas: 3
 
-# The first so many pods make the cluster, at its very first start; all others are let in later. Never change it
-# afterwards. Not more than `replicas` at the installation.
+# Number of pods that create the cluster on its first start; other pods join later. Must not exceed `replicas` at
+# installation. Do not change it afterwards.
 founders: 3
 
-# Partitions of the cluster, set when it is made.
+# Number of partitions. Applies only when the cluster is created.
 partitions: 24
 
 image:
-  # The image that the Containerfile builds, in a registry of yours.
+  # Image repository. Build the image from the Containerfile and push it to your registry.
   repository: levada
-  # The chart's appVersion if empty.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
-# Names of secrets for the registry.
+# Secrets for pulling the image from a private registry.
 imagePullSecrets: []
 
-# Names: <fullname>-0, -1, ... for the pods. The release's name if empty.
+# Base name of the resources; pods are named <fullname>-0, <fullname>-1 and so on. Defaults to the release name.
 fullnameOverride: ""
-# The domain of the Kubernetes cluster's services.
+# DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
-# More of Levada's configuration, in TOML, as docs/operations/configuration.md has it: queues that should exist, the log's form.
-# What the environment below sets comes first. A change restarts the pods one after the other.
+# Additional Levada configuration in TOML, such as predefined queues or the log format (see
+# docs/operations/configuration.md). Environment variables override it. A change triggers a rolling restart.
 config: ""
-# More environment variables for the node, as a container has them.
+# Additional environment variables for the Levada container, in the format of a container's `env`.
 extraEnv: []
 
 storage:
-  # The storage class; the cluster's default if empty. Local disks are best: each write waits for a sync.
+  # Storage class; if empty, the Kubernetes cluster's default. Prefer local disks, because every write waits for fsync.
   className: ""
   size: 20Gi
-  # What becomes of the volume of a pod that was scaled away. A kept one is emptied when the pod comes back.
+  # Whether to Retain or Delete a pod's volume on scale-down. A node that was removed from the cluster clears its
+  # retained volume when it rejoins.
   whenScaled: Retain
-  # What becomes of all volumes when the StatefulSet is deleted.
+  # Whether to Retain or Delete the volumes when the StatefulSet is deleted.
   whenDeleted: Retain
 
-# What the node gets.
+# Resources of the Levada container.
 resources:
   requests:
     cpu: 500m
     memory: 512Mi
   limits:
     memory: 2Gi
-# The container beside the node that keeps the members those that the StatefulSet wants.
+# Resources of the sidecar that reconciles the cluster membership with the StatefulSet's replica count.
 membersResources:
   requests:
     cpu: 5m
@@ -57,15 +58,15 @@ membersResources:
 
 service:
   type: ClusterIP
-  # Where clients find SQS.
+  # Port for client requests to all AWS APIs.
   port: 4566
   annotations: {}
 
-# What queue URLs begin with; the host by which the caller came if empty.
+# Base URL of the queue URLs returned to clients. Defaults to the host in each request.
 publicUrl: ""
 
-# Two pods never share a machine (required), or only if they must (preferred), or as it comes (none). Zones are evened
-# out where machines have them.
+# Pod anti-affinity: `required` never schedules two pods on one Kubernetes node, `preferred` avoids it if possible, and
+# `none` sets no rule. Pods are also spread across zones if the nodes have zone labels.
 antiAffinity: required
 nodeSelector: {}
 tolerations: []
@@ -73,51 +74,52 @@ priorityClassName: ""
 podAnnotations: {}
 podLabels: {}
 
-# For how long a node that is stopped still serves, while the services forget it, in seconds.
+# Seconds for which a terminating pod keeps serving requests while it is removed from the Service endpoints.
 lingerSeconds: 5
-# For how long a pod that was scaled away waits until the cluster has let go of it, in seconds. Kubernetes ends it after
-# this, the time for lingering and 25 s more.
+# Maximum seconds that a pod waits to be removed from the Levada cluster on scale-down. The termination grace period is
+# leaveSeconds + lingerSeconds + 25.
 leaveSeconds: 270
-# For how long a new pod must be ready before the next one is stopped, in seconds.
+# Seconds for which an updated pod must be ready before a rolling update continues with the next pod.
 minReadySeconds: 10
 
-# Machines are drained one pod at a time.
+# Limits voluntary evictions, such as node drains, to one pod at a time.
 podDisruptionBudget:
   enabled: true
 
-# The pods' account, which may look at their StatefulSet and at nothing else.
+# The pods' service account. Its only permission is to read the StatefulSet's replica count.
 serviceAccount:
   annotations: {}
 
 networkPolicy:
-  # Only the pods themselves reach the peers' port, and only who is named here reaches the clients'. Leave this on where
-  # the network plugin knows policies.
+  # Restricts the peer port to the Levada pods, and the client port to those pods, backup jobs and the sources below.
+  # Keep this enabled if your network plugin supports NetworkPolicy.
   enabled: true
-  # Who may be a client, as a NetworkPolicy's `from` has it: every pod of the namespace.
+  # Allowed clients, in the format of a NetworkPolicy's `from`. Defaults to all pods in the namespace.
   clients:
     - podSelector: {}
-  # Who may read the metrics, which are on the same port.
+  # Sources allowed to scrape metrics. Metrics are served on the client port.
   monitoring:
     - namespaceSelector:
         matchLabels:
           kubernetes.io/metadata.name: monitoring
 
 auth:
-  # The secret that holds the first keys, and may say LEVADA_AUTH; <fullname>-auth if empty.
-  # docs/operations/kubernetes.md says what is in it.
+  # Name of the Secret with the root access key and, optionally, LEVADA_AUTH. Defaults to <fullname>-auth. See
+  # docs/operations/kubernetes.md for its keys.
   secret: ""
 
 backup:
-  # A backup by a schedule, of which the last ones are kept. docs/operations/kubernetes.md says what the secret holds.
+  # Runs scheduled backups as a CronJob and retains the latest `keep` backups.
   enabled: false
-  # As cron has it, in the time of the cluster's controllers.
+  # Cron schedule, in the time zone of the Kubernetes controller manager.
   schedule: "17 3 * * *"
-  # A directory of a bucket, such as s3://backups/levada; /backups if empty, for the volume below.
+  # Backup destination, such as s3://backups/levada. Defaults to /backups if volumeClaim is set.
   place: ""
   keep: 7
-  # A claim for a volume, instead of a bucket.
+  # Name of a PersistentVolumeClaim to store backups on, instead of a bucket.
   volumeClaim: ""
-  # The secret's name; <fullname>-backup if empty.
+  # Name of the Secret with the backup credentials. Defaults to <fullname>-backup. See docs/operations/kubernetes.md for
+  # its keys.
   secret: ""
   resources:
     requests:
@@ -127,10 +129,10 @@ backup:
       memory: 256Mi
 
 serviceMonitor:
-  # For the Prometheus operator: needs its definitions in the cluster.
+  # Creates a ServiceMonitor. Requires the Prometheus Operator CRDs.
   enabled: false
   interval: 15s
-  # Prometheus shows the LEVADA_ADMIN_METRICS_TOKEN of the secret of `auth`, which must have one then.
+  # Authenticates scrapes with LEVADA_ADMIN_METRICS_TOKEN, which the `auth` Secret must then contain.
   token: false
-  # Labels by which a Prometheus chooses what it reads.
+  # Additional labels, to match the serviceMonitorSelector of your Prometheus.
   labels: {}

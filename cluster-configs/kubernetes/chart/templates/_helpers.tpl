@@ -21,7 +21,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.image.repository }}:{{ default .Chart.AppVersion .Values.image.tag }}
 {{- end -}}
 
-{{/* The pods that make the cluster, by their names. */}}
+{{/* Peer addresses of the pods that create the cluster. */}}
 {{- define "levada.founders" -}}
 {{- $name := include "levada.fullname" . -}}
 {{- $peers := include "levada.peers" . -}}
@@ -32,7 +32,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- join "," $members -}}
 {{- end -}}
 
-{{/* What both containers must know. */}}
+{{/* Environment variables shared by both containers. */}}
 {{- define "levada.podEnv" -}}
 - name: POD_NAME
   valueFrom:
@@ -48,17 +48,17 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
   value: {{ .Values.clusterDomain }}
 {{- end -}}
 
-{{/* Holds the first keys, and says whether they are asked for. */}}
+{{/* Name of the Secret with the root access key and the auth mode. */}}
 {{- define "levada.authSecret" -}}
 {{- default (printf "%s-auth" (include "levada.fullname" .)) .Values.auth.secret -}}
 {{- end -}}
 
-{{/* Holds what a backup needs, and lets it in. */}}
+{{/* Name of the Secret with the backup token and the object store credentials. */}}
 {{- define "levada.backupSecret" -}}
 {{- default (printf "%s-backup" (include "levada.fullname" .)) .Values.backup.secret -}}
 {{- end -}}
 
-{{/* Not the pods' own: no service may lead to a backup. */}}
+{{/* Backup pods have their own labels, so that no Service routes to them. */}}
 {{- define "levada.backupSelector" -}}
 app.kubernetes.io/name: levada-backup
 app.kubernetes.io/instance: {{ .Release.Name }}

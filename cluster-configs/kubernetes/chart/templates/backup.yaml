@@ -1,9 +1,9 @@
 {{- if .Values.backup.enabled }}
 {{- $place := default (ternary "/backups" "" (ne .Values.backup.volumeClaim "")) .Values.backup.place }}
 {{- if not $place }}
-{{- fail "backup.place is empty: name a directory of a bucket, such as s3://backups/levada, or a backup.volumeClaim" }}
+{{- fail "backup.place is empty: set it to an S3 URL such as s3://backups/levada, or set backup.volumeClaim" }}
 {{- end }}
-# Asks one node for everything, and puts it into a directory of its own at the place.
+# Backs up the whole cluster through one node, into a new directory at the backup destination.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -13,7 +13,7 @@ metadata:
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
   concurrencyPolicy: Forbid
-  # One that was missed for so long is left to the next.
+  # Skip a backup that cannot start within an hour of its scheduled time.
   startingDeadlineSeconds: 3600
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 3

@@ -10,7 +10,8 @@ spec:
     matchLabels: {{- include "levada.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # A newcomer is let in by whoever reaches this port at an address that is expected.
+    # Only Levada pods may reach the peer port, because a node can join the cluster through it from any expected
+    # address.
     - from:
         - podSelector:
             matchLabels: {{- include "levada.selector" . | nindent 14 }}

@@ -1,5 +1,5 @@
 {{- if .Values.podDisruptionBudget.enabled }}
-# Machines are drained one pod at a time. Five survive two failures, and one of those should stay in reserve.
+# Allows one eviction at a time. A five-node cluster can then still tolerate one unplanned failure.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

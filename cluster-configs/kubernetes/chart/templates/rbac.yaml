@@ -1,4 +1,4 @@
-# The pods ask for one thing: how many of them there should be.
+# The pods need one permission: to read the StatefulSet's replica count.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,5 +1,5 @@
 {{- if .Values.serviceMonitor.enabled }}
-# Every node reports the parts of queues that it leads, so all are read, ready or not.
+# Each node reports queue metrics only for the partitions that it leads, so scrape all pods, ready or not.
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

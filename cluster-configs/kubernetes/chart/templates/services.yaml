@@ -1,4 +1,4 @@
-# For clients: the nodes that are ready. Any node takes any request.
+# Client Service: routes to ready pods. Any node can serve any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,7 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: http
 ---
-# For the nodes themselves: a name for each pod. They find each other before any of them is ready.
+# Headless Service: gives each pod a DNS name, so that the nodes can find each other before they are ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 {{- if and .Release.IsInstall (gt (int .Values.founders) (int .Values.replicas)) }}
-{{- fail "founders must not be more than replicas: the cluster would never be made" }}
+{{- fail "founders must not exceed replicas: creating the cluster requires all founder pods to be running" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -10,8 +10,8 @@ metadata:
 spec:
   serviceName: {{ include "levada.peers" . }}
   replicas: {{ .Values.replicas }}
-  # The first pods make the cluster together, and after a power cut a majority must come back by itself: neither may
-  # wait for another to be ready. Updates still go one by one.
+  # Pods must start in parallel: creating the cluster requires all founders, and recovering from a full outage requires
+  # a majority, before any pod is ready. Updates still restart one pod at a time.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -85,14 +85,15 @@ spec:
           image: {{ include "levada.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [serve{{ if .Values.config }}, --config, /etc/levada/levada.toml{{ end }}]
-          # The first keys, and what else is secret, such as LEVADA_ENCRYPTION_KEY. Without it a node makes the first key.
+          # The root access key and other secrets, such as LEVADA_ENCRYPTION_KEY. Without this Secret, a node generates
+          # the root access key.
           envFrom:
             - secretRef:
                 name: {{ include "levada.authSecret" . }}
                 optional: true
           env:
             {{- include "levada.podEnv" . | nindent 12 }}
-            # A directory within the volume, so that a damaged one can be set aside beside it.
+            # Use a subdirectory of the volume, so that a damaged data directory can be moved aside on the same volume.
             - name: LEVADA_DATA_DIR
               value: /data/node
             - name: LEVADA_HTTP_LISTEN
@@ -103,12 +104,12 @@ spec:
               value: $(POD_NAME).{{ include "levada.peers" . }}.$(POD_NAMESPACE).svc.{{ .Values.clusterDomain }}:7100
             - name: LEVADA_PEERS_MEMBERS
               value: {{ include "levada.founders" . }}
-            # A pod is started only if it is wanted: one that was scaled away and comes back is let in again.
+            # Lets a pod that was removed by a scale-down rejoin the cluster after a scale-up.
             - name: LEVADA_PEERS_REJOIN
               value: "true"
             - name: LEVADA_PARTITIONS
               value: {{ .Values.partitions | quote }}
-            # What lets a backup in that runs in a pod of its own. Without the secret nobody comes in.
+            # The token that authenticates the backup job. Without this Secret, no backup token is accepted.
             - name: LEVADA_ADMIN_BACKUP_TOKEN
               valueFrom:
                 secretKeyRef:
@@ -125,7 +126,7 @@ spec:
               containerPort: 4566
             - name: peers
               containerPort: 7100
-          # The port is open at once, however much there is to read from the disk: what does not answer for a minute hangs.
+          # The port opens before the data is loaded, so a node that does not respond for a minute is hung.
           livenessProbe:
             httpGet:
               path: /health/live
@@ -133,7 +134,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Ready: every partition has a leader, and this node votes in each and has caught up since its start.
+          # A node is ready when every partition has a leader, and its own replicas are voting members and have caught
+          # up.
           readinessProbe:
             httpGet:
               path: /health/ready
@@ -168,7 +170,7 @@ spec:
           args: [kubernetes, members]
           env:
             {{- include "levada.podEnv" . | nindent 12 }}
-            # There the node leaves a token for who operates it.
+            # The sidecar reads the node's admin token from the data directory.
             - name: LEVADA_DATA_DIR
               value: /data/node
           {{- with .Values.membersResources }}

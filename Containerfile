@@ -1,10 +1,10 @@
-# A static binary and nothing else: no shell, no libc, no root.
+# A minimal image with a static binary. It has no shell or libc, and runs as a non-root user.
 #
 #   podman build -t levada .
 #   podman run -e LEVADA_AUTH=open -p 127.0.0.1:4566:4566 -v levada:/data levada
 #
-# Without LEVADA_AUTH callers need a key: `podman exec CONTAINER /levada auth root-key` prints one.
-# A node of a cluster takes LEVADA_PEERS_LISTEN=0.0.0.0:7100 and LEVADA_PEERS_MEMBERS besides.
+# Without LEVADA_AUTH, clients need an access key; create one with `podman exec CONTAINER /levada auth root-key`.
+# For a cluster, also set LEVADA_PEERS_LISTEN=0.0.0.0:7100 and LEVADA_PEERS_MEMBERS.
 
 FROM docker.io/library/rust:1.95-slim-bookworm AS build
 RUN apt-get update \

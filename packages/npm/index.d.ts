@@ -1,26 +1,26 @@
-/** A node of its own on a free port of the loopback. */
+/** A single Levada node on a free loopback port. */
 export interface Broker {
-  /** Where clients are served: `http://127.0.0.1:PORT`. */
+  /** The endpoint URL: `http://127.0.0.1:PORT`. */
   readonly endpoint: string;
-  /** What a client of AWS's SDK takes: `new SQSClient(broker.options)`. */
+  /** Configuration for an AWS SDK client: `new SQSClient(broker.options)`. */
   readonly options: {
     endpoint: string;
     region: string;
     credentials: { accessKeyId: string; secretAccessKey: string };
   };
-  /** What makes an AWS SDK in another process speak to this broker. */
+  /** Environment variables that point an AWS SDK in another process at this broker. */
   readonly environment: Record<string, string>;
-  /** Ends the node. What it kept in a directory of its own is deleted. */
+  /** Stops the node and deletes its data, unless `directory` was specified. */
   stop(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 export interface Settings {
-  /** Where the data stays. Without it: a temporary directory that goes with the node. */
+  /** The data directory. Defaults to a temporary directory that is deleted when the node stops. */
   directory?: string;
-  /** Variables of the node's environment, such as `{ LEVADA_LOG: "debug" }`. */
+  /** Environment variables for the node, such as `{ LEVADA_LOG: "debug" }`. */
   environment?: Record<string, string>;
 }
 
-/** Starts a node, and resolves when it takes requests. */
+/** Starts a node, and resolves when it is ready for requests. */
 export function start(settings?: Settings): Promise<Broker>;

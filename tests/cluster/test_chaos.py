@@ -164,7 +164,7 @@ def asked(client, word):
 @pytest.mark.slow
 def test_the_loopback_form_needs_no_root(tmp_path):
     said = chaos(tmp_path, "--loopback", "--faults", "1", "--seed", "3", "--only", "pause-leader")
-    assert "LEFT OUT for want of network" in said
+    assert "LEFT OUT, requires network" in said
     assert "1 faults, every promise kept" in said
 
 

@@ -1,9 +1,9 @@
-"""A broker with the APIs of Amazon SQS, SNS and Kinesis, for as long as a program or a test needs one.
+"""Runs a local message broker with the Amazon SQS, SNS and Kinesis APIs from a program or a test.
 
     with levada.Broker() as broker:
         queue = broker.client("sqs").create_queue(QueueName="orders")["QueueUrl"]
 
-The program itself is installed beside this module: `levada serve`. pytest finds the fixture `levada`.
+The package also installs the `levada` command and a pytest fixture named `levada`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _STOP_TIMEOUT_S = 20
 
 
 def program() -> Path:
-    """The program `levada`: $LEVADA_BIN, the one installed with this module, or the first on the PATH."""
+    """The path of the `levada` binary: $LEVADA_BIN, the one installed with this module, or the first on the PATH."""
     named = os.environ.get("LEVADA_BIN")
     if named:
         return Path(named)
@@ -37,13 +37,13 @@ def program() -> Path:
     found = shutil.which("levada")
     if found:
         return Path(found)
-    raise FileNotFoundError("the program `levada` is not installed: pip install levada, or set LEVADA_BIN")
+    raise FileNotFoundError("the `levada` binary was not found; run `pip install levada`, or set LEVADA_BIN")
 
 
 class Broker:
-    """A node of its own on a free port of the loopback. Its data goes with it, unless it has a `directory`.
+    """A single Levada node on a free loopback port. Its data is temporary unless `directory` is specified.
 
-    `settings` are variables of the node's environment, such as `LEVADA_LOG="debug"`.
+    `settings` are environment variables for the node, such as `LEVADA_LOG="debug"`.
     """
 
     def __init__(self, directory: str | os.PathLike[str] | None = None, **settings: str) -> None:
@@ -52,13 +52,13 @@ class Broker:
         self._process: subprocess.Popen[str] | None = None
         self._temporary: tempfile.TemporaryDirectory[str] | None = None
         self._said: list[str] = []
-        #: Where clients are served: `http://127.0.0.1:PORT`.
+        #: The endpoint URL: `http://127.0.0.1:PORT`.
         self.endpoint_url = ""
 
     def start(self) -> Broker:
-        """Starts the node, and returns when it takes requests."""
+        """Starts the node, and returns when it is ready for requests."""
         if self._process:
-            raise RuntimeError("this broker runs already")
+            raise RuntimeError("this broker is already running")
         if self._directory is None:
             self._temporary = tempfile.TemporaryDirectory(prefix="levada-")
         data = Path(self._directory or self._temporary.name)
@@ -97,7 +97,7 @@ class Broker:
         ready.set()
 
     def stop(self) -> None:
-        """Ends the node. What it kept in a directory of its own is deleted."""
+        """Stops the node and deletes its data, unless `directory` was specified."""
         process, self._process = self._process, None
         if process:
             process.terminate()
@@ -119,12 +119,12 @@ class Broker:
 
     @property
     def log(self) -> str:
-        """The last lines that the node said."""
+        """The node's most recent log lines."""
         return "".join(self._said)
 
     @property
     def environment(self) -> dict[str, str]:
-        """What makes an AWS SDK or the AWS CLI speak to this broker."""
+        """Environment variables that point an AWS SDK at this broker. AWS CLI v1 also needs `--endpoint-url`."""
         return {
             "AWS_ENDPOINT_URL": self.endpoint_url,
             "AWS_ACCESS_KEY_ID": "test",
@@ -134,7 +134,7 @@ class Broker:
         }
 
     def client(self, service: str, **options: Any) -> Any:
-        """A client of boto3 (which is not installed with this module): `sqs`, `sns`, `kinesis`, `dynamodb`."""
+        """Creates a boto3 client for a service such as `sqs`, `sns` or `kinesis`. Install boto3 separately."""
         import boto3
 
         options = {

@@ -11,7 +11,7 @@ from . import Broker
 
 @pytest.fixture
 def levada(monkeypatch: pytest.MonkeyPatch) -> Iterator[Broker]:
-    """A broker of this test's own, empty and durable. Meanwhile clients of AWS's that name no endpoint speak to it."""
+    """Starts an empty broker for one test, and points the AWS environment variables at it."""
     with Broker() as broker:
         for name, value in broker.environment.items():
             monkeypatch.setenv(name, value)

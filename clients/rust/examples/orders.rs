@@ -1,4 +1,5 @@
-//! Puts three orders and reads them: the lines that docs/guides/rust-client.md shows. `orders ENDPOINT STREAM`, of a stream that is there.
+//! Writes three orders to an existing stream and reads them back. Usage: `orders ENDPOINT STREAM`.
+//! docs/guides/rust-client.md quotes this example.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -42,7 +43,7 @@ impl Processor for Orders {
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let args: Vec<String> = std::env::args().collect();
     let [_, endpoint, stream] = &args[..] else {
-        return Err("orders ENDPOINT STREAM".into());
+        return Err("usage: orders ENDPOINT STREAM".into());
     };
     let credentials = Credentials::new("test", "test", None, None, "test");
     let kinesis = aws_sdk_kinesis::Client::from_conf(

@@ -36,56 +36,61 @@ pub use checkpointer::{CheckpointError, Checkpointer};
 pub use keeper::LeaseLost;
 pub use processor::{Processor, ProcessorError, ProcessorFactory, Record, Records, ShardStart};
 
-/// Where an application begins that has no leases yet.
+/// The initial position of an application that has no leases yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartAt {
-    /// At the oldest record that there is.
+    /// Start at the oldest retained record.
     TrimHorizon,
-    /// At what comes from now on. Until a shard's first checkpoint `now` is when somebody begins to read it.
+    /// Read only new records. Until a shard's first checkpoint, each worker that acquires the shard
+    /// starts at its current end.
     Latest,
-    /// At what came at this time or later.
+    /// Start at the first record that arrived at or after this time.
     Timestamp(SystemTime),
 }
 
 /// How shards are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Read {
-    /// By GetRecords. All applications share five calls a second of a shard on AWS.
+    /// Poll with GetRecords. On AWS, all applications share five calls per second per shard.
     Polling {
-        /// The time between two calls.
+        /// The interval between calls.
         pause: Duration,
     },
-    /// By SubscribeToShard, with a consumer named as the application is.
+    /// Use enhanced fan-out (SubscribeToShard), with a consumer named after the application.
     FanOut,
 }
 
-/// How a consumer works. Workers of one application are to have the same, but for their names.
+/// Consumer settings. All workers of an application should use the same settings, except for
+/// `worker`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerSettings {
-    /// The application's name: that of its table, and of its consumer of enhanced fan-out.
+    /// The application name, also used for the lease table and the enhanced fan-out consumer.
     pub application: String,
     /// The stream's name.
     pub stream: String,
-    /// This worker's name. No two workers may have the same at one time.
+    /// This worker's name, which must be unique among running workers.
     pub worker: String,
-    /// Where an application begins that has no leases yet.
+    /// The initial position of an application that has no leases yet.
     pub start: StartAt,
     /// How shards are read.
     pub read: Read,
-    /// A lease that is not renewed for so long is free. It is renewed three times as often. A second at least.
+    /// The time after which a lease expires unless renewed; at least one second. Leases are renewed
+    /// three times per period.
     pub lease_duration: Duration,
-    /// Shards that this worker reads at most.
+    /// The maximum number of shards that this worker reads.
     pub leases_max: usize,
-    /// Shards that it takes from another worker at a time.
+    /// The maximum number of leases to take from another worker at a time.
     pub steals_max: usize,
-    /// How often the stream's shards are listed. Splits and merges are seen by their readers, without this.
+    /// How often to list the stream's shards. Readers detect splits and merges independently of
+    /// this interval.
     pub sync_every: Duration,
-    /// How long processors may take when the consumer ends.
+    /// How long to wait for processors during shutdown.
     pub shutdown_timeout: Duration,
 }
 
 impl ConsumerSettings {
-    /// What KCL has by default: polling from the newest record on each second, leases of ten seconds. The worker's name is made up.
+    /// Creates settings with KCL's defaults: start at the latest record, poll every second, and use
+    /// ten-second leases. The worker name is generated.
     pub fn new(application: impl Into<String>, stream: impl Into<String>) -> Self {
         Self {
             application: application.into(),
@@ -104,26 +109,28 @@ impl ConsumerSettings {
     }
 }
 
-/// Why a consumer ended, or did not end well.
+/// An error that stopped a consumer or prevented a clean shutdown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConsumerError {
-    /// It could not begin, and could not later.
-    #[error("the consumer cannot begin: {0}")]
+    /// Startup failed with an error that is not retryable.
+    #[error("failed to start the consumer: {0}")]
     SetUp(#[from] CallError),
-    /// Processors did not end in time. Their leases expire, and others go on behind their last checkpoints.
-    #[error("{left} processors did not end within {after:?} and were ended")]
+    /// Some processors exceeded the shutdown timeout. Their leases will expire, and other workers
+    /// will resume from their last checkpoints.
+    #[error("{left} processors did not shut down within {after:?} and were aborted")]
     HurriedEnd {
-        /// How many.
+        /// The number of aborted processors.
         left: usize,
-        /// The time that they had.
+        /// The shutdown timeout.
         after: Duration,
     },
-    /// Its task panicked or its runtime ended.
-    #[error("the consumer's task is gone")]
+    /// The consumer's task panicked, or its runtime shut down.
+    #[error("the consumer's task panicked or its runtime shut down")]
     Gone,
 }
 
-/// A worker of an application. It works until [`shutdown`](Self::shutdown); dropped, it ends as by that, and nobody waits.
+/// One worker of an application. It runs until [`shutdown`](Self::shutdown) is called. Dropping it
+/// starts a shutdown without waiting.
 #[derive(Debug)]
 pub struct Consumer {
     stopping: watch::Sender<bool>,
@@ -133,7 +140,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// Starts a worker on the Tokio runtime that this is called on; there must be one.
+    /// Starts a worker. Must be called within a Tokio runtime.
     pub fn start<F: ProcessorFactory>(
         kinesis: aws_sdk_kinesis::Client,
         dynamodb: aws_sdk_dynamodb::Client,
@@ -151,7 +158,7 @@ impl Consumer {
         }
     }
 
-    /// Waits until the consumer has ended by itself, which it does only if it cannot begin.
+    /// Waits until the consumer stops on its own, which happens only if startup fails.
     pub async fn ended(&mut self) -> Result<(), ConsumerError> {
         if let Some(outcome) = &self.outcome {
             return outcome.clone();
@@ -162,7 +169,8 @@ impl Consumer {
         outcome
     }
 
-    /// Tells every processor to end, waits for that, and hands the leases back: other workers go on at once.
+    /// Shuts down all processors and releases their leases, so that other workers can take over
+    /// immediately.
     pub async fn shutdown(mut self) -> Result<(), ConsumerError> {
         self.stopping.send_replace(true);
         self.ended().await

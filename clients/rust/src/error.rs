@@ -7,22 +7,22 @@ use std::time::Duration;
 use aws_sdk_kinesis::config::http::HttpResponse;
 use aws_sdk_kinesis::error::{DisplayErrorContext, ProvideErrorMetadata, SdkError};
 
-/// A call that was not answered with success.
+/// A failed Kinesis or DynamoDB request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{action}: {code}: {message}")]
 pub struct CallError {
-    /// Which call.
+    /// The API action, such as `PutRecords`.
     pub action: &'static str,
-    /// The service's code, or `Timeout`, `NoAnswer`.
+    /// The service's error code, or a client-side code such as `Timeout` or `NoAnswer`.
     pub code: String,
-    /// What was said.
+    /// The error message.
     pub message: String,
-    /// False if the same call would be refused again.
+    /// Whether the request may succeed if retried.
     pub may_pass: bool,
 }
 
 impl CallError {
-    /// Whether the service gave this code.
+    /// Returns whether the error has this code.
     pub fn is(&self, code: &str) -> bool {
         self.code == code
     }
@@ -78,7 +78,7 @@ impl CallError {
         Self {
             action,
             code: "Malformed".to_owned(),
-            message: format!("the answer has no {what}"),
+            message: format!("the service returned no {what}"),
             may_pass: true,
         }
     }
@@ -116,7 +116,7 @@ where
         Err(_) => Err(CallError {
             action,
             code: "Timeout".to_owned(),
-            message: format!("no answer within {timeout:?}"),
+            message: format!("no response within {timeout:?}"),
             may_pass: true,
         }),
     }

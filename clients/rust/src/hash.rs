@@ -4,17 +4,17 @@ use std::fmt;
 
 use md5::{Digest, Md5};
 
-/// A point on the ring of 2^128 hash keys.
+/// A 128-bit hash key, which determines a record's shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HashKey(u128);
 
 impl HashKey {
-    /// The least.
+    /// The smallest hash key.
     pub const MIN: Self = Self(0);
-    /// The greatest.
+    /// The largest hash key.
     pub const MAX: Self = Self(u128::MAX);
 
-    /// A hash key by its number.
+    /// Creates a hash key from its numeric value.
     pub const fn new(number: u128) -> Self {
         Self(number)
     }
@@ -25,7 +25,7 @@ impl HashKey {
         Self(u128::from_be_bytes(digest))
     }
 
-    /// Reads the decimal form; `None` if the text is no number below 2^128.
+    /// Parses a decimal hash key. Returns `None` unless the text is a number below 2^128.
     pub fn parse(text: &str) -> Option<Self> {
         let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         digits.then(|| text.parse().ok().map(Self)).flatten()
@@ -38,12 +38,12 @@ impl fmt::Display for HashKey {
     }
 }
 
-/// The hash keys of a shard, both ends included.
+/// The inclusive hash key range of a shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HashRange {
-    /// The first.
+    /// The starting hash key.
     pub first: HashKey,
-    /// The last.
+    /// The ending hash key.
     pub last: HashKey,
 }
 
@@ -54,7 +54,7 @@ impl HashRange {
         last: HashKey::MAX,
     };
 
-    /// Reads the two decimal ends; `None` if either is no hash key.
+    /// Parses two decimal hash keys. Returns `None` if either is invalid.
     pub fn parse(first: &str, last: &str) -> Option<Self> {
         Some(Self {
             first: HashKey::parse(first)?,
@@ -62,7 +62,7 @@ impl HashRange {
         })
     }
 
-    /// Whether a hash key belongs here.
+    /// Returns whether the range contains the hash key.
     pub fn contains(&self, key: HashKey) -> bool {
         self.first <= key && key <= self.last
     }

@@ -1,10 +1,10 @@
-//! Producer and consumer of Kinesis streams, on the AWS SDK, against any endpoint of the public API.
+//! A Kinesis producer and consumer built on the AWS SDK, for any Kinesis-compatible endpoint.
 //!
-//! Rust has none of Amazon's own libraries. This one keeps to their formats: what [`Producer`] aggregates is what the KPL
-//! aggregates, and the leases of [`Consumer`] are those of KCL. It makes no clients: endpoint, credentials, TLS and HTTP are those
-//! of the clients that it is given.
+//! [`Producer`] uses the aggregation format of the Kinesis Producer Library (KPL), and [`Consumer`]
+//! uses the lease table format of the Kinesis Client Library (KCL). You supply the SDK clients,
+//! which determine the endpoint, credentials, TLS and HTTP settings.
 //!
-//! It knows nothing of Levada, which it is a part of.
+//! The library does not depend on the Levada server.
 
 mod backoff;
 mod consumer;

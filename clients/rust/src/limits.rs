@@ -1,50 +1,53 @@
-//! Every bound of the library, by name, with its reason.
+//! The library's limits and defaults.
 
 use std::time::Duration;
 
-/// Records of a call of PutRecords: AWS's bound.
+/// Maximum records per PutRecords request (an AWS limit).
 pub const CALL_RECORDS_MAX: usize = 500;
-/// Bytes of a call of PutRecords, keys included. AWS's bound was this for years and is 10 MiB now; half of it is enough.
+/// Maximum bytes per PutRecords request, including keys. This is half of AWS's current limit of 10
+/// MiB.
 pub const CALL_BYTES_MAX: usize = 5 << 20;
-/// Characters of a partition key: AWS's bound.
+/// Maximum characters in a partition key (an AWS limit).
 pub const KEY_CHARS_MAX: usize = 256;
-/// Bytes of a record with its key, unless a stream is set to larger ones: AWS's default.
+/// Default size limit of a record including its key, as on AWS.
 pub const RECORD_BYTES: usize = 1 << 20;
-/// Bytes of a record with its key at most, however the stream is set: AWS's bound is 10 MiB; this much fits into a call.
+/// Largest configurable record size, including the key. AWS allows 10 MiB, but a record must fit in
+/// one request.
 pub const RECORD_BYTES_MAX: usize = 4 << 20;
-/// Bytes of an aggregated record, the KPL's default: a loss of one costs little to put again.
+/// Default size limit of an aggregated record, as in the KPL. Small records are cheap to retry.
 pub const AGGREGATE_BYTES: usize = 51_200;
-/// What a waiting user record costs besides its key and its data.
+/// Memory overhead of a buffered user record, in addition to its key and data.
 pub const ENTRY_BYTES: usize = 256;
-/// Waiting and flying user records of a producer, by what they cost.
+/// Default memory limit for a producer's buffered and in-flight user records.
 pub const BUFFER_BYTES: usize = 32 << 20;
-/// Messages on their way to a producer's task. What they hold is counted by [`BUFFER_BYTES`].
+/// Capacity of the channel to a producer's task. Payloads count against [`BUFFER_BYTES`].
 pub const MESSAGES_MAX: usize = 1_024;
-/// Calls of PutRecords of a producer at one time. Each shard is in one of them at most.
+/// Maximum concurrent PutRecords requests per producer. Each shard is in at most one of them.
 pub const CALLS_MAX: usize = 16;
-/// User records that are looked through for keys that are not in a call yet, where nothing is aggregated.
+/// Maximum user records scanned for distinct keys when building a request without aggregation.
 pub const LOOKED_THROUGH_MAX: usize = 4 * CALL_RECORDS_MAX;
-/// User records of one aggregated record that a consumer takes apart; AWS's records hold 10 MiB.
+/// Maximum user records that a consumer extracts from one aggregated record of up to 10 MiB.
 pub const UNPACKED_RECORDS_MAX: usize = 1 << 20;
-/// How long one call may take before it counts as lost.
+/// Timeout of one request.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-/// The first and the last pause between tries of a call.
+/// Initial delay between retries.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// See [`BACKOFF_MIN`].
+/// Maximum delay between retries.
 pub const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// Pages of ListShards or of a scan of leases that are asked for: 1,000 shards a page.
+/// Maximum pages read from ListShards (1,000 shards each) or from a scan of the lease table.
 pub const PAGES_MAX: usize = 100;
-/// Records of a call of GetRecords: AWS's bound.
+/// Maximum records per GetRecords request (an AWS limit).
 pub const GET_RECORDS_MAX: i32 = 10_000;
 /// How long a table or a consumer may take to become active.
 pub const ACTIVE_TIMEOUT: Duration = Duration::from_secs(120);
-/// A subscription is silent for five seconds at most; one that says nothing for so long is made anew.
+/// Idle time after which a subscription is reopened. A healthy one sends an event at least every
+/// five seconds.
 pub const SUBSCRIPTION_SILENCE_MAX: Duration = Duration::from_secs(20);
-/// SubscribeToShard may be called once a second for a consumer and a shard: AWS's bound.
+/// Minimum interval between SubscribeToShard calls for one consumer and shard (an AWS limit).
 pub const SUBSCRIBE_PAUSE: Duration = Duration::from_secs(1);
-/// A lease lasts for at least so long: it has to be renewed three times in it.
+/// Minimum lease duration, which must allow for three renewals.
 pub const LEASE_DURATION_MIN: Duration = Duration::from_secs(1);
-/// The least time between two calls of GetRecords of a shard.
+/// Minimum interval between GetRecords calls for one shard.
 pub const POLL_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Checkpoints that wait for their turn in a lease. A processor asks for one at a time.
+/// Maximum queued checkpoint requests per lease. A processor sends one at a time.
 pub const ASKS_MAX: usize = 4;

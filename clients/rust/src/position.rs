@@ -3,12 +3,13 @@
 use std::cmp::Ordering;
 use std::fmt;
 
-/// A sequence number: digits, compared as the number that they are. They do not fit into 128 bits.
+/// A sequence number, compared numerically. It is stored as decimal digits because it can exceed
+/// 128 bits.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SequenceNumber(String);
 
 impl SequenceNumber {
-    /// Reads a sequence number; `None` if the text has anything but digits.
+    /// Parses a sequence number. Returns `None` unless the text consists of digits.
     pub fn parse(text: &str) -> Option<Self> {
         let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
         let significant = text.trim_start_matches('0');
@@ -20,7 +21,7 @@ impl SequenceNumber {
         digits.then(|| Self(kept.to_owned()))
     }
 
-    /// The digits.
+    /// Returns the number as a decimal string.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -46,12 +47,12 @@ impl fmt::Display for SequenceNumber {
     }
 }
 
-/// The place of a user record: the record that holds it, and its place in that one.
+/// The position of a user record in a shard.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// Of the record that Kinesis knows.
+    /// The sequence number of the Kinesis record that contains the user record.
     pub sequence_number: SequenceNumber,
-    /// Of the user record in an aggregated one; 0 in a plain one.
+    /// The index within an aggregated record, or 0 if the record is not aggregated.
     pub sub_sequence_number: u64,
 }
 
@@ -61,23 +62,24 @@ impl fmt::Display for Position {
     }
 }
 
-/// How far a shard is processed, in the words of a lease.
+/// A shard's processing progress, as stored in its lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Checkpoint {
-    /// Nothing yet; begin at the oldest record.
+    /// No records processed; start at the oldest record.
     TrimHorizon,
-    /// Nothing yet; begin at what comes from now on.
+    /// No records processed; read only new records.
     Latest,
-    /// Nothing yet; begin at the time that the application is set to.
+    /// No records processed; start at the application's configured timestamp.
     AtTimestamp,
-    /// Up to this user record, which is done.
+    /// Processed up to and including this user record.
     At(Position),
-    /// All of it: the shard is closed, and its children may be read.
+    /// The shard is closed and fully processed, so its child shards may be read.
     ShardEnd,
 }
 
 impl Checkpoint {
-    /// Reads the two attributes of a lease; `None` if they say nothing that is known.
+    /// Parses a lease's `checkpoint` and `checkpointSubSequenceNumber` attributes. Returns `None`
+    /// if they are invalid.
     pub fn parse(checkpoint: &str, sub_sequence_number: u64) -> Option<Self> {
         Some(match checkpoint {
             "TRIM_HORIZON" => Self::TrimHorizon,
@@ -91,7 +93,7 @@ impl Checkpoint {
         })
     }
 
-    /// The first attribute.
+    /// Returns the value of the lease's `checkpoint` attribute.
     pub fn word(&self) -> &str {
         match self {
             Self::TrimHorizon => "TRIM_HORIZON",
@@ -102,7 +104,7 @@ impl Checkpoint {
         }
     }
 
-    /// The second attribute.
+    /// Returns the value of the lease's `checkpointSubSequenceNumber` attribute.
     pub fn sub_sequence_number(&self) -> u64 {
         match self {
             Self::At(position) => position.sub_sequence_number,
@@ -110,7 +112,7 @@ impl Checkpoint {
         }
     }
 
-    /// Whether a record is done by this.
+    /// Returns whether this checkpoint marks the record as processed.
     pub fn covers(&self, record: &Position) -> bool {
         match self {
             Self::At(done) => record <= done,

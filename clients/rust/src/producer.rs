@@ -26,27 +26,31 @@ use crate::limits::{
 };
 use pump::{Message, Pump, UserRecord};
 
-/// How a producer puts.
+/// Producer settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProducerSettings {
     /// The stream's name.
     pub stream: String,
-    /// Whether several user records are put as one. Who reads has to take them apart, as this library's consumer and KCL do.
+    /// Whether to aggregate several user records into one Kinesis record. Consumers must
+    /// deaggregate them, as this library and KCL do.
     pub aggregate: bool,
-    /// Bytes of an aggregated record at most; at most [`record_bytes`](Self::record_bytes).
+    /// The maximum size of an aggregated record, capped at [`record_bytes`](Self::record_bytes).
     pub aggregate_bytes: usize,
-    /// How long a user record waits for company.
+    /// How long to buffer a user record so that it can be batched with others.
     pub linger: Duration,
-    /// For how long a user record is tried before it is given up.
+    /// How long to retry a user record before reporting a failure.
     pub try_for: Duration,
-    /// Bytes of user records, keys and bookkeeping that are held at one time. Beyond it [`Producer::put`] waits.
+    /// The buffer size in bytes, including keys and overhead. [`Producer::put`] waits while the
+    /// buffer is full.
     pub buffer_bytes: usize,
-    /// Bytes of a user record with its key at most; what the stream is set to, to [`RECORD_BYTES_MAX`].
+    /// The maximum size of a user record including its key. Set it to the stream's limit, up to
+    /// [`RECORD_BYTES_MAX`].
     pub record_bytes: usize,
 }
 
 impl ProducerSettings {
-    /// What suits most: aggregation, 100 ms of waiting for company, a minute of tries.
+    /// Creates the default settings: aggregate records, linger for 100 ms, and retry for one
+    /// minute.
     pub fn new(stream: impl Into<String>) -> Self {
         Self {
             stream: stream.into(),
@@ -60,50 +64,53 @@ impl ProducerSettings {
     }
 }
 
-/// Where a user record is.
+/// The location of a stored user record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Placed {
-    /// The shard.
+    /// The shard ID.
     pub shard_id: Arc<str>,
-    /// Of the record that holds it.
+    /// The sequence number of the Kinesis record that contains the user record.
     pub sequence_number: Arc<str>,
-    /// Its place in an aggregated record; `None` if it is a record of its own.
+    /// The index within the aggregated record, or `None` if the record was not aggregated.
     pub sub_sequence_number: Option<u64>,
 }
 
-/// Why a user record is not in the stream, as far as is known.
+/// The reason why a user record was not acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PutError {
-    /// Kinesis takes keys of 1 to 256 characters.
-    #[error("a partition key has 1 to {KEY_CHARS_MAX} characters, not {0}")]
+    /// The partition key is not 1 to 256 characters long.
+    #[error("a partition key must have 1 to {KEY_CHARS_MAX} characters, not {0}")]
     KeyLength(usize),
     /// The key and the data are longer than [`ProducerSettings::record_bytes`].
-    #[error("the record has {bytes} bytes with its key, {bytes_max} is the most")]
+    #[error("the record and its key are {bytes} bytes, which exceeds the limit of {bytes_max}")]
     TooLarge {
-        /// What it has.
+        /// The size of the key and data.
         bytes: usize,
-        /// What it may have.
+        /// The configured limit.
         bytes_max: usize,
     },
-    /// The producer is closed, or its runtime has ended. Whether the record was put is not known if it had a receipt.
+    /// The producer is closed, or its runtime shut down. If a [`Receipt`] returns this error, the
+    /// record may have been stored.
     #[error("the producer is closed")]
     Closed,
-    /// The service refuses it, and would again.
-    #[error("refused: {0}")]
+    /// The service rejected the record with an error that is not retryable.
+    #[error("the record was rejected: {0}")]
     Refused(CallError),
-    /// It was tried for [`ProducerSettings::try_for`]. It may be in the stream if the last answer got lost.
-    #[error("given up after {after:?}; the last failure: {last}")]
+    /// Retries exceeded [`ProducerSettings::try_for`]. The record may have been stored if a
+    /// response was lost.
+    #[error("failed to put the record within {after:?}; last error: {last}")]
     GivenUp {
-        /// How long it was tried.
+        /// How long the record was retried.
         after: Duration,
-        /// What was said last.
+        /// The last error message.
         last: String,
     },
 }
 
-/// What becomes of a user record: a future of its place. Dropped, nothing is told; the record is put all the same.
+/// A future that resolves to a user record's location once it is stored. Dropping the receipt does
+/// not cancel the write.
 #[derive(Debug)]
-#[must_use = "a record may fail, and only its receipt says so"]
+#[must_use = "await the receipt to find out whether the record was stored"]
 pub struct Receipt(oneshot::Receiver<Result<Placed, PutError>>);
 
 impl Future for Receipt {
@@ -115,9 +122,10 @@ impl Future for Receipt {
     }
 }
 
-/// Puts user records into a stream. Clones share one buffer and one order.
+/// Writes user records to a stream. Clones share the same buffer and ordering.
 ///
-/// When the last clone is dropped, what waits is put still; [`close`](Self::close) waits for that.
+/// Buffered records are still sent after the last clone is dropped. Call [`close`](Self::close) to
+/// wait for them.
 #[derive(Debug, Clone)]
 pub struct Producer {
     messages: mpsc::Sender<Message>,
@@ -127,9 +135,9 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// Starts a producer's task on the Tokio runtime that this is called on; there must be one.
+    /// Starts a producer. Must be called within a Tokio runtime.
     ///
-    /// The client's own retries are not used: this library tries again what failed and nothing else.
+    /// The SDK client's retries are not used; the producer retries only the records that failed.
     pub fn start(client: Client, settings: ProducerSettings) -> Self {
         let (messages, inbox) = mpsc::channel(MESSAGES_MAX);
         let record_bytes = settings.record_bytes.min(RECORD_BYTES_MAX);
@@ -145,7 +153,8 @@ impl Producer {
         }
     }
 
-    /// Takes a user record, and waits for room for it. The order of a key is that in which `put` was called for it.
+    /// Buffers a user record, waiting if the buffer is full. Records with the same partition key
+    /// are written in the order of the calls.
     pub async fn put(
         &self,
         partition_key: impl Into<String>,
@@ -178,14 +187,16 @@ impl Producer {
         Ok(Receipt(receipt))
     }
 
-    /// Puts at once what waits for company, and waits until everything that was taken before has its receipt.
+    /// Sends buffered records immediately, and waits until every earlier record has succeeded or
+    /// failed.
     pub async fn flush(&self) -> Result<(), PutError> {
         let (told, done) = oneshot::channel();
         self.send(Message::Flush(told)).await?;
         done.await.map_err(|_| PutError::Closed)
     }
 
-    /// Takes nothing more, puts what waits, and waits for the end of that: at most [`ProducerSettings::try_for`] and one call.
+    /// Stops accepting records and sends those still buffered. Waits for at most
+    /// [`ProducerSettings::try_for`] plus one request.
     pub async fn close(self) -> Result<(), PutError> {
         let (told, done) = oneshot::channel();
         self.send(Message::Close(told)).await?;

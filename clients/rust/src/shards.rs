@@ -40,14 +40,21 @@ pub(crate) async fn list(
         let page = within(ACTION, CALL_TIMEOUT, page.send()).await?;
         for told in page.shards() {
             let shard = Shard::read(told);
-            shards.push(shard.ok_or_else(|| CallError::malformed(ACTION, "hash keys"))?);
+            shards.push(
+                shard.ok_or_else(|| {
+                    CallError::malformed(ACTION, "valid hash key range for a shard")
+                })?,
+            );
         }
         token = page.next_token;
         if token.is_none() {
             return Ok(shards);
         }
     }
-    Err(CallError::malformed(ACTION, "last page"))
+    Err(CallError::malformed(
+        ACTION,
+        "final page within the page limit",
+    ))
 }
 
 impl Shard {

@@ -18,17 +18,19 @@ pub struct Checkpointer {
 /// Why a checkpoint was not written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
-    /// Another worker goes on from the last checkpoint that was written.
+    /// The lease was lost. Another worker resumes from the last stored checkpoint.
     #[error(transparent)]
     LeaseLost(#[from] LeaseLost),
-    /// The processor was not given that record, or it is behind a checkpoint that is written.
+    /// The position is before the stored checkpoint, or after the last record delivered to the
+    /// processor.
     #[error(
-        "{asked} is not between the last checkpoint, {written}, and the last record that was given"
+        "cannot checkpoint at {asked}: the position must be between the last checkpoint \
+         ({written}) and the last delivered record"
     )]
     OutOfRange {
-        /// What was asked for.
+        /// The requested position.
         asked: Position,
-        /// The checkpoint that is written.
+        /// The last stored checkpoint.
         written: String,
     },
 }
@@ -42,7 +44,7 @@ impl Checkpointer {
         }
     }
 
-    /// All that the processor was given is done. Nothing is written if nothing is new.
+    /// Marks all records delivered so far as processed. Does nothing if there are no new records.
     pub async fn checkpoint(&mut self) -> Result<(), CheckpointError> {
         match self.given.clone() {
             Some(last) => self.checkpoint_at(&last).await,
@@ -50,9 +52,11 @@ impl Checkpointer {
         }
     }
 
-    /// All up to this user record is done. It may lie in the middle of an aggregated record.
+    /// Marks all user records up to and including `position` as processed. The position may be
+    /// inside an aggregated record.
     ///
-    /// Errs if the lease is lost: then nothing was written, and another worker goes on from the checkpoint before.
+    /// Fails if the lease was lost. In that case another worker resumes from the previous
+    /// checkpoint.
     pub async fn checkpoint_at(&mut self, position: &Position) -> Result<(), CheckpointError> {
         let wanted = Checkpoint::At(position.clone());
         if self.written == wanted {
@@ -69,7 +73,7 @@ impl Checkpointer {
         Ok(())
     }
 
-    /// The checkpoint that is written.
+    /// The last stored checkpoint.
     pub fn written(&self) -> &Checkpoint {
         &self.written
     }

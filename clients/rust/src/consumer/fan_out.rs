@@ -89,7 +89,10 @@ impl FanOut {
                     let error = CallError::of_event("SubscribeToShard", &error);
                     self.failed(&error);
                 }
-                Err(_) => self.failed(&CallError::malformed("SubscribeToShard", "event in time")),
+                Err(_) => self.failed(&CallError::malformed(
+                    "SubscribeToShard",
+                    "event before the timeout",
+                )),
             }
         }
     }
@@ -97,7 +100,7 @@ impl FanOut {
     fn failed(&mut self, error: &CallError) {
         self.events = None;
         self.not_before = self.not_before.max(Instant::now() + self.backoff.next());
-        warn!(shard = self.shard, %error, "the subscription failed; it is made again");
+        warn!(shard = self.shard, %error, "the shard subscription failed; resubscribing");
     }
 
     /// Gives a batch if the shard is gone.
@@ -134,7 +137,9 @@ impl FanOut {
     fn take(&mut self, event: SubscribeToShardEvent) -> Result<Batch, CallError> {
         const ACTION: &str = "SubscribeToShard";
         let told = children(event.child_shards());
-        let told = told.ok_or_else(|| CallError::malformed(ACTION, "hash keys of a child"))?;
+        let told = told.ok_or_else(|| {
+            CallError::malformed(ACTION, "valid hash key range for a child shard")
+        })?;
         let number = event.continuation_sequence_number;
         let ended = number.is_empty() || !told.is_empty();
         if !number.is_empty() {
@@ -158,8 +163,8 @@ pub(crate) async fn register(
     let summary = within("DescribeStreamSummary", CALL_TIMEOUT, call).await?;
     let summary = summary.stream_description_summary;
     let stream_arn = summary.map(|summary| summary.stream_arn);
-    let stream_arn = stream_arn
-        .ok_or_else(|| CallError::malformed("DescribeStreamSummary", "ARN of the stream"))?;
+    let stream_arn =
+        stream_arn.ok_or_else(|| CallError::malformed("DescribeStreamSummary", "stream ARN"))?;
     let deadline = Instant::now() + ACTIVE_TIMEOUT;
     let mut backoff = Backoff::default();
     loop {
@@ -192,7 +197,7 @@ pub(crate) async fn register(
         if Instant::now() >= deadline {
             return Err(CallError::malformed(
                 "DescribeStreamConsumer",
-                "active consumer in time",
+                "ACTIVE consumer status before the timeout",
             ));
         }
         tokio::time::sleep(backoff.next()).await;

@@ -22,9 +22,9 @@ pub(crate) enum Ask {
     Write(Change, oneshot::Sender<Result<Checkpoint, LeaseLost>>),
 }
 
-/// The lease is another worker's, or may be by now.
+/// The lease has expired or was taken by another worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the lease is lost: another worker has it, or may have it by now")]
+#[error("the shard lease has expired or was taken by another worker")]
 pub struct LeaseLost;
 
 /// Renews a lease that was just taken, until it is lost, ended or handed back, or nobody asks any more.
@@ -115,11 +115,11 @@ impl Keeper {
                     self.lease = *now;
                 }
                 Err(WriteError::Lost(_)) => {
-                    info!(lease = self.lease.key, "another worker has the lease");
+                    info!(lease = self.lease.key, "another worker took the lease");
                     return Err(LeaseLost);
                 }
                 Err(WriteError::Failed(error)) => {
-                    warn!(lease = self.lease.key, %error, "the lease was not written; it is tried again");
+                    warn!(lease = self.lease.key, %error, "failed to update the lease; retrying");
                     let left = self.valid_until.saturating_duration_since(Instant::now());
                     tokio::time::sleep(backoff.next().min(left)).await;
                 }

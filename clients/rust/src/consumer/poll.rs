@@ -59,7 +59,7 @@ impl Poll {
                 }
                 Err(error) => {
                     self.not_before = Instant::now() + self.backoff.next();
-                    warn!(shard = self.shard, %error, "the shard was not read; it is tried again");
+                    warn!(shard = self.shard, %error, "failed to read the shard; retrying");
                 }
             }
         }
@@ -90,7 +90,9 @@ impl Poll {
         };
         let end = if answer.next_shard_iterator.is_none() {
             let told = children(answer.child_shards());
-            Some(told.ok_or_else(|| CallError::malformed(ACTION, "hash keys of a child"))?)
+            Some(told.ok_or_else(|| {
+                CallError::malformed(ACTION, "valid hash key range for a child shard")
+            })?)
         } else {
             None
         };

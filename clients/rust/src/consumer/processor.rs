@@ -9,48 +9,50 @@ use bytes::Bytes;
 use super::checkpointer::Checkpointer;
 use crate::position::{Checkpoint, Position};
 
-/// Whatever went wrong in a processor.
+/// Any error returned by a processor.
 pub type ProcessorError = Box<dyn Error + Send + Sync>;
 
 /// A user record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Where it is.
+    /// The record's position in its shard.
     pub position: Position,
-    /// The key that its producer gave it.
+    /// The partition key.
     pub partition_key: String,
-    /// The hash key that its producer gave it, if it came in an aggregated record and had one.
+    /// The explicit hash key, if the record was aggregated and has one.
     pub explicit_hash_key: Option<String>,
-    /// What its producer put.
+    /// The payload.
     pub data: Bytes,
-    /// When the service took the record that holds it.
+    /// The approximate time at which the service received the record.
     pub arrived: Option<SystemTime>,
 }
 
-/// User records of a shard, in their order.
+/// A batch of user records from one shard, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Records {
-    /// At least one.
+    /// The records; never empty.
     pub records: Vec<Record>,
-    /// How far behind the newest record of the shard these are.
+    /// How far this batch is behind the shard's newest record, in milliseconds.
     pub behind_ms: i64,
 }
 
-/// Where a processor begins.
+/// The shard and position at which a processor starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardStart {
-    /// The shard.
+    /// The shard ID.
     pub shard_id: String,
-    /// What is done already; it is given what comes after that.
+    /// The stored checkpoint. The processor receives the records after it.
     pub checkpoint: Checkpoint,
 }
 
-/// Processes the records of one shard, one call at a time, from its checkpoint on.
+/// Processes the records of one shard, starting after its checkpoint. Methods are never called
+/// concurrently.
 ///
-/// Records are given at least once: who takes over a shard begins behind the last checkpoint. If a method fails, the processor is
-/// dropped, and after a pause a new one begins behind the last checkpoint; the same goes for a panic. Nothing is skipped.
+/// Delivery is at least once: a worker that takes over a shard resumes after the last checkpoint.
+/// If a method fails or panics, the processor is dropped, and after a delay a new one resumes from
+/// that checkpoint. No record is skipped.
 pub trait Processor: Send + 'static {
-    /// Before the first records.
+    /// Called once, before the first batch.
     fn initialize(
         &mut self,
         start: &ShardStart,
@@ -59,19 +61,21 @@ pub trait Processor: Send + 'static {
         async { Ok(()) }
     }
 
-    /// Records. The lease is renewed meanwhile, however long it takes.
+    /// Processes a batch. The lease is renewed in the background, however long this takes.
     fn process(
         &mut self,
         records: Records,
         checkpointer: &mut Checkpointer,
     ) -> impl Future<Output = Result<(), ProcessorError>> + Send;
 
-    /// Another worker has the shard. It goes on behind the last checkpoint; there can be no more.
+    /// Called when the lease is lost. Checkpointing is no longer possible, and the new owner
+    /// resumes after the last checkpoint.
     fn lease_lost(&mut self) -> impl Future<Output = ()> + Send {
         async {}
     }
 
-    /// The shard is closed and all of it was given. When this returns, the end is the checkpoint, and the children are read.
+    /// Called after the last record of a closed shard. On success, the shard is checkpointed as
+    /// finished and its child shards can be read.
     fn shard_ended(
         &mut self,
         checkpointer: &mut Checkpointer,
@@ -80,19 +84,21 @@ pub trait Processor: Send + 'static {
         async { Ok(()) }
     }
 
-    /// The consumer ends. This is the last chance for a checkpoint; when it returns, the lease is handed back.
+    /// Called when the consumer shuts down. This is the last chance to checkpoint before the lease
+    /// is released.
     fn shutdown_requested(
         &mut self,
         checkpointer: &mut Checkpointer,
     ) -> impl Future<Output = Result<(), ProcessorError>> + Send;
 }
 
-/// Makes a processor for each shard that the worker is given. A function of the shard's id is one.
+/// Creates a processor for each shard that the worker acquires. Implemented for closures that take
+/// the shard ID.
 pub trait ProcessorFactory: Send + Sync + 'static {
-    /// What it makes.
+    /// The type of processor to create.
     type Processor: Processor;
 
-    /// A processor for a shard.
+    /// Creates a processor for a shard.
     fn make(&self, shard_id: &str) -> Self::Processor;
 }
 

@@ -156,7 +156,7 @@ pub(crate) fn user_records(
             warn!(
                 shard,
                 number = one.sequence_number(),
-                "a record has no sequence number of digits"
+                "a record has an invalid sequence number"
             );
             continue;
         };

@@ -79,11 +79,7 @@ pub(crate) async fn run<F: ProcessorFactory>(
         holds,
     ));
     let outcome = reading.until_it_ends().await;
-    info!(
-        shard = reading.shard,
-        ?outcome,
-        "the shard is not read any more"
-    );
+    info!(shard = reading.shard, ?outcome, "stopped reading the shard");
     outcome
 }
 
@@ -117,7 +113,7 @@ impl<F: ProcessorFactory> Reading<F> {
             }
             let pause = backoff.next();
             let at = self.checkpointer.written().word().to_owned();
-            warn!(shard = self.shard, %error, at, ?pause, "the processor failed; a new one begins behind the checkpoint");
+            warn!(shard = self.shard, %error, at, ?pause, "the processor failed; restarting from the last checkpoint");
             tokio::select! {
                 stop = stopped(&mut self.held, &mut self.stopping) => return self.without(stop).await,
                 () = tokio::time::sleep(pause) => {}
@@ -175,7 +171,7 @@ impl<F: ProcessorFactory> Reading<F> {
     async fn end<P: Processor>(&mut self, processor: &mut P, children: Vec<Shard>) -> Stop {
         let mut backoff = Backoff::default();
         while let Err(error) = self.make_leases(&children).await {
-            warn!(shard = self.shard, %error, "the leases of the children were not made; it is tried again");
+            warn!(shard = self.shard, %error, "failed to create leases for child shards; retrying");
             tokio::select! {
                 stop = stopped(&mut self.held, &mut self.stopping) => return self.stop(processor, stop).await,
                 () = tokio::time::sleep(backoff.next()) => {}
@@ -206,7 +202,7 @@ impl<F: ProcessorFactory> Reading<F> {
         if stop == Outcome::Lost {
             processor.lease_lost().await;
         } else if let Err(error) = processor.shutdown_requested(&mut self.checkpointer).await {
-            warn!(shard = self.shard, %error, "the processor failed at its end; its lease is handed back all the same");
+            warn!(shard = self.shard, %error, "the processor failed during shutdown; releasing its lease");
         }
         Stop::Outcome(self.without(stop).await)
     }

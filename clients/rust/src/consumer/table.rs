@@ -60,7 +60,7 @@ impl Table {
             if Instant::now() >= deadline {
                 return Err(CallError::malformed(
                     "DescribeTable",
-                    "active table in time",
+                    "ACTIVE table status before the timeout",
                 ));
             }
             tokio::time::sleep(backoff.next()).await;
@@ -109,7 +109,10 @@ impl Table {
                 return Ok(leases);
             }
         }
-        Err(CallError::malformed(ACTION, "last page"))
+        Err(CallError::malformed(
+            ACTION,
+            "final page within the page limit",
+        ))
     }
 
     /// Makes a lease; one that is there already stays as it is.
@@ -168,7 +171,7 @@ impl Table {
                 return Err(WriteError::Failed(CallError {
                     action: ACTION,
                     code: "Timeout".to_owned(),
-                    message: format!("no answer within {timeout:?}"),
+                    message: format!("no response within {timeout:?}"),
                     may_pass: true,
                 }));
             }

@@ -104,7 +104,7 @@ async fn set_up(
         };
         match way.await {
             Err(error) if error.may_pass => {
-                warn!(%error, "the worker cannot begin yet; it is tried again");
+                warn!(%error, "failed to start the worker; retrying");
                 tokio::time::sleep(backoff.next()).await;
             }
             way => return way,
@@ -141,7 +141,7 @@ impl<F: ProcessorFactory> Worker<F> {
                         }
                     }
                 }
-                Err(error) => warn!(%error, "the leases were not looked at; it is tried again"),
+                Err(error) => warn!(%error, "failed to refresh the leases; retrying"),
             }
         }
     }
@@ -196,7 +196,7 @@ impl<F: ProcessorFactory> Worker<F> {
                 info!(
                     shard = taken.key,
                     from = lease.owner,
-                    "the shard is read here now"
+                    "acquired the shard's lease"
                 );
                 let shared = Arc::clone(&self.shared);
                 let stopping = self.stopping.clone();
@@ -205,9 +205,11 @@ impl<F: ProcessorFactory> Worker<F> {
                 self.shard_of.insert(reader.id(), shard.clone());
                 self.busy.insert(shard);
             }
-            Err(WriteError::Lost(_)) => debug!(shard = lease.key, "another worker was first"),
+            Err(WriteError::Lost(_)) => {
+                debug!(shard = lease.key, "another worker acquired the lease first")
+            }
             Err(WriteError::Failed(error)) => {
-                warn!(shard = lease.key, %error, "the lease was not taken")
+                warn!(shard = lease.key, %error, "failed to acquire the lease")
             }
         }
     }
@@ -273,6 +275,6 @@ impl StartAt {
                 .timestamp(DateTime::from(at)),
         };
         let filter = filter.build();
-        filter.map_err(|_| CallError::malformed("ListShards", "kind of filter"))
+        filter.map_err(|_| CallError::malformed("ListShards", "shard filter type"))
     }
 }

@@ -10,7 +10,7 @@ use prost::encoding::encoded_len_varint;
 use super::message::{AggregatedRecord, Record, delimited_len};
 use super::{DIGEST_BYTES, MAGIC};
 
-/// Gathers user records for one aggregated record, and knows at each moment how long that will be.
+/// Builds a KPL aggregated record from user records, and tracks its encoded size.
 #[derive(Debug, Default)]
 pub struct Packer {
     message: AggregatedRecord,
@@ -21,33 +21,33 @@ pub struct Packer {
 }
 
 impl Packer {
-    /// An empty one.
+    /// Creates an empty packer.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// User records in it.
+    /// Returns the number of user records added.
     pub fn len(&self) -> usize {
         self.message.records.len()
     }
 
-    /// Whether it has none.
+    /// Returns whether no user records have been added.
     pub fn is_empty(&self) -> bool {
         self.message.records.is_empty()
     }
 
-    /// Bytes of the aggregated record if it ended here.
+    /// Returns the current encoded size in bytes.
     pub fn bytes(&self) -> usize {
         MAGIC.len() + self.message_bytes + DIGEST_BYTES
     }
 
-    /// Bytes of the aggregated record if this were in it too.
+    /// Returns the encoded size in bytes if this user record were added.
     pub fn bytes_with(&self, partition_key: &str, data: &[u8]) -> usize {
         let (place, key_bytes) = self.place(partition_key);
         self.bytes() + key_bytes + record_len(place, data)
     }
 
-    /// Adds a user record behind the others.
+    /// Appends a user record.
     pub fn push(&mut self, partition_key: &str, data: Bytes) {
         let (place, key_bytes) = self.place(partition_key);
         if key_bytes > 0 {
@@ -63,7 +63,7 @@ impl Packer {
         });
     }
 
-    /// The bytes of the aggregated record.
+    /// Encodes the aggregated record.
     pub fn finish(self) -> Vec<u8> {
         let mut packed = Vec::with_capacity(self.bytes());
         packed.put_slice(&MAGIC);

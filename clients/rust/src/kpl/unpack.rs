@@ -9,24 +9,25 @@ use super::{DIGEST_BYTES, MAGIC};
 use crate::hash::{HashKey, HashRange};
 use crate::limits::UNPACKED_RECORDS_MAX;
 
-/// A user record out of an aggregated one.
+/// A user record extracted from an aggregated record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserRecord {
-    /// Its place in the aggregated record, from 0.
+    /// The zero-based index within the aggregated record.
     pub sub_sequence_number: u64,
-    /// The key that its producer gave it.
+    /// The partition key.
     pub partition_key: String,
-    /// The hash key that its producer gave it instead of its partition key's, decimal.
+    /// The explicit hash key in decimal, which overrides the hash of the partition key.
     pub explicit_hash_key: Option<String>,
-    /// What its producer put.
+    /// The payload.
     pub data: Bytes,
 }
 
-/// The user records of an aggregated record that belong to a shard of this range; `None` if the bytes are no aggregated record,
-/// and mean themselves.
+/// Extracts the user records whose hash keys are in `range`. Returns `None` if `data` is not an
+/// aggregated record.
 ///
-/// Those of other ranges came by a producer that did not know yet of a split or merge. It is told the shard, and puts them again
-/// where they belong. They keep their numbers, so that a place is the same for every reader.
+/// Records outside the range come from a producer that had not yet seen a split or merge; that
+/// producer resends them to the correct shard. Skipping them does not change the sub-sequence
+/// numbers of the others.
 pub fn unpack(data: &Bytes, range: HashRange) -> Option<Vec<UserRecord>> {
     let end = data.len().checked_sub(DIGEST_BYTES)?;
     if end <= MAGIC.len() || !data.starts_with(&MAGIC) {

@@ -52,7 +52,10 @@ pub(super) async fn put<T>(
     let call = request.customize().config_override(once).send();
     let answer = within(ACTION, CALL_TIMEOUT, call).await?;
     if answer.records.len() != parcels.len() {
-        return Err(CallError::malformed(ACTION, "entry for each record"));
+        return Err(CallError::malformed(
+            ACTION,
+            "matching result for some records",
+        ));
     }
     Ok(answer.records.into_iter().map(Fate::of).collect())
 }

@@ -108,7 +108,7 @@ impl<T> Lanes<T> {
     pub(super) fn replace_map(&mut self, map: ShardMap) {
         assert!(
             self.lanes.iter().all(|lane| !lane.flies),
-            "a lane flies while the shards change"
+            "the shard map was replaced while a request was in flight"
         );
         let next = Self::new(self.rules, map);
         let old = std::mem::replace(self, next);

@@ -130,7 +130,7 @@ impl Pump {
                     Ok(Done::Listed(answer)) => self.listed(answer),
                     // Its records told their owners that the producer is gone, by being dropped. Lanes may be left flying.
                     Err(error) => {
-                        warn!(%error, "a task of the producer ended; it stops");
+                        warn!(%error, "a producer task failed; stopping the producer");
                         return;
                     }
                 },
@@ -259,7 +259,7 @@ impl Pump {
         if map.len() == 0 {
             return self.list_again(&CallError::malformed("ListShards", "open shards"));
         }
-        debug!(shards = map.len(), "the shards are known");
+        debug!(shards = map.len(), "updated the shard map");
         self.lanes.replace_map(map);
         self.stale = false;
         self.list_backoff.reset();
@@ -279,7 +279,7 @@ impl Pump {
     }
 
     fn list_again(&mut self, error: &CallError) {
-        warn!(stream = self.settings.stream, %error, "the shards are not known; it is asked again");
+        warn!(stream = self.settings.stream, %error, "failed to list shards; retrying");
         self.list_error = Some(error.to_string());
         self.list_not_before = Some(Instant::now() + self.list_backoff.next());
     }
@@ -323,7 +323,7 @@ impl Pump {
 
     fn call_failed(&mut self, parcels: Vec<Parcel<Owner>>, error: &CallError) {
         let pause = Instant::now() + self.put_backoff.next();
-        debug!(%error, "a call of PutRecords failed");
+        debug!(%error, "PutRecords failed");
         for parcel in parcels {
             self.lanes.land(parcel.lane, Some(pause));
             if error.may_pass {
@@ -360,7 +360,7 @@ impl Pump {
     fn give_up(&mut self, late: Vec<Entry<Owner>>) {
         for entry in late {
             let last = entry.owner.last.as_deref().or(self.list_error.as_deref());
-            let last = last.unwrap_or("it was not tried: the calls before it took all the time");
+            let last = last.unwrap_or("the record timed out in the buffer before it could be sent");
             let error = PutError::GivenUp {
                 after: entry.arrived.elapsed(),
                 last: last.to_owned(),

@@ -24,12 +24,15 @@ COMMANDS = [
     "queues peek orders",
     "streams peek orders",
 ]
+FAILURES = {"queues show missing": 1, "lease show missing": 1, "queues list --unknown": 2}
+# Times, log positions, and the generated object name of a preview.
+VOLATILE_KEY = re.compile(r"(^at_ms|now_ms|age_ms|_index|^object)$")
 
 
-def run(cli, node, command):
+def run(cli, node, command, code=0):
     words = [cli, *command.split(), "--endpoint", node.endpoint]
     done = subprocess.run(words, capture_output=True, text=True, timeout=60, env={}, check=False)
-    assert done.returncode == 0, (command, done.stderr)
+    assert done.returncode == code, (command, done.stderr)
     return done.stdout
 
 
@@ -39,9 +42,14 @@ def key_paths(value):
     return set().union(*map(key_paths, value)) if isinstance(value, list) else set()
 
 
-def stable_words(text):
-    """The words of a text, without times, numbers and generated ids."""
-    return re.sub(r"\S*\d\S*( m?s\b\S*)?", "#", text).split()
+def stable_values(value, key=""):
+    """A JSON document in which prose and time-dependent values are replaced by their types."""
+    if isinstance(value, dict):
+        return {name: stable_values(child, name) for name, child in value.items()}
+    if isinstance(value, list):
+        return [stable_values(child, key) for child in value]
+    is_prose = isinstance(value, str) and " " in value
+    return type(value) if is_prose or VOLATILE_KEY.search(key) else value
 
 
 def create_resources(node):
@@ -69,22 +77,27 @@ def create_resources(node):
 
 
 def test_both_clis_agree_on_both_nodes(released_node, released_binary):
-    def outputs(command):
-        return [run(cli, released_node, command) for cli in (released_binary, binary())]
+    def outputs(command, code=0):
+        return [run(cli, released_node, command, code) for cli in (released_binary, binary())]
 
     def compare(command):
-        def texts_match():
-            old, new = map(stable_words, outputs(command))
-            return old == new
+        def matching_keys():
+            old, new = map(json.loads, outputs(f"{command} --json"))
+            return stable_values(old) == stable_values(new) and key_paths(new)
 
+        # The wording of text output may change, but the command must succeed.
+        assert all(outputs(command)), command
         # An alarm can change state between two commands.
-        eventually(texts_match, said=lambda: outputs(command))
-        old, new = (key_paths(json.loads(output)) for output in outputs(f"{command} --json"))
-        assert old == new, command
-        return new
+        return eventually(matching_keys, said=lambda: outputs(f"{command} --json"))
+
+    def check_exit_codes():
+        for command, code in FAILURES.items():
+            outputs(command, code)
 
     create_resources(released_node)
     released = {command: compare(command) for command in COMMANDS}
+    check_exit_codes()
     released_node.upgrade()
+    check_exit_codes()
     for command, keys in released.items():
         assert keys <= compare(command), command

@@ -3,20 +3,43 @@
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 
 use super::appender::Appender;
+use super::files;
+use super::rewrite::SyncedLength;
 use crate::disk::{Disk, DiskFile};
 
 /// raft-engine's file system on top of ours.
-pub(super) struct EngineDisk(pub(super) Arc<dyn Disk>);
+pub(super) struct EngineDisk {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) synced: Arc<SyncedLength>,
+}
+
+impl EngineDisk {
+    fn wrap(&self, file: Arc<dyn DiskFile>, path: &Path, writable: bool) -> EngineFile {
+        let number = files::number_of(path, files::REWRITE);
+        EngineFile {
+            file,
+            path: path.to_owned(),
+            writable,
+            written: AtomicU64::new(0),
+            rewrite: number.map(|number| (number, self.synced.clone())),
+        }
+    }
+}
 
 /// An open file, shared by its readers and its writer.
 pub(super) struct EngineFile {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
     writable: bool,
+    /// The end of the last write.
+    written: AtomicU64,
+    /// For a file of the rewrite queue: its number, and where its syncs are recorded.
+    rewrite: Option<(u64, Arc<SyncedLength>)>,
 }
 
 /// A position in a file.
@@ -37,28 +60,22 @@ impl FileSystem for EngineDisk {
     type Writer = WriteCursor;
 
     fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<EngineFile> {
-        Ok(EngineFile {
-            file: self.0.create(path.as_ref())?,
-            path: path.as_ref().to_owned(),
-            writable: true,
-        })
+        let path = path.as_ref();
+        Ok(self.wrap(self.disk.create(path)?, path, true))
     }
 
     fn open<P: AsRef<Path>>(&self, path: P, perm: Permission) -> io::Result<EngineFile> {
         let writable = perm == Permission::ReadWrite;
-        Ok(EngineFile {
-            file: self.0.open(path.as_ref(), writable)?,
-            path: path.as_ref().to_owned(),
-            writable,
-        })
+        let path = path.as_ref();
+        Ok(self.wrap(self.disk.open(path, writable)?, path, writable))
     }
 
     fn delete<P: AsRef<Path>>(&self, path: P) -> io::Result<()> {
-        self.0.delete(path.as_ref())
+        self.disk.delete(path.as_ref())
     }
 
     fn rename<P: AsRef<Path>>(&self, from: P, to: P) -> io::Result<()> {
-        self.0.rename(from.as_ref(), to.as_ref())
+        self.disk.rename(from.as_ref(), to.as_ref())
     }
 
     fn new_reader(&self, file: Arc<EngineFile>) -> io::Result<Cursor> {
@@ -67,7 +84,7 @@ impl FileSystem for EngineDisk {
 
     fn new_writer(&self, file: Arc<EngineFile>) -> io::Result<WriteCursor> {
         Ok(WriteCursor {
-            appender: Appender::new(&*self.0, &file.path, file.file.clone()),
+            appender: Appender::new(&*self.disk, &file.path, file.file.clone()),
             at: Cursor { file, offset: 0 },
         })
     }
@@ -89,7 +106,12 @@ impl Handle for EngineFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync()
+        let written = self.written.load(Ordering::Acquire);
+        self.file.sync()?;
+        match &self.rewrite {
+            Some((number, synced)) => synced.advance(*number, written),
+            None => Ok(()),
+        }
     }
 }
 
@@ -105,6 +127,10 @@ impl Write for WriteCursor {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         self.appender.write_at(buf, self.at.offset)?;
         self.at.offset += buf.len() as u64;
+        self.at
+            .file
+            .written
+            .store(self.at.offset, Ordering::Release);
         Ok(buf.len())
     }
 

@@ -11,23 +11,30 @@ use std::path::{Path, PathBuf};
 use crate::disk::Disk;
 
 const SUFFIX: &str = ".raftlog";
+/// The suffix of the rewrite queue's files.
+pub(super) const REWRITE: &str = ".rewrite";
 const NUMBER_LEN: usize = 16;
 
 /// The append queue's files; none if there is no directory.
 pub(super) fn numbered(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
+    with_suffix(dir, SUFFIX)
+}
+
+/// The number of a file, if it belongs to the queue with this suffix.
+pub(super) fn number_of(path: &Path, suffix: &str) -> Option<u64> {
+    let digits = path.file_name()?.to_str()?.strip_suffix(suffix)?;
+    digits.parse().ok().filter(|_| digits.len() == NUMBER_LEN)
+}
+
+/// The files of the queue with this suffix.
+pub(super) fn with_suffix(dir: &Path, suffix: &str) -> io::Result<BTreeMap<u64, PathBuf>> {
     if !dir.try_exists()? {
         return Ok(BTreeMap::new());
     }
     let mut files = BTreeMap::new();
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        let number = path
-            .file_name()
-            .and_then(|name| name.to_str())
-            .and_then(|name| name.strip_suffix(SUFFIX))
-            .filter(|number| number.len() == NUMBER_LEN)
-            .and_then(|number| number.parse::<u64>().ok());
-        if let Some(number) = number {
+        if let Some(number) = number_of(&path, suffix) {
             files.insert(number, path);
         }
     }

@@ -7,7 +7,7 @@
 //!   disk, so a read that misses memory finds them there.
 //! - A write or a sync that fails calls the fatal hook, and no callback ever gets `Ok` for it.
 //! - At opening, a torn tail (one write that power loss cut off) is dropped. Any other damage is an error;
-//!   see [`tail`].
+//!   see [`tail`] and [`rewrite`].
 //!
 //! raft-engine's region is the partition's number plus one. Two state keys are the log's own: where a
 //! truncation ended the log, and where a purge begins it, because raft-engine has no record for the first
@@ -20,6 +20,7 @@ mod files;
 mod memory;
 mod open;
 mod pace;
+mod rewrite;
 mod stats;
 mod tail;
 mod threads;

@@ -14,6 +14,7 @@ use raft_engine::{Command, Config, Engine, LogBatch, ReadableSize, RecoveryMode}
 use super::engine_disk::EngineDisk;
 use super::entry::{Record, Records};
 use super::memory::{Memory, PartitionLog};
+use super::rewrite::SyncedLength;
 use crate::fatal::panic_text;
 
 use super::{
@@ -74,6 +75,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     let name = dir
         .to_str()
         .ok_or_else(|| LogOpenError::Path(dir.to_owned()))?;
+    let synced = Arc::new(SyncedLength::verify(dir, &*options.disk)?);
     tail::check(dir, &*options.disk)?;
     let config = Config {
         dir: name.to_owned(),
@@ -88,7 +90,10 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         prefill_limit: Some(ReadableSize(options.prefill_bytes)),
         ..Config::default()
     };
-    let disk = Arc::new(EngineDisk(options.disk.clone()));
+    let disk = Arc::new(EngineDisk {
+        disk: options.disk.clone(),
+        synced,
+    });
     // raft-engine asserts in places what a damaged file can make false, and its destructor panics on a
     // disk that fails.
     let recovered = catch_unwind(AssertUnwindSafe(|| {

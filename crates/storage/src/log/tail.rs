@@ -21,10 +21,15 @@ use super::{LogOpenError, files};
 use crate::disk::Disk;
 
 const MAGIC: &[u8] = b"RAFT-LOG-FILE-HEADER-9986AB3E47F320B394C8E84916EB0ED5";
-const FILE_HEADER_LEN: usize = MAGIC.len() + 16;
+pub(super) const FILE_HEADER_LEN: usize = MAGIC.len() + 16;
 const BATCH_HEADER_LEN: usize = 16;
 const CRC_LEN: usize = 4;
-const COMPRESSION_MAX: u8 = 1;
+/// Compression is never enabled.
+const UNCOMPRESSED: u8 = 0;
+/// The version of a file whose checksums include its number.
+pub(super) const VERSION_SIGNED: u64 = 2;
+/// The version that raft-engine falls back to when it replaces a torn header.
+const VERSION_UNSIGNED: u64 = 1;
 const ZEROS: [u8; 4_096] = [0; 4_096];
 
 /// An error if the last file of the log in `dir` is damaged and not just torn.
@@ -53,7 +58,12 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
     }
 }
 
-fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+/// The header of a file. It has no checksum, and the alignment is always 0.
+pub(super) fn file_header(version: u64) -> Vec<u8> {
+    [MAGIC, &version.to_be_bytes(), &[0; 8]].concat()
+}
+
+pub(super) fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
     let file = disk.open(path, false)?;
     let mut bytes = vec![0; usize::try_from(file.size()?).map_err(io::Error::other)?];
     let read = file.read_at(&mut bytes, 0)?;
@@ -62,9 +72,11 @@ fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
 }
 
 /// The offset of the first byte that is not part of an intact batch. It is an error if an intact batch follows.
-fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
+pub(super) fn intact_end(bytes: &[u8], signature: u32) -> Result<usize, usize> {
     let mut at = 0;
-    if bytes.starts_with(MAGIC) {
+    let is_unsigned = bytes.starts_with(&file_header(VERSION_UNSIGNED));
+    let signature = if is_unsigned { 0 } else { signature };
+    if is_unsigned || bytes.starts_with(&file_header(VERSION_SIGNED)) {
         at = FILE_HEADER_LEN;
         while let Some(batch) = Batch::at(bytes, at, signature) {
             // Only in the last batch may entries not fit their checksum: a torn write can leave the footer intact.
@@ -117,7 +129,7 @@ impl Batch {
         let len_and_type = u64::from_be_bytes(first.try_into().ok()?);
         let footer = usize::try_from(u64::from_be_bytes(second.try_into().ok()?)).ok()?;
         let len = usize::try_from(len_and_type >> 8).ok()?;
-        let plausible = len_and_type as u8 <= COMPRESSION_MAX
+        let plausible = len_and_type as u8 == UNCOMPRESSED
             && u32::try_from(len).is_ok()
             && footer >= BATCH_HEADER_LEN
             && footer.checked_add(CRC_LEN).is_some_and(|least| least < len);
@@ -136,7 +148,7 @@ impl Batch {
 }
 
 /// Whether bytes end with their checksum.
-fn crc_fits(bytes: &[u8], signature: u32) -> bool {
+pub(super) fn crc_fits(bytes: &[u8], signature: u32) -> bool {
     bytes
         .split_last_chunk::<CRC_LEN>()
         .is_some_and(|(content, crc)| {
@@ -195,10 +207,9 @@ mod tests {
         for at in 0..bytes.len() {
             let mut flipped = bytes.clone();
             flipped[at] ^= 0x04;
-            // Of the file header only the magic is checked here; raft-engine checks version and alignment.
             let expected = match at {
-                at if at < MAGIC.len() => Some(0),
-                at if at < FILE_HEADER_LEN || at >= ends[2] => None,
+                at if at < FILE_HEADER_LEN => Some(0),
+                at if at >= ends[2] => None,
                 at => ends.iter().rfind(|&&end| end <= at).copied(),
             };
             assert_eq!(intact_end(&flipped, 1).err(), expected, "byte {at}");

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The subdirectory in which the encrypted parts are made.
-const WORK_DIR: &str = "encrypting";
+pub(crate) const WORK_DIR: &str = "encrypting";
 /// Bytes of log entries that are read at once.
 const READ_BYTES: usize = 1 << 20;
 /// Bytes of blocks that may wait in memory before they are written.

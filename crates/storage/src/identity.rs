@@ -25,7 +25,7 @@ pub const FORMAT_VERSION: u32 = 1;
 const ENCRYPTED: u32 = 1 << 16;
 
 const NODE_FILE: &str = "node.json";
-const LOCK_FILE: &str = "LOCK";
+pub(crate) const LOCK_FILE: &str = "LOCK";
 const LOG_DIR: &str = "log";
 const BLOCKS_DIR: &str = "blocks";
 const CHECKPOINTS_DIR: &str = "checkpoints";

@@ -11,6 +11,7 @@
 //! - [`blocks`]: immutable runs of records in segment files, written in the background;
 //! - [`checkpoint`]: two generations of metadata rows for each partition;
 //! - [`seal`] and [`master`]: what is stored may be encrypted, under a key that a master key opens;
+//! - [`offline`]: read-only access to the directory of a stopped node;
 //! - [`space`]: how much disk space is left;
 //! - [`Work`]: who writes, a thread or the caller;
 //! - [`disk`]: the few file operations that log and blocks need, so that faults can be put below them;
@@ -31,6 +32,7 @@ pub mod fault;
 pub mod identity;
 pub mod log;
 pub mod master;
+pub mod offline;
 pub mod private;
 pub mod seal;
 pub mod space;

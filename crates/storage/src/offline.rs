@@ -1,0 +1,151 @@
+//! Reads the data directory of a stopped node without modifying it, for `levada recover`.
+//!
+//! raft-engine and sled write when they open a directory, so the log and the checkpoints are opened from temporary
+//! copies. The blocks, which are most of the data, are read in place.
+
+use std::fs::{File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::identity::LOCK_FILE;
+use crate::{
+    BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointStore, DataDir,
+    DataDirError, LogOptions, LogStore, MasterKeys, NodeFile, Seal, Work, encrypt, private,
+};
+
+/// A stopped node's directory. No node can start on it while this value exists.
+pub struct OfflineDir {
+    /// The directory.
+    pub path: PathBuf,
+    /// The content of `node.json`.
+    pub node: NodeFile,
+    seal: Option<Arc<Seal>>,
+    _lock: Option<File>,
+}
+
+/// The stores of an [`OfflineDir`].
+pub struct OfflineStores {
+    /// A copy of the log.
+    pub log: LogStore,
+    /// A copy of the checkpoints.
+    pub checkpoints: CheckpointStore,
+    /// Has no writer thread, and is never asked to write.
+    blocks: BlockStore,
+}
+
+impl OfflineDir {
+    /// Locks the directory and unwraps its key. Fails if a node is running on it.
+    pub fn open(path: &Path, keys: Option<&MasterKeys>) -> io::Result<Self> {
+        let lock = match File::open(path.join(LOCK_FILE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            opened => Some(opened?),
+        };
+        match lock.as_ref().map(File::try_lock_shared) {
+            Some(Err(TryLockError::WouldBlock)) => {
+                return Err(io::Error::other(
+                    "the directory is in use by a running node; stop the node first",
+                ));
+            }
+            Some(Err(TryLockError::Error(error))) => return Err(error),
+            Some(Ok(())) | None => {}
+        }
+        let node = match DataDir::peek(path) {
+            Ok(Some(node)) => node,
+            Ok(None) | Err(DataDirError::Foreign { .. }) => {
+                return Err(io::Error::other(
+                    "node.json does not exist; specify the node's data directory",
+                ));
+            }
+            Err(error) => return Err(io::Error::other(error)),
+        };
+        let seal = MasterKeys::seal(keys, node.encryption.as_ref()).map_err(io::Error::other)?;
+        Ok(Self {
+            path: path.to_owned(),
+            node,
+            seal,
+            _lock: lock,
+        })
+    }
+
+    /// The paths of the log, the blocks and the checkpoints.
+    fn parts(&self) -> [PathBuf; 3] {
+        DataDir::parts(&self.path).map(|part| {
+            // The node may have stopped while it replaced its stores with encrypted copies.
+            let copy = self
+                .path
+                .join(encrypt::WORK_DIR)
+                .join(part.file_name().unwrap_or_default());
+            if self.seal.is_some() && copy.exists() {
+                copy
+            } else {
+                part
+            }
+        })
+    }
+
+    /// Copies the log and the checkpoints into `scratch`, and opens the stores.
+    pub fn open_stores(&self, scratch: &Path) -> io::Result<OfflineStores> {
+        let [log, blocks, checkpoints] = self.parts();
+        let [log_copy, _, checkpoints_copy] = DataDir::parts(scratch);
+        for (from, to) in [(&log, &log_copy), (&checkpoints, &checkpoints_copy)] {
+            copy_dir(from, to).map_err(|error| {
+                io::Error::other(format!(
+                    "failed to copy {} to {}: {error}",
+                    from.display(),
+                    to.display()
+                ))
+            })?;
+        }
+        let log_options = LogOptions {
+            prefill_bytes: 0,
+            ..LogOptions::sealed_with(self.seal.clone())
+        };
+        let block_options = BlockOptions {
+            cache_bytes: 0,
+            work: Work::OnCall,
+            ..BlockOptions::sealed_with(self.seal.clone())
+        };
+        let log = LogStore::open(&log_copy, log_options).map_err(|error| match error {
+            crate::LogOpenError::Damaged { reason, .. } => io::Error::other(format!(
+                "the Raft log is corrupt ({reason}); use another survivor, or restore a backup"
+            )),
+            other => io::Error::other(other),
+        })?;
+        let checkpoints = CheckpointStore::open(&checkpoints_copy).map_err(io::Error::other)?;
+        Ok(OfflineStores {
+            log,
+            checkpoints: checkpoints.sealed_with(self.seal.clone()),
+            blocks: BlockStore::open(&blocks, block_options)?,
+        })
+    }
+}
+
+impl OfflineStores {
+    /// Reads and verifies a block.
+    pub fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
+        self.blocks.read_block(id)
+    }
+}
+
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+    private::create_dir_all(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        // raft-engine's reserved files hold no entries.
+        if from.ends_with("lost+found") || from.extension().is_some_and(|end| end == "reserved") {
+            continue;
+        }
+        if entry.file_type()?.is_dir() {
+            copy_dir(&from, &to)?;
+        } else {
+            // `std::fs::copy` would retain a read-only mode.
+            io::copy(
+                &mut File::open(&from)?,
+                &mut private::new_file(&to).create_new(true).open(&to)?,
+            )?;
+        }
+    }
+    Ok(())
+}

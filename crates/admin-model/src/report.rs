@@ -36,6 +36,8 @@ pub struct Health {
     #[serde(default)]
     pub clock_skewed: bool,
     #[serde(default)]
+    pub disk_stalled: bool,
+    #[serde(default)]
     pub clock_ahead_ms: i64,
     #[serde(default)]
     pub clock_error_ms: u64,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use levada_replica::ClockSample;
-use levada_router::{Router, method, proto};
+use levada_router::{DiskHealth, Router, method, proto};
 use levada_rpc::Class;
 use levada_types::{NodeId, Timestamp};
 use prost::Message as _;
@@ -84,6 +84,12 @@ async fn sample(router: &Router, node: NodeId) -> Option<(proto::ReportReply, Cl
     let sent = Instant::now();
     let reply = peer.call(Class::Raft, method::REPORT, 0, body.into(), TIMEOUT);
     let reply = proto::ReportReply::decode(reply.await.ok()?).ok()?;
+    let disk = match (reply.disk_stalled, reply.disk_slow) {
+        (true, _) => DiskHealth::Stalled,
+        (false, true) => DiskHealth::Slow,
+        (false, false) => DiskHealth::Healthy,
+    };
+    router.members().set_disk(node, disk);
     let sample = ClockSample {
         wall: Timestamp::from_millis(reply.now_ms),
         cluster_time: reply.cluster_time_ms.map(Timestamp::from_millis),

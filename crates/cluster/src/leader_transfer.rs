@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_replica::Group;
 use levada_router::method::{self, malformed};
-use levada_router::{Question, Route, Router, proto};
+use levada_router::{DiskHealth, Question, Route, Router, proto};
 use levada_rpc::{Class, PeerState, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -29,6 +29,18 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
     }
     if router.members().state(node) != Some(PeerState::Up) {
         return Err(format!("{node} is not reachable from {}", router.node()));
+    }
+    // An election needs prompt syncs on a majority. Without them, a transfer would leave the partition without a leader.
+    if !router.members().stalled().is_disjoint(&status.voters) {
+        let is_responsive = |voter: NodeId| {
+            router.is_healthy(Some(voter)) && router.members().disk(voter) == DiskHealth::Healthy
+        };
+        let responsive = status.voters.iter().filter(|voter| is_responsive(**voter));
+        if !is_responsive(node) || 2 * responsive.count() <= status.voters.len() {
+            return Err(format!(
+                "{node} cannot be elected while disks are stalled; run `levada doctor`"
+            ));
+        }
     }
     let matched = status.matched.get(&node).copied().unwrap_or(0);
     let lag = status.last_log_index.saturating_sub(matched);

@@ -92,6 +92,9 @@ impl Operator {
                 "the clock of {to} disagrees with the majority; correct it first, or choose another node"
             ));
         }
+        if router.members().stalled().contains(&to) {
+            return refused(format!("the disk of {to} has stalled; choose another node"));
+        }
         if router.passive().contains(&to) {
             return refused(format!(
                 "{to} cannot become a leader because it is drained or being removed; run `levada cluster undrain {to}` first, or choose another node"

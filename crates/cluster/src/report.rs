@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_engine::proto::PartitionRow;
 use levada_placement::{Reported, Votes};
-use levada_router::{Router, method, proto};
+use levada_router::{DiskHealth, Router, method, proto};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -50,6 +50,8 @@ pub struct NodeReport {
     pub clock_error_ms: u64,
     /// Whether its clock disagrees with the majority.
     pub clock_skewed: bool,
+    /// Whether the disk has stopped completing syncs.
+    pub disk_stalled: bool,
     /// The records that it discarded, most recent first.
     pub dropped: Vec<proto::DroppedRecords>,
     /// Whether its service workers are paused.
@@ -203,6 +205,8 @@ fn clocks_of_this_node(router: &Router) -> proto::ReportReply {
         now_ms: clock.wall().as_millis(),
         cluster_time_ms: clock.verified().map(|now| now.as_millis()),
         clock_skewed: clock.is_skewed(),
+        disk_slow: router.members().disk(router.node()) == DiskHealth::Slow,
+        disk_stalled: router.is_disk_stalled(),
         ..proto::ReportReply::default()
     }
 }
@@ -311,6 +315,7 @@ fn add_reply(
         dropped: reply.dropped,
         workers_paused: reply.workers_paused,
         clock_skewed: reply.clock_skewed,
+        disk_stalled: reply.disk_stalled,
         disk_free_bytes: reply.disk_free_bytes,
         disk_total_bytes: reply.disk_total_bytes,
     }

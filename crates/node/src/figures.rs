@@ -21,6 +21,8 @@ pub struct NodeStats {
     pub clock_offset_ms: i64,
     /// Whether the wall clock disagrees with the majority.
     pub clock_skewed: bool,
+    /// Whether the disk has stopped completing syncs.
+    pub disk_stalled: bool,
     /// Bytes of the Raft log's files.
     pub log_disk_bytes: u64,
     /// Bytes of the segment files.
@@ -69,6 +71,7 @@ impl Node {
             expired_in_stream_queues,
             clock_offset_ms: self.replicas().clock().offset_ms(),
             clock_skewed: self.replicas().clock().is_skewed(),
+            disk_stalled: self.router.is_disk_stalled(),
             log_disk_bytes: log.disk_bytes.load(Ordering::Relaxed),
             segment_disk_bytes: blocks.disk_bytes.load(Ordering::Relaxed),
             fsyncs: log.syncs.load(Ordering::Relaxed) + blocks.syncs.load(Ordering::Relaxed),

@@ -98,6 +98,9 @@ impl Node {
         if self.router.is_leaving() {
             return Err("this node is shutting down".into());
         }
+        if self.router.is_disk_stalled() {
+            return Err("this node's disk has stalled; check the device and the kernel log".into());
+        }
         if !leaderless.is_empty() {
             return Err(format!(
                 "{} of {} partitions have no reachable leader: {}",

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::Broker;
-use levada_cluster::{Bootstrap, Cluster, Membership, StartError, farewell};
+use levada_cluster::{Bootstrap, Cluster, Membership, StartError, farewell, watch_disk};
 use levada_placement::COPIES;
 use levada_replica::{Group, ReplicaOptions, Replicas};
 use levada_router::{Members, Records, Router, RouterParts, method};
@@ -181,6 +181,7 @@ async fn start_once(environment: &Environment, options: &NodeOptions) -> Result<
         stop: early.stop,
         server: early.server,
     };
+    router.spawn(watch_disk(router.clone(), node.storage.log.clone()));
     background::start(
         environment,
         options,

@@ -22,7 +22,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Raft, ReadPolicy, ServerState};
 use thiserror::Error;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::backup::Frozen;
 use crate::cluster_clock::ClusterClock;
@@ -103,13 +103,6 @@ pub struct Lead {
     pub term: u64,
 }
 
-fn lead_of(metrics: &RaftServerMetrics<TypeConfig>) -> Lead {
-    Lead {
-        leader: leader_of(metrics.id, metrics.current_leader, metrics.state),
-        term: metrics.vote.leader_id.term,
-    }
-}
-
 /// The leader that a replica knows. openraft takes it from the vote, which may name the replica itself although it does
 /// not lead any more: after a restart, or if its copy was removed and added again.
 pub(crate) fn leader_of(id: u64, by_vote: Option<u64>, state: ServerState) -> Option<NodeId> {
@@ -135,6 +128,9 @@ pub struct Group {
     commit_us_sum: AtomicU64,
     /// A leader's heartbeat was accepted since the last beat of this node.
     heard_leader: AtomicBool,
+    /// A term whose leader is known to have been replaced; 0 for none.
+    replaced_term: AtomicU64,
+    replaced: Notify,
     stopping: AtomicBool,
 }
 
@@ -161,6 +157,8 @@ impl Group {
             commits: AtomicU64::new(0),
             commit_us_sum: AtomicU64::new(0),
             heard_leader: AtomicBool::new(false),
+            replaced_term: AtomicU64::new(0),
+            replaced: Notify::new(),
             stopping: AtomicBool::new(false),
         }
     }
@@ -230,6 +228,28 @@ impl Group {
     /// Whether this node leads the partition, as far as it knows.
     pub fn is_leader(&self) -> bool {
         self.raft.is_leader()
+            && (self.replaced_term.load(Ordering::Acquire) == 0
+                || !self.is_replaced(self.lead().term))
+    }
+
+    /// Stops reporting this node as the leader of `term`. For a replica that cannot store the vote of a later term.
+    pub fn mark_replaced(&self, term: u64) {
+        self.replaced_term.store(term, Ordering::Release);
+        self.replaced.notify_waiters();
+    }
+
+    fn is_replaced(&self, term: u64) -> bool {
+        term != 0 && term == self.replaced_term.load(Ordering::Acquire)
+    }
+
+    fn lead_of(&self, metrics: &RaftServerMetrics<TypeConfig>) -> Lead {
+        let term = metrics.vote.leader_id.term;
+        let leader = leader_of(metrics.id, metrics.current_leader, metrics.state);
+        // Another node may win an election in the same term.
+        Lead {
+            leader: leader.filter(|leader| leader.0 != metrics.id || !self.is_replaced(term)),
+            term,
+        }
     }
 
     /// Whether this node leads the partition and has applied all that earlier leaders committed: only
@@ -255,7 +275,7 @@ impl Group {
     /// Who leads, and in which term, as far as this replica knows.
     pub fn lead(&self) -> Lead {
         // The same watch as `lead_changed` uses, so that a caller that was woken by a change sees it here.
-        lead_of(&self.raft.server_metrics().borrow_watched())
+        self.lead_of(&self.raft.server_metrics().borrow_watched())
     }
 
     /// Waits until the leader that this replica knows differs from `than`, and returns it.
@@ -273,11 +293,16 @@ impl Group {
     async fn lead_until(&self, is_other: impl Fn(Lead) -> bool) -> Lead {
         let mut metrics = self.raft.server_metrics();
         loop {
-            let now = lead_of(&metrics.borrow_watched());
+            let replaced = self.replaced.notified();
+            let now = self.lead_of(&metrics.borrow_watched());
             if is_other(now) {
                 return now;
             }
-            if metrics.changed().await.is_err() {
+            let changed = tokio::select! {
+                changed = metrics.changed() => changed,
+                () = replaced => Ok(()),
+            };
+            if changed.is_err() {
                 // The replica has stopped, and nothing changes any more. `end_with_replica` handles that.
                 std::future::pending::<()>().await;
             }

@@ -226,6 +226,10 @@ pub struct ReportReply {
     pub dropped: ::prost::alloc::vec::Vec<DroppedRecords>,
     #[prost(bool, tag = "11")]
     pub workers_paused: bool,
+    #[prost(bool, tag = "12")]
+    pub disk_slow: bool,
+    #[prost(bool, tag = "13")]
+    pub disk_stalled: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DroppedRecords {

@@ -89,9 +89,11 @@ impl Router {
         preferred_leader(&members, &self.passive(), wish, partition)
     }
 
-    /// Members that should lead nothing: an operator drains or removes them, or their clocks are skewed.
+    /// Members that should lead nothing: an operator drains or removes them, their clocks are skewed, or their
+    /// disks have stalled.
     pub fn passive(&self) -> BTreeSet<NodeId> {
         let mut passive = self.members().skewed();
+        passive.extend(self.members().stalled());
         self.catalog().read(|catalog| {
             let drained = catalog.members().filter(|m| m.draining || m.leaving);
             passive.extend(drained.map(|m| NodeId(m.node)));

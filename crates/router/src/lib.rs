@@ -49,7 +49,7 @@ pub use error::RouteError;
 pub use health::watch_health;
 pub use leader_gossip::follow_leaders;
 pub use loads::{Loads, measure_loads};
-pub use members::Members;
+pub use members::{DiskHealth, Members};
 pub use partition::{Pending, Route};
 pub use partition_events::drive;
 pub use records::{BlockRead, Records};

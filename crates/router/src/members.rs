@@ -7,12 +7,25 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use levada_rpc::{Peer, PeerState, Peers};
 use levada_types::NodeId;
 
+/// Whether a member's disk completes syncs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DiskHealth {
+    /// It does, or the member has not reported otherwise.
+    #[default]
+    Healthy,
+    /// A recent sync took longer than an election may take.
+    Slow,
+    /// A recent sync has not completed for several seconds.
+    Stalled,
+}
+
 /// The members, by node.
 pub struct Members {
     node: NodeId,
     peers: Peers,
     cluster: AtomicU64,
     rows: RwLock<BTreeMap<NodeId, String>>,
+    disks: RwLock<BTreeMap<NodeId, DiskHealth>>,
     skewed: RwLock<BTreeSet<NodeId>>,
 }
 
@@ -24,6 +37,7 @@ impl Members {
             peers,
             cluster: AtomicU64::new(0),
             rows: RwLock::default(),
+            disks: RwLock::default(),
             skewed: RwLock::default(),
         }
     }
@@ -40,6 +54,10 @@ impl Members {
 
     /// Sets the cluster's number and replaces all members.
     pub fn set(&self, cluster: u64, rows: BTreeMap<NodeId, String>) {
+        self.disks
+            .write()
+            .unwrap_or_else(|e| e.into_inner())
+            .retain(|node, _| rows.contains_key(node));
         *self.rows.write().unwrap_or_else(|e| e.into_inner()) = rows;
         self.cluster.store(cluster, Ordering::Release);
     }
@@ -60,6 +78,27 @@ impl Members {
     /// Replaces [`Self::skewed`].
     pub fn set_skewed(&self, nodes: BTreeSet<NodeId>) {
         *self.skewed.write().unwrap_or_else(|e| e.into_inner()) = nodes;
+    }
+
+    /// The last reported health of a member's disk.
+    pub fn disk(&self, node: NodeId) -> DiskHealth {
+        let disks = self.disks.read().unwrap_or_else(|e| e.into_inner());
+        disks.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Sets [`Self::disk`].
+    pub fn set_disk(&self, node: NodeId, health: DiskHealth) {
+        let mut disks = self.disks.write().unwrap_or_else(|e| e.into_inner());
+        disks.insert(node, health);
+    }
+
+    /// The members whose disks have stalled.
+    pub fn stalled(&self) -> BTreeSet<NodeId> {
+        let disks = self.disks.read().unwrap_or_else(|e| e.into_inner());
+        let stalled = disks
+            .iter()
+            .filter(|(_, health)| **health == DiskHealth::Stalled);
+        stalled.map(|(node, _)| *node).collect()
     }
 
     /// How many there are.

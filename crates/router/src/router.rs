@@ -263,7 +263,13 @@ impl Router {
         self.shared.led.subscribe()
     }
 
-    /// Whether some partition has no copy here, or should not have one.
+    /// Whether this node's disk has stalled.
+    pub fn is_disk_stalled(&self) -> bool {
+        self.members().disk(self.node()) == crate::DiskHealth::Stalled
+    }
+
+    /// Whether this node must learn leaders from its peers: some partition has no replica here or should have none, or
+    /// the replicas cannot store votes.
     pub fn is_partial(&self) -> watch::Receiver<bool> {
         self.shared.partial.subscribe()
     }
@@ -271,7 +277,7 @@ impl Router {
     /// Updates what [`Self::is_partial`] tells.
     pub fn look_for_gaps(&self) {
         self.shared.partial.send_if_modified(|partial| {
-            let was = std::mem::replace(partial, !self.has_all());
+            let was = std::mem::replace(partial, !self.has_all() || self.is_disk_stalled());
             was != *partial
         });
     }

@@ -247,6 +247,7 @@ fn health(report: &NodeReport) -> report::Health {
         dropped: dropped.collect(),
         workers_paused: report.workers_paused,
         clock_skewed: report.clock_skewed,
+        disk_stalled: report.disk_stalled,
         clock_ahead_ms: report.clock_ahead_ms,
         clock_error_ms: report.clock_error_ms,
         disk_free_bytes: report.disk_free_bytes,

@@ -373,6 +373,9 @@ fn write_clock(page: &mut Page, stats: &NodeStats) {
     let help = "1 if this node's wall clock disagrees with the majority of members, otherwise 0";
     let skewed = u8::from(stats.clock_skewed);
     page.single("levada_clock_skewed", "gauge", help, skewed);
+    let help = "1 if this node's disk has stopped completing syncs, otherwise 0";
+    let stalled = u8::from(stats.disk_stalled);
+    page.single("levada_disk_stalled", "gauge", help, stalled);
 }
 
 fn write_disk(page: &mut Page, stats: &NodeStats) {

@@ -126,6 +126,11 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
     } else if skew > CLOCK_SKEW_MAX_MS {
         findings.push(Finding::warning(said));
     }
+    if health.disk_stalled {
+        findings.push(Finding::problem(format!(
+            "the disk of {node} has stalled, so the node cannot store writes; check the device and the kernel log. The node resumes when the disk responds"
+        )));
+    }
     if health.workers_paused {
         findings.push(Finding::warning(format!(
             "service workers are paused on {node}, while retention periods keep running; restart it without --pause-workers"

@@ -85,6 +85,8 @@ impl StateKey {
     pub const PURGED: Self = Self(3);
     /// The membership or anything else that belongs to the group.
     pub const MEMBERSHIP: Self = Self(4);
+    /// Written only to test whether the disk responds.
+    pub const PROBE: Self = Self(5);
 
     /// A key of the caller's choice, below `0xF0`.
     pub const fn new(key: u8) -> Option<Self> {

@@ -401,14 +401,17 @@ impl Machine {
         self.disk.heed_syncs();
     }
 
-    /// Flips one bit of what a process that has ended left on the disk. Not in the last file of either kind that the
-    /// log has: a flipped bit near its end can't be told from a torn one.
+    /// Flips one bit of what a process that has ended left on the disk. Not in the log's last append file:
+    /// a flipped bit near its end can't be told from a torn one.
     pub(crate) fn flip_bit(&self, random: &mut Random) -> io::Result<()> {
         let mut files = regular_files(&self.dir.join("blocks"), "")?;
-        for kind in ["raftlog", "rewrite"] {
-            let mut log = regular_files(&self.dir.join("log"), kind)?;
-            log.pop();
-            files.append(&mut log);
+        let mut log = regular_files(&self.dir.join("log"), "raftlog")?;
+        log.pop();
+        files.append(&mut log);
+        for (path, _) in regular_files(&self.dir.join("log"), "rewrite")? {
+            // Most of the file is preallocated.
+            let written = std::fs::read(&path)?.iter().rposition(|byte| *byte != 0);
+            files.push((path, written.map_or(0, |last| last as u64 + 1)));
         }
         files.retain(|(_, bytes)| *bytes > 0);
         if files.is_empty() {

@@ -16,6 +16,8 @@ use crate::world::World;
 
 /// Between two faults, in milliseconds.
 const PAUSE_MS: RangeInclusive<u64> = 300..=4_000;
+/// The duration of a hung sync: long enough for the node to transfer its leaderships.
+const STALL_MS: u64 = 9_000;
 /// A fault lasts so long.
 const LASTS_MS: RangeInclusive<u64> = 50..=6_000;
 /// Before a process that ended by itself is started again.
@@ -261,8 +263,12 @@ impl Nemesis {
                 self.remedies.push((until, Remedy::Heal));
             }
             Kind::SlowDisk => {
-                let max_ms = self.random.within(20..=300);
-                world.machines[machine].set_pace(DiskPace { min_ms: 10, max_ms });
+                let (min_ms, max_ms) = if self.random.per_mille(250) {
+                    (STALL_MS, STALL_MS)
+                } else {
+                    (10, self.random.within(20..=300))
+                };
+                world.machines[machine].set_pace(DiskPace { min_ms, max_ms });
                 self.remedies.push((until, Remedy::Pace(machine)));
             }
             Kind::NoSpace => {

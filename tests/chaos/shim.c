@@ -65,6 +65,8 @@ time_t time(time_t *at) {
 }
 
 static void delay(void) {
+    /* A negative delay blocks until it is changed. */
+    while (control->sync_delay_ns < 0) usleep(20000);
     int64_t ns = control->sync_delay_ns;
     if (ns <= 0) return;
     struct timespec left = {ns / NS, ns % NS};

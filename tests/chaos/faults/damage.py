@@ -18,9 +18,12 @@ class Damage(Fault):
     def describe(self):
         return f"{len(self.places)} bits under {self.folder}/ of n{self.number}"
 
+    def files(self):
+        return sorted(p for p in (self.node.data_dir / self.folder).rglob("*") if p.is_file() and p.stat().st_size)
+
     def inject(self):
         self.node.kill()
-        files = sorted(p for p in (self.node.data_dir / self.folder).rglob("*") if p.is_file() and p.stat().st_size)
+        files = self.files()
         if not files:
             self.notes.append("there was no file")
             return
@@ -49,6 +52,15 @@ class DamagedLog(Damage):
     name, weight, folder = "flip-log", 1, "log"
 
 
+class DamagedRewrite(Damage):
+    """In the newest file to which the log has moved old entries and votes."""
+
+    name, weight, folder = "flip-rewrite", 1, "log"
+
+    def files(self):
+        return [path for path in super().files() if path.suffix == ".rewrite"][-1:]
+
+
 class DamagedBlocks(Damage):
     """In the segments that hold payloads."""
 
@@ -61,4 +73,4 @@ class DamagedCheckpoints(Damage):
     name, weight, folder = "flip-checkpoint", 1, "checkpoints"
 
 
-KINDS = (DamagedLog, DamagedBlocks, DamagedCheckpoints)
+KINDS = (DamagedLog, DamagedRewrite, DamagedBlocks, DamagedCheckpoints)

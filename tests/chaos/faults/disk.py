@@ -97,4 +97,16 @@ class Slow(Fault):
         self.world.shims[self.number].set()
 
 
-KINDS = (NearlyFull, AllNearlyFull, Full, Slow)
+class Hung(Slow):
+    """No sync of one node completes, for long enough that it transfers its leaderships."""
+
+    name, weight = "disk-hung", 1
+
+    def draw(self, source):
+        self.delay_s, self.hold_s = -1, source.uniform(8, 14)
+
+    def describe(self):
+        return f"syncs of n{self.number} hang for {self.hold_s:.1f} s"
+
+
+KINDS = (NearlyFull, AllNearlyFull, Full, Slow, Hung)

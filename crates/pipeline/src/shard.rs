@@ -19,6 +19,10 @@ use crate::limits::BatchLimit;
 )]
 pub static STALE_READ_CANARY: AtomicBool = AtomicBool::new(false);
 
+/// A longer gap is not a number of records: a shard that was lost in a recovery resumes at a far higher position.
+/// Such a gap counts as one record.
+const EXPIRED_MAX: u64 = 1 << 48;
+
 /// A cursor in a shard.
 pub struct ShardReader<'a> {
     broker: &'a Broker,
@@ -41,6 +45,20 @@ impl<'a> ShardReader<'a> {
     /// How many positions were skipped because retention had removed their records.
     pub const fn expired(&self) -> u64 {
         self.expired
+    }
+
+    /// The end of an open shard, if this cursor is beyond it. A restore or recovery can leave a shard older than a stored
+    /// checkpoint, which must then be rewound so that new records are not skipped.
+    ///
+    /// # Errors
+    /// The shard is unavailable.
+    #[boxed]
+    pub async fn overrun_end(&self) -> Result<Option<u64>, RouteError> {
+        if self.shard.end != 0 || self.next == 1 {
+            return Ok(None);
+        }
+        let end = self.broker.shard_ends(self.shard, None).await?.next;
+        Ok((end < self.next).then_some(end))
     }
 
     /// Reads the next records before `end`, or `None` once there are no more. Another node may have chosen `end`, so
@@ -116,9 +134,10 @@ impl<'a> ShardReader<'a> {
     }
 
     fn advance(&mut self, read: &ShardRead) {
-        self.expired += read
+        let gap = read
             .next
             .saturating_sub(self.next + read.records.len() as u64);
+        self.expired += if gap > EXPIRED_MAX { 1 } else { gap };
         self.next = self.next.max(read.next);
     }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, DropReason, RouteError};
-use levada_pipeline::{Backoff, ConfigSource, Settled};
+use levada_pipeline::{Backoff, ConfigSource, Settled, ShardReader};
 use levada_service::random;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -53,6 +53,7 @@ pub(crate) async fn run(
             version: 0,
         }),
         last_error: None,
+        is_progress_checked: false,
     };
     // This worker retries every error.
     let _ = levada_pipeline::run(&rows, &mut worker).await;
@@ -98,6 +99,8 @@ struct Worker<'a> {
     flush: Flush,
     attempts: Attempts,
     last_error: Option<String>,
+    /// Whether the progress is known to lie within the shards.
+    is_progress_checked: bool,
 }
 
 /// What a worker does next.
@@ -145,6 +148,14 @@ impl levada_pipeline::Worker<Config> for Worker<'_> {
             }
             Some(_) => return Ok(Step::Send(progress, source)),
             None => {
+                if !self.is_progress_checked
+                    && rewind_to_ends(broker, &source, &mut progress)
+                        .await
+                        .map_err(to_message)?
+                {
+                    return Ok(Step::Store(progress, version));
+                }
+                self.is_progress_checked = true;
                 let destination = Destination::new(&row.destination)?;
                 let batch = gather(
                     self.context,
@@ -360,6 +371,26 @@ impl Worker<'_> {
             expired,
         )
     }
+}
+
+/// See [`ShardReader::overrun_end`]. Returns whether the progress changed.
+async fn rewind_to_ends(
+    broker: &Broker,
+    source: &Source,
+    progress: &mut Progress,
+) -> Result<bool, RouteError> {
+    let mut has_changed = false;
+    for shard in source.stream.shards() {
+        let reader = ShardReader::new(broker, shard, source.next(progress, shard.number));
+        if let Some(end) = reader.overrun_end().await? {
+            progress.next.insert(shard.number, end);
+            progress
+                .offsets
+                .retain(|offset| offset.shard != shard.number);
+            has_changed = true;
+        }
+    }
+    Ok(has_changed)
 }
 
 /// Gives the records of `batch` that are not done new keys, and the current settings of the destination.

@@ -83,8 +83,30 @@ pub(crate) async fn run(
         shard_count,
         checkpoint: Mutex::new(checkpoint),
     };
+    if let Err(exit) = rewind_to_end(&shard).await {
+        return exit;
+    }
     let result = levada_pipeline::run(&shard.watch, &mut &shard).await;
     result.err().unwrap_or(Exit::Stopped)
+}
+
+/// See [`ShardReader::overrun_end`].
+async fn rewind_to_end(shard: &Shard) -> Result<(), Exit> {
+    let mut checkpoint = shard.checkpoint.lock().await;
+    let progress = &mut checkpoint.progress;
+    let furthest = progress
+        .lanes
+        .values()
+        .copied()
+        .fold(progress.next, u64::max);
+    let reader = ShardReader::new(&shard.cx.broker, &shard.row, furthest);
+    let Some(end) = reader.overrun_end().await? else {
+        return Ok(());
+    };
+    progress.next = progress.next.min(end);
+    progress.lanes.clear();
+    progress.failed.clear();
+    shard.store(&mut checkpoint).await
 }
 
 /// The lane of a partition key.

@@ -65,7 +65,7 @@ def test_the_readmes_line_for_an_sdk_is_one_that_runs(sdk, service):
 PAGES_ON_TOPICS = {
     "sns.md": (["orders", "steps.fifo"], ["billing", "worker.fifo"]),
     "sns/replay.md": (["ledger.fifo"], ["auditor.fifo"]),
-    "sns/queues.md": (["parcels"], ["parcel-log", "parcel-heavy", "parcel-lost"]),
+    "sns/queues.md": (["parcels"], ["parcel-log", "parcel-heavy", "parcel-dlq"]),
 }
 
 
@@ -115,7 +115,7 @@ def test_the_page_on_text_messages():
             run("sms.md", cluster.nodes[0].endpoint)
             first, second = gateway.next(), gateway.next()
             assert first.document == {"to": "+15005550006", "text": "Your code is 1234", "from": "Shop"}
-            assert second.document["text"] == "Alerts> It rains"
+            assert second.document["text"] == "Alerts> Storm warning"
 
 
 def test_the_page_on_functions():
@@ -140,7 +140,18 @@ def test_the_page_on_apps(tmp_path):
             run("apps.md", cluster.nodes[0].endpoint, SERVICE_ACCOUNT=str(account))
             assert google.next().path == "/token"
             assert google.next().document["message"]["notification"] == {"title": "Hi"}
-            assert google.next().document["message"]["data"] == {"default": "It is out"}
+            assert google.next().document["message"]["data"] == {"default": "New release"}
+
+
+@pytest.mark.parametrize(("page", "language"), [("sqs.md", "sh"), ("kinesis.md", "python"), ("dynamodb.md", "python")])
+def test_the_first_example_of_a_service_page_runs(page, language, tmp_path):
+    example = blocks(ROOT / "docs/services" / page, language)[0]
+    interpreter = {"sh": ["bash", "-euc"], "python": [sys.executable, "-c"]}[language]
+    environment = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "HOME": str(tmp_path)}
+    with Cluster(1) as cluster:
+        example = example.replace("http://127.0.0.1:4566", cluster.nodes[0].endpoint)
+        done = subprocess.run([*interpreter, example], capture_output=True, text=True, timeout=120, env=environment)
+    assert done.returncode == 0, done.stderr
 
 
 def test_the_lines_of_the_library_for_rust_are_those_of_its_example():

@@ -396,7 +396,7 @@ def test_a_function_that_runs_here_changes_records(firehose, store, cluster, tmp
 
 def test_the_page(store, cluster, tmp_path):
     """The commands of docs/services/firehose.md, as they are written but for the bucket and the time."""
-    (block,) = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/services/firehose.md").read_text(), re.MULTILINE | re.DOTALL)
+    block = "".join(re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/services/firehose.md").read_text(), re.MULTILINE | re.DOTALL))
     block = block.replace("http://127.0.0.1:4566", cluster.nodes[0].endpoint).replace("my-bucket", BUCKET).replace(": 10}", ": 1}")
     path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_DEFAULT_REGION": "us-east-1"}

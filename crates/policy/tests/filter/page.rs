@@ -59,7 +59,7 @@ fn what_is_delivered() {
 #[test]
 fn what_is_refused() {
     let page = page();
-    let rows = rows(&page, &["policy", "what is said"]);
+    let rows = rows(&page, &["policy", "error message"]);
     assert!(rows.len() > 5, "{} rows were found", rows.len());
     for row in rows {
         let [policy, said] = &row[..] else {

@@ -33,7 +33,7 @@ TELLING = {
     "checkpoint, other": re.compile(r"(?<!wrote a )checkpoint", re.I),
     "corrupt": re.compile(r"corrupt|checksum|crc mismatch|damaged|unreadable", re.I),
     "refill": re.compile(r"refill", re.I),
-    "torn tail": re.compile(r"torn", re.I),
+    "torn tail": re.compile(r"torn|incomplete batch", re.I),
     "panic": re.compile(r"panicked|RUST_BACKTRACE"),
     "error": re.compile(r"\bERROR\b|\"level\":\"ERROR\""),
 }

@@ -47,7 +47,7 @@ async fn three(bench: &mut Bench) -> Result<(), String> {
     let home = bench.home("peers");
     let levada = bench.cluster("peers/levada").await?;
     let mut others = Vec::new();
-    for (name, sync) in [("NATS, synced", "always"), ("NATS, as delivered", "2m")] {
+    for (name, sync) in [("NATS, synced", "always"), ("NATS, default settings", "2m")] {
         others.push((name, nats(&home.join(sync), name, sync)));
     }
     others.push(("RabbitMQ, quorum queue", rabbitmq(&home.join("rabbitmq"))));
@@ -81,7 +81,7 @@ async fn three(bench: &mut Bench) -> Result<(), String> {
     for (peer, reports) in started.iter().zip(theirs) {
         let target = match peer.name {
             "NATS, synced" => Some(SYNCED_MIN),
-            "NATS, as delivered" => Some(DEFAULT_MIN),
+            "NATS, default settings" => Some(DEFAULT_MIN),
             _ => None,
         };
         beside(bench, &ours, median(reports), target);

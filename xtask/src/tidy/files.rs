@@ -194,7 +194,7 @@ mod tests {
         ] {
             assert!(is_source(path), "{path}");
         }
-        for path in ["README.md", "Cargo.lock", "LICENSE", "a.toml", "docs/x"] {
+        for path in ["README.md", "Cargo.lock", "LICENSE", "a.toml", "notes/x"] {
             assert!(!is_source(path), "{path}");
         }
     }

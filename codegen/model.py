@@ -12,7 +12,7 @@ from .config import ConfigError, Table, check_keys
 from .names import variant_name
 
 TOP_KEYS = (
-    "models actions rust public unsigned error_namespace unsupported rejected ignored stored omitted "
+    "models actions rust public unsigned error_namespace unsupported partial rejected ignored stored omitted "
     "shapes operations errors validation conversions"
 )
 TRAIT_KEYS = "type min max pattern regex enum extra_enum listed not_null sensitive unsigned member key value"
@@ -86,6 +86,7 @@ class Model:
         self.operations: dict[str, Operation] = {}
         for name in config.get("models", []):
             self._load(name)
+        self.aws_actions = sorted(self.operations)
         for name in PRIMITIVES:
             self.shapes.setdefault(name, Shape(name, {"type": name}))
         for name, table in config.get("operations", {}).items():

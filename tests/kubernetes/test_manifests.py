@@ -153,11 +153,11 @@ def test_strangers_do_not_reach_the_peers_port():
 
 
 def test_what_is_set_is_what_the_broker_knows():
-    known = (ROOT / "docs/operations/configuration.md").read_text()
+    known = (ROOT / "docs/reference/settings.md").read_text() + (ROOT / "docs/reference/cli.md").read_text()
     for each in ("levada", "members"):
         for variable in container(each)["env"]:
             if variable["name"].startswith("LEVADA_"):
-                assert f"`{variable['name']}`" in known, f"{variable['name']} is not in docs/operations/configuration.md"
+                assert f"`{variable['name']}`" in known, f"{variable['name']} is not in docs/reference"
     ports = {port["name"]: port["containerPort"] for port in container("levada")["ports"]}
     environment = {v["name"]: v.get("value", "") for v in container("levada")["env"]}
     assert environment["LEVADA_HTTP_LISTEN"].endswith(f":{ports['http']}")

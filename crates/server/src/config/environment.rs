@@ -293,23 +293,6 @@ mod tests {
     }
 
     #[test]
-    fn the_manual_names_every_variable_and_no_other() {
-        let manual = include_str!("../../../../docs/operations/configuration.md");
-        let table = manual.split_once("| variable | instead of |").unwrap().1;
-        let table = table.split_once("\n\n").unwrap().0;
-        let is_of_name = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';
-        let mut named: Vec<&str> = table
-            .split(|c| !is_of_name(c))
-            .filter(|word| word.starts_with("LEVADA_"))
-            .collect();
-        let mut known = known_variables();
-        known.retain(|name| !OF_COMMANDS.contains(&name.as_str()));
-        named.sort_unstable();
-        known.sort_unstable();
-        assert_eq!(named, known);
-    }
-
-    #[test]
     fn what_is_known_and_what_a_container_platform_sets_is_not_named() {
         let known = known_variables();
         assert!(known.len() > 40);

@@ -1,6 +1,6 @@
 //! The configuration of a node: a TOML file, what the environment sets instead, and the defaults.
 //!
-//! `docs/operations/configuration.md` describes every key. A mistake is told with its line and what was expected.
+//! `docs/reference/settings.md` describes every key. A mistake is told with its line and what was expected.
 
 mod delivery;
 mod encryption;
@@ -8,6 +8,8 @@ mod environment;
 mod file;
 mod listen;
 mod read;
+#[cfg(test)]
+mod reference_tests;
 mod s3;
 #[cfg(test)]
 mod tests;

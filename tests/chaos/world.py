@@ -1,4 +1,4 @@
-"""Three nodes and a spare one, each with a network, a disk and a clock of its own as far as this machine allows.
+"""The nodes of a cluster and a spare one, each with a network, a disk and a clock of its own as far as this machine allows.
 
 What it does not allow is named in `lacking`, with the reason, and the faults that need it are left out.
 """
@@ -12,7 +12,8 @@ from support.sqs import ACCESS_KEY, SECRET_KEY
 
 from chaos import disks, network, shim
 
-COUNT = 3
+# Longer than most faults, so that only some of them move replicas.
+REPAIR = {"LEVADA_PEERS_REPAIR_AFTER_SECS": "6"}
 HTTP_PORT, PEER_PORT, BUCKET_PORT = 4566, 7100, 9000
 # Names can be used again at once, so that a name's history is that of one register. Operators are not on loopback.
 CONFIG = '\n[sqs]\ndeleted_name_wait_secs = 0\n\n[admin]\ncallers = "all"\n\n[log]\nlevel = "info"\n'
@@ -31,8 +32,9 @@ DIES_WITH_US = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv
 class World(Cluster):
     """A cluster to torment. Use as a context."""
 
-    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES):
+    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3):
         os.makedirs(directory, exist_ok=True)
+        self.count = count
         self.lacking = {}
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at
@@ -42,7 +44,7 @@ class World(Cluster):
         if why := network.why_not() if namespaces else "not asked for":
             self.lacking["network"] = why
         else:
-            self.network = network.Network(range(1, COUNT + 2))
+            self.network = network.Network(range(1, self.count + 2))
         if why := disks.why_not(directory) if loop_disks else "not asked for":
             self.lacking["disks"] = why
         try:
@@ -52,7 +54,7 @@ class World(Cluster):
         try:
             if self.network:
                 self.network.__enter__()
-            super().__init__(COUNT, directory)
+            super().__init__(self.count, directory)
         except BaseException:
             self.close_surroundings()
             raise
@@ -94,6 +96,7 @@ class World(Cluster):
         if self.library:
             self.shims[number] = shim.Shim(self.library, directory / "control")
         host, http_port, peer_port = self._address(number)
+        environment = SECURED | REPAIR | self._store() | self._certificates(number)
         return Node(
             directory,
             http_port,
@@ -104,26 +107,34 @@ class World(Cluster):
             host=host,
             disk=disk,
             wrap=[*(self.network.wrap(number) if self.network else ()), *DIES_WITH_US],
-            environment=SECURED | self._store() | self._certificates(number) | (self.shims[number].environment() if self.library else {}),
+            environment=environment | (self.shims[number].environment() if self.library else {}),
         )
 
     def _certificates(self, number):
         """What a node shows the others, made once for all of them."""
         certs = self.directory / "certs"
         if not certs.exists():
-            levada("certs", "create", "--out", certs, *(f"node-{n}" for n in range(1, COUNT + 2)))
+            levada("certs", "create", "--out", certs, *(f"node-{n}" for n in range(1, self.count + 2)))
         files = {"CERTIFICATE": f"node-{number}.pem", "KEY": f"node-{number}.key", "CA": "ca.pem"}
         return {f"LEVADA_PEERS_TLS_{name}": str(certs / file) for name, file in files.items()}
 
     def spare(self):
         """The node that a growing cluster takes in, made when it is first asked for."""
         if not self.spares:
-            self.spares.append(self._node(COUNT + 1, [self._peer(n) for n in range(1, COUNT + 2)]))
+            self.spares.append(self._node(self.count + 1, [self._peer(n) for n in range(1, self.count + 2)]))
         return self.spares[0]
 
     def has(self, needs):
         """Whether faults that need these can be done."""
-        return not any(need in self.lacking for need in needs)
+        return not any(need in self.lacking or (need == "five nodes" and self.count < 5) for need in needs)
+
+    def missing(self):
+        """Also waits until the replicas are spread evenly, as they move back to a node after a repair."""
+        if what := super().missing():
+            return what
+        members = (self.nodes[0].document("/_levada/status") or {}).get("members", ())
+        counts = [member["copies"] for member in members]
+        return None if counts and max(counts) - min(counts) <= 1 else f"the nodes have {counts} replicas"
 
     def leader_of(self, partition):
         """The node that leads a partition as the nodes see it, or None."""

@@ -16,9 +16,9 @@ ENDING_S = 1
 
 
 class NearlyFull(Fault):
-    """One node has less room than its reserve."""
+    """One node has less free space than its reserve: sends to its partitions are rejected."""
 
-    name, weight, needs = "disk-low", 1, ("disks",)
+    name, weight, needs, serves = "disk-low", 1, ("disks",), False
 
     def inject(self):
         self.world.disks[self.number].fill(LITTLE_BYTES)

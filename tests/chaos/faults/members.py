@@ -15,7 +15,7 @@ KEYS = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY}
 
 
 class Grow(Fault):
-    """A fourth node is let in, votes everywhere, and is taken out again."""
+    """A node is added, receives its replicas, and is removed again."""
 
     name, weight = "grow-shrink", 1
 

@@ -287,6 +287,7 @@ impl Machine {
             open_stores: Arc::new(open),
             space: Arc::new(space),
             master_keys: self.tls.is_some().then_some(master_keys),
+            tier: None,
         }
     }
 

@@ -8,7 +8,7 @@ use levada_types::clock::Clock;
 use levada_types::{PartitionId, QueueId, boxed};
 
 use crate::counts::{Counted, CountedOf, Counts, Samples};
-use crate::{dropped, homes, queues, streams, tables, topics};
+use crate::{dropped, homes, queues, streams, tables, tiering, topics};
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
 #[derive(Clone)]
@@ -24,6 +24,7 @@ pub struct State {
     pub(crate) queues: queues::State,
     pub(crate) streams: streams::State,
     pub(crate) tables: tables::Tables,
+    pub(crate) tiering: tiering::State,
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) counts: Counts,
@@ -52,6 +53,7 @@ impl State {
         queues::add_duties(&mut duties, self);
         streams::add_duties(&mut duties, self);
         tables::add_duties(&mut duties, self);
+        tiering::add_duties(&mut duties, self);
         homes::add_duties(&mut duties, &self.homes);
         duties.watchers.push(self.clone());
         duties

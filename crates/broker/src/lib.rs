@@ -19,6 +19,7 @@ mod resource_policies;
 mod shared_store;
 mod streams;
 mod tables;
+mod tiering;
 mod topics;
 mod values;
 
@@ -27,7 +28,7 @@ pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
 pub use documents::{Document, DocumentError};
 pub use dropped::{PENDING_EVENTS_SUFFIX, UNDELIVERED_EVENTS_SUFFIX};
 pub use homes::{HomeAnswer, HomeKind};
-pub use levada_router::{Change, DropReason, Dropped, RouteError};
+pub use levada_router::{Change, DropReason, Dropped, RouteError, tier};
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
     DeadLetters, DeliveryFailure, PEEKED_MAX, PartHolds, Peek, PeekedMessage, Queue, QueueCounts,
@@ -40,6 +41,7 @@ pub use streams::{
 };
 pub use tables::Table;
 pub use tables::own::{Before, Put as ShelfPut};
+pub use tiering::{TieringStatus, run_tiering};
 pub use topics::{
     Audience, Destination, Outgoing, PublishError, ReplayWatch, Subscribed, Subscription, Topic,
     keep_topics,

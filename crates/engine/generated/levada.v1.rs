@@ -1148,6 +1148,57 @@ impl ReplayStatus {
         }
     }
 }
+/// An immutable object with the records `first..=last` of one shard.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TieredObject {
+    /// The cluster that owns the object. Other clusters may read it, but never delete it.
+    #[prost(uint64, tag = "1")]
+    pub cluster: u64,
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    #[prost(uint64, tag = "3")]
+    pub log: u64,
+    /// Random, so that the name of a deleted object is never used again.
+    #[prost(uint64, tag = "4")]
+    pub id: u64,
+    #[prost(uint64, tag = "5")]
+    pub first: u64,
+    #[prost(uint64, tag = "6")]
+    pub last: u64,
+    #[prost(uint32, tag = "7")]
+    pub bytes: u32,
+    /// CRC32C of the object's header, which has the checksums of its chunks.
+    #[prost(uint32, tag = "8")]
+    pub checksum: u32,
+    #[prost(bool, tag = "9")]
+    pub encrypted: bool,
+}
+/// Records an object before it is written, so that it cannot become an orphan. Abandons the shard's pending upload.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartUpload {
+    #[prost(message, optional, tag = "1")]
+    pub object: ::core::option::Option<TieredObject>,
+    /// The shard's 32-byte key if the object is encrypted. The first key of a shard is final.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub key: ::prost::bytes::Bytes,
+}
+/// Replaces blocks with the pending object, which was written and verified.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompleteUpload {
+    #[prost(uint64, tag = "1")]
+    pub log: u64,
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+}
+/// Removes a batch from the deletion queue, after its objects were deleted from the store.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CompleteDeletion {
+    #[prost(uint64, tag = "1")]
+    pub due_at: u64,
+    /// The id of the batch's first object.
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+}
 /// One Raft entry: what one node's lane to this partition gathered, as one unit that is applied once.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Proposal {
@@ -1167,7 +1218,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 24, 100, 101, 102, 110"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 24, 100, 101, 102, 110, 120, 121, 122, 123"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1218,6 +1269,14 @@ pub mod command {
         Replay(super::Replay),
         #[prost(message, tag = "110")]
         RaiseFormat(super::RaiseFormat),
+        #[prost(message, tag = "120")]
+        StartUpload(super::StartUpload),
+        #[prost(message, tag = "121")]
+        CompleteUpload(super::CompleteUpload),
+        #[prost(message, tag = "122")]
+        CompleteDeletion(super::CompleteDeletion),
+        #[prost(message, tag = "123")]
+        UncountReceives(super::UncountReceives),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1563,6 +1622,14 @@ pub struct PutRecordsOutcome {
 /// never been received. Answered by a DeleteOutcome.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RestoreRecords {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub receipts: ::prost::alloc::vec::Vec<ReceiptRef>,
+}
+/// These claims of a queue on a stream were not delivered, and do not count as receives. Needs format 4.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UncountReceives {
     #[prost(uint64, tag = "1")]
     pub queue: u64,
     #[prost(message, repeated, tag = "2")]

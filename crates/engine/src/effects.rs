@@ -36,6 +36,8 @@ pub struct Effects {
     pub sealed: Vec<SealedBlock>,
     /// Blocks in which nothing is live any more.
     pub dropped: Vec<BlockRef>,
+    /// Blocks that an object has replaced. A replica retains them until its next checkpoint.
+    pub tiered: Vec<BlockRef>,
     /// Partitions for which the outbox got something, each once.
     pub outbox: Vec<PartitionId>,
     /// Queues whose catalog row changed (or went), each once.

@@ -5,7 +5,7 @@
 //! and refuses the rows of a later one.
 
 /// The newest format that this version knows.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,5 +31,10 @@ impl Format {
     /// the time of its first receive.
     pub(crate) fn has_turns(self) -> bool {
         self.0 >= 2
+    }
+
+    /// Whether shards can move blocks to an object store.
+    pub(crate) fn has_tiering(self) -> bool {
+        self.0 >= 4
     }
 }

@@ -24,6 +24,7 @@ mod shard;
 mod snapshot;
 mod standard;
 mod table;
+mod tier;
 mod topic;
 mod transfer;
 mod view;
@@ -37,11 +38,12 @@ pub use encoded_command::EncodedCommand;
 pub use format::FORMAT;
 pub use partition::Partition;
 pub use snapshot::RestoreError;
+pub use tier::{ObjectKey, TierUsage};
 pub use transfer::{OutboxItem, OutboxKind, Shipment, partition_of_group};
 pub use view::{Counts, Location, LogSlice, QueueView, ShardView, Waiting};
 
 pub mod proto {
-    //! The commands of the log, compiled from `command.proto`, `tables.proto` and `topics.proto` in
+    //! The commands of the log, compiled from `command.proto` and its imports in
     //! `proto/levada/v1/`.
     #![allow(missing_docs, unreachable_pub, clippy::all)]
     include!("../generated/levada.v1.rs");

@@ -13,6 +13,8 @@
 //! Retention uses a sparse index of time: messages appended within one second expire together, when the last of them is
 //! due (see [`expiry`]).
 
+mod tiering;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
@@ -387,6 +389,13 @@ impl Log {
     /// it up to `position`.
     #[must_use]
     pub(crate) fn expire_through(&mut self, position: u64, effects: &mut Effects) -> Option<u64> {
+        let straddling = self.expire_prefix(position, effects);
+        self.trim_times();
+        straddling
+    }
+
+    /// Like `expire_through`, but retains the times of all later positions, which may be tiered.
+    pub(crate) fn expire_prefix(&mut self, position: u64, effects: &mut Effects) -> Option<u64> {
         let mut straddling = None;
         let firsts: Vec<u64> = self
             .blocks
@@ -419,7 +428,6 @@ impl Log {
             }
             self.times.pop_front();
         }
-        self.trim_times();
         straddling
     }
 
@@ -428,7 +436,7 @@ impl Log {
         let straddling = self.expire_through(self.next - 1, effects);
         debug_assert!(
             straddling.is_none(),
-            "no block goes on beyond the last position"
+            "no block extends beyond the last position"
         );
     }
 

@@ -16,6 +16,7 @@ use crate::effects::Effects;
 use crate::log::Log;
 use crate::proto::{NewRecord, PutRecordsOutcome, Record, ShardConfig, ShardQueueConfig};
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::tier::{Deletions, ShardTier};
 use crate::view::ShardView;
 use queue::{ShardQueue, Side};
 
@@ -39,6 +40,8 @@ struct Taken {
 pub(crate) struct Shard {
     pub(crate) config: ShardConfig,
     pub(crate) log: Log,
+    /// The records that precede the blocks of `log`.
+    pub(crate) tier: ShardTier,
     /// Positions before this one have expired.
     horizon: u64,
     taken: Taken,
@@ -59,6 +62,7 @@ impl Shard {
             log: Log::with_quantum(QueueId(config.log), EXPIRY_QUANTUM_MS),
             queues: queues.collect(),
             config,
+            tier: ShardTier::default(),
             horizon: 1,
             taken: Taken::default(),
             bytes_taken: 0,
@@ -177,13 +181,22 @@ impl Shard {
     /// Expires records, and ends claims of the queues on the stream.
     pub(crate) fn advance(&mut self, at: Timestamp, effects: &mut Effects) {
         if let Some(through) = self.log.expired_through(at, self.config.retention_ms) {
-            // A block that extends beyond `through` stays, and so do the records in it that are not expired.
-            let _ = self.log.expire_through(through, effects);
-            self.horizon = self.horizon.max(through + 1);
+            self.expire_through(through, effects);
         }
         for queue in self.queues.values_mut() {
             queue.advance(at, self.horizon, effects);
         }
+    }
+
+    pub(crate) fn expire_through(&mut self, through: u64, effects: &mut Effects) {
+        // A block that extends beyond `through` stays, and so do the records in it that are not expired.
+        self.log.expire_prefix(through, effects);
+        self.horizon = self.horizon.max(through + 1);
+    }
+
+    /// Queues the objects before the horizon for deletion.
+    pub(crate) fn expire_objects(&mut self, at: Timestamp, deletions: &mut Deletions) {
+        self.tier.expire(self.horizon, at, deletions);
     }
 
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
@@ -210,6 +223,7 @@ impl Shard {
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         rows.put(PART_SHARD, 0, prost::Message::encode_to_vec(&self.config));
         self.log.encode(rows);
+        self.tier.encode(rows);
         let mut state = Writer::default();
         state.u64(self.horizon);
         state.u64(self.taken.second);

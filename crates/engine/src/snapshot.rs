@@ -36,6 +36,8 @@ pub(crate) enum Table {
     Inbox = 0x07,
     /// By token: a transaction that was done lately.
     Transaction = 0x08,
+    /// By due time, first id, shard: objects to delete from tiered storage.
+    Deletion = 0x09,
     /// By queue, part, suffix.
     Queue = 0x10,
     /// By topic, part, suffix.
@@ -48,17 +50,17 @@ pub(crate) enum Table {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RestoreError {
     /// No header row, or one of another format.
-    #[error("not a snapshot of a format that this version reads")]
+    #[error("the snapshot's format is invalid or is not supported by this version of Levada")]
     Format,
     /// The rows are another partition's.
-    #[error("the snapshot is of partition {0}")]
+    #[error("the snapshot belongs to a different partition ({0})")]
     OtherPartition(u32),
     /// A row does not read as what its key says.
-    #[error("the snapshot's {0} cannot be read")]
+    #[error("the snapshot contains an invalid record ({0})")]
     Row(&'static str),
     /// A row has fields that this version does not know.
     #[error(
-        "the snapshot's {0} is of a newer version; start this node with the version that the other nodes run, or a newer one"
+        "the snapshot contains a record ({0}) from a newer version of Levada; upgrade this node to at least the version that the other nodes run"
     )]
     Newer(&'static str),
 }

@@ -83,4 +83,6 @@ pub enum LogSlice {
     Tail(Vec<bytes::Bytes>),
     /// They begin in this block.
     Block(BlockRef),
+    /// They start in this object of tiered storage.
+    Object(proto::TieredObject),
 }

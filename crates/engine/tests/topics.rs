@@ -340,6 +340,7 @@ impl World {
                     .into_iter()
                     .map(|encoded| proto::Record::decode(encoded).expect("a record"))
                     .collect(),
+                LogSlice::Object(_) => panic!("archives are not tiered"),
                 LogSlice::Block(block) => self.nodes[0].block(block, next),
             };
             let Some(last) = records.last() else { break };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use levada_broker::{Broker, keep_streams, keep_topics};
+use levada_broker::{Broker, keep_streams, keep_topics, run_tiering};
 use levada_cluster::{
     Bootstrap, Cluster, Membership, Own, balance_leaders, begin_copy, compare_clocks, keep_copies,
     keep_formats, see_changes_through, settle, watch_members, watch_standing,
@@ -54,6 +54,7 @@ pub(crate) fn start(
     router.spawn(see_changes_through(cluster.clone()));
     router.spawn(keep_formats(cluster.clone()));
     router.spawn(keep_streams(broker.clone(), options.on_demand_window));
+    router.spawn(run_tiering(broker.clone()));
     router.spawn(keep_topics(broker));
     let configured = options.members.clone();
     router.spawn(watch_standing(

@@ -7,6 +7,7 @@ use std::time::Duration;
 use levada_cluster::StartError;
 use levada_replica::Host;
 use levada_router::AskSpace;
+use levada_router::tier::TierOptions;
 use levada_rpc::Transport;
 use levada_storage::{
     BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore, MasterKeys, Seal,
@@ -70,6 +71,8 @@ pub struct Environment {
     pub space: Arc<AskSpace>,
     /// Under which keys its directory is encrypted, if it is.
     pub master_keys: Option<MasterKeys>,
+    /// The object store and settings of tiered storage, if it is enabled.
+    pub tier: Option<TierOptions>,
 }
 
 impl Default for Environment {
@@ -80,6 +83,7 @@ impl Default for Environment {
             open_stores: Arc::new(open_on_disk),
             space: Arc::new(Space::of),
             master_keys: None,
+            tier: None,
         }
     }
 }

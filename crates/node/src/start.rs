@@ -15,6 +15,7 @@ use levada_broker::Broker;
 use levada_cluster::{Bootstrap, Cluster, Membership, StartError, farewell, watch_disk};
 use levada_placement::COPIES;
 use levada_replica::{Group, ReplicaOptions, Replicas};
+use levada_router::tier::Tier;
 use levada_router::{Members, Records, Router, RouterParts, method};
 use levada_rpc::{Class, Identity, PeerOptions, PeerServer, Peers, TransportServer};
 use levada_storage::DataDir;
@@ -320,6 +321,11 @@ async fn open_node(
         blocks,
         members: members.clone(),
         blocking,
+        tier: Tier::new(
+            environment.tier.clone(),
+            early.paths.seal.is_some(),
+            blocking,
+        ),
     });
     // Checked before the copy is opened: if it has not taken part in anything yet, the cluster is new.
     let is_new = !replicas.has_copy(PartitionId::CATALOG);

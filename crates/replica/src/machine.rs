@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
 use levada_engine::{BlockRef, Effects, Partition, read_proposal};
-use levada_storage::blocks::{BlockId, BlockStore};
+use levada_storage::blocks::{BlockId, BlockStore, PinGuard};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
 use levada_types::{NodeId, PartitionId, Timestamp};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -51,6 +51,8 @@ struct State {
     last: Option<LogId>,
     membership: Stored,
     clock: PartitionClock,
+    /// Retains the blocks that were tiered since the last checkpoint, which may still refer to them.
+    tiered: Vec<PinGuard>,
 }
 
 impl Applied {
@@ -68,6 +70,7 @@ impl Applied {
             last: None,
             membership: Stored::default(),
             clock: PartitionClock::new(),
+            tiered: Vec::new(),
         };
         // sled can silently open with an older state, so this fails if entries are missing between checkpoint and log.
         let found = checkpoints
@@ -108,7 +111,7 @@ impl Applied {
         // A panic while applying leaves a state that differs from the other replicas': going on would be worse.
         self.state
             .lock()
-            .expect("a panic while applying ended this replica")
+            .expect("the replica's state lock was poisoned by a panic while applying a log entry")
     }
 
     /// Reads the state. `read` must be short, as no entry is applied meanwhile.
@@ -160,6 +163,19 @@ impl Applied {
         for sealed in std::mem::take(&mut effects.sealed) {
             self.blocks
                 .put(block_id(self.id, sealed.block), sealed.records);
+        }
+        if !effects.tiered.is_empty() {
+            let ids: Vec<_> = effects
+                .tiered
+                .iter()
+                .map(|block| block_id(self.id, *block))
+                .collect();
+            // Only a checkpoint frees these bytes, so they count towards the next one.
+            let bytes = ids.iter().map(|id| self.blocks.bytes_in(*id..=*id)).sum();
+            self.bytes_since_checkpoint
+                .fetch_add(bytes, Ordering::Relaxed);
+            state.tiered.push(self.blocks.pin(&ids));
+            effects.dropped.append(&mut effects.tiered);
         }
         for dropped in std::mem::take(&mut effects.dropped) {
             self.blocks.drop_block(block_id(self.id, dropped));
@@ -234,6 +250,7 @@ impl Applied {
         let mut state = self.lock();
         state.clock.observe(partition.last_applied_at());
         state.partition = partition;
+        state.tiered.clear();
         state.last = meta.last_log_id;
         state.membership = meta.last_membership.clone();
         drop(state);
@@ -342,9 +359,11 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         let blocking = self.applied.host.blocking;
         blocking
             .run(move || {
+                let tiered = std::mem::take(&mut applied.lock().tiered);
                 let captured = applied.capture();
                 applied.bytes_since_checkpoint.store(0, Ordering::Relaxed);
                 applied.save(&captured)?;
+                drop(tiered);
                 Ok(raft_snapshot(captured))
             })
             .await?

@@ -30,4 +30,7 @@ pub enum RouteError {
     /// A message that the index names could not be read from any replica.
     #[error("a stored message could not be read: {0}")]
     Unreadable(String),
+    /// Records could not be read from tiered storage. The message names the object, and is shown to the client.
+    #[error("{0}")]
+    TierUnreadable(String),
 }

@@ -10,7 +10,7 @@ use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::Instant;
 
-use crate::method::{NO_REPLICA, NOT_LEADER, UNKNOWN, UNREADABLE, not_leader};
+use crate::method::{NO_REPLICA, NOT_LEADER, TIER_UNREADABLE, UNKNOWN, UNREADABLE, not_leader};
 use crate::router::REQUEST_TIMEOUT;
 use crate::{Question, RouteError, Router};
 
@@ -124,6 +124,7 @@ fn final_error(error: CallError) -> Option<RouteError> {
     match error {
         CallError::Remote(refusal) => match refusal.code {
             NOT_LEADER | UNKNOWN | NO_REPLICA => None,
+            TIER_UNREADABLE => Some(RouteError::TierUnreadable(refusal.message)),
             UNREADABLE => Some(RouteError::Unreadable(refusal.message)),
             _ => {
                 // The node is starting, is of another version, or is not the leader: another one may answer.

@@ -32,6 +32,7 @@ mod records;
 mod room;
 mod router;
 mod spread;
+pub mod tier;
 mod transfers;
 mod waiters;
 

@@ -49,6 +49,10 @@ pub const QUERY_TABLE: u32 = 91;
 pub const TABLE_SIZE: u32 = 92;
 /// What is kept in the memory of the node that leads a partition.
 pub const HOME: u32 = 93;
+/// A replica over its limit of local bytes asks the leader to upload blocks.
+pub const TIER_LIMIT: u32 = 120;
+/// The state of tiered storage on a node.
+pub const TIER_STATUS: u32 = 121;
 
 /// Refusal: the node does not lead the partition.
 pub const NOT_LEADER: u32 = 200;
@@ -62,6 +66,8 @@ pub const NOT_A_MEMBER: u32 = 203;
 pub const MALFORMED: u32 = 204;
 /// Refusal: what was asked for cannot be read there.
 pub const UNREADABLE: u32 = 205;
+/// Refusal: an object of tiered storage cannot be read.
+pub const TIER_UNREADABLE: u32 = 220;
 
 /// Refuses a request that cannot be decoded.
 pub fn malformed(error: impl std::fmt::Display) -> RemoteError {

@@ -15,6 +15,7 @@ use levada_types::{NodeId, QueueId, boxed};
 use prost::Message as _;
 
 use crate::members::Members;
+use crate::tier::Tier;
 use crate::{method, proto};
 
 /// Time-out of fetching a block from a peer.
@@ -30,6 +31,8 @@ pub struct Records {
     pub members: Arc<Members>,
     /// Runs the reads of the disk.
     pub blocking: Blocking,
+    /// The records of shards that have moved to an object store.
+    pub tier: Arc<Tier>,
 }
 
 /// A block that is being read.
@@ -40,7 +43,7 @@ pub struct BlockRead {
 }
 
 impl Records {
-    /// One message's record; None if it is gone, or no replica can read it now.
+    /// One message's record; None if it is gone or tiered, or no replica can read it now.
     #[boxed]
     pub async fn record(&self, group: &Group, queue: QueueId, position: u64) -> Option<Record> {
         let location = group.read(|partition| partition.locate(queue, position))?;

@@ -132,6 +132,10 @@ impl Failure {
                     ..AwsError::service_unavailable()
                 }
             }
+            RouteError::TierUnreadable(cause) => AwsError {
+                message: format!("Tiered storage error: {cause}").into(),
+                ..AwsError::internal_failure()
+            },
             RouteError::Unreadable(what) => {
                 error!(%request_id, action, what, "a stored message could not be read");
                 AwsError::internal_failure()

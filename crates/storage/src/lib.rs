@@ -9,6 +9,7 @@
 //! - [`private`]: which users of the machine may read it;
 //! - [`log`]: one group-committed log for all partitions;
 //! - [`blocks`]: immutable runs of records in segment files, written in the background;
+//! - [`object`]: the layout of objects in tiered storage;
 //! - [`checkpoint`]: two generations of metadata rows for each partition;
 //! - [`seal`] and [`master`]: what is stored may be encrypted, under a key that a master key opens;
 //! - [`offline`]: read-only access to the directory of a stopped node;
@@ -32,6 +33,7 @@ pub mod fault;
 pub mod identity;
 pub mod log;
 pub mod master;
+pub mod object;
 pub mod offline;
 pub mod private;
 pub mod seal;

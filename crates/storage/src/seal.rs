@@ -39,6 +39,9 @@ impl std::fmt::Debug for Seal {
 }
 
 impl Seal {
+    /// Bytes that encryption adds: the nonce and the tag.
+    pub(crate) const OVERHEAD_BYTES: usize = NONCE_BYTES + 16;
+
     /// Under this key.
     pub fn new(key: &[u8; KEY_BYTES]) -> Self {
         Self(Aes256GcmSiv::new(key.into()))
@@ -46,7 +49,16 @@ impl Seal {
 
     /// Encrypts a record for its place.
     pub fn seal(&self, place: &[u8], record: &[u8]) -> Bytes {
-        let nonce: [u8; NONCE_BYTES] = rand::random();
+        self.seal_with_nonce(rand::random(), place, record)
+    }
+
+    /// Like [`Self::seal`], with a reproducible result.
+    pub(crate) fn seal_with_nonce(
+        &self,
+        nonce: [u8; NONCE_BYTES],
+        place: &[u8],
+        record: &[u8],
+    ) -> Bytes {
         let sealed = self.encrypt(nonce, place, record);
         [&nonce[..], &sealed].concat().into()
     }

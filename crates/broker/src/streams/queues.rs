@@ -10,7 +10,7 @@ use levada_engine::proto::{
 };
 use levada_router::RouteError;
 use levada_types::limits::RECORDS_BYTES_MAX;
-use levada_types::{AccountId, PartitionId, QueueId, Region, boxed};
+use levada_types::{AccountId, PartitionId, QueueId, Receipt, Region, boxed};
 
 use super::Stream;
 use crate::queues::{Parts, Source, by_partition, in_order};
@@ -161,29 +161,66 @@ impl Broker {
             id: queue.id(letters),
         };
         let mut received = self.receive_from(&source, options).await?;
-        for message in &mut received.messages {
-            if message.record.position == 0 {
-                // The leader's answer had no room for the record: it is read by itself.
-                let receipt = &message.receipt;
-                let record = self.read_one(receipt.queue, receipt.position).await;
-                message.record = record.unwrap_or_default();
+        // The leader's response omits tiered records, and those beyond its size limit.
+        let omitted = received
+            .messages
+            .iter_mut()
+            .filter(|message| message.record.position == 0);
+        let reads = omitted.map(|message| async move {
+            let receipt = message.receipt;
+            match self.read_one(receipt.queue, receipt.position).await {
+                Err(error @ RouteError::TierUnreadable(_)) => return Some((receipt, error)),
+                read => message.record = read.ok().flatten().unwrap_or_default(),
             }
-        }
+            None
+        });
+        let failures = futures::future::join_all(reads).await;
+        let (undelivered, mut errors): (Vec<_>, Vec<_>) = failures.into_iter().flatten().unzip();
+        self.uncount_receives(source.id, &undelivered).await;
         // Unreadable records are left out: their claims time out, and they are received again.
         let is_read = |message: &ReceivedMessage| message.record.position != 0;
         received.messages.retain(is_read);
-        Ok(received)
+        match errors.pop() {
+            Some(error) if received.messages.is_empty() => Err(error),
+            _ => Ok(received),
+        }
     }
 
-    async fn read_one(&self, log: QueueId, position: u64) -> Option<proto::Record> {
+    async fn read_one(
+        &self,
+        log: QueueId,
+        position: u64,
+    ) -> Result<Option<proto::Record>, RouteError> {
         let shard = self.router.catalog().read(|catalog| {
             let found = catalog.shard_of(log);
             found.map(|(_, shard)| shard.clone())
         });
-        let shard = shard?;
+        let shard = shard.ok_or(RouteError::NoSuchStream)?;
         let read = self.read_shard(&shard, position, 1, RECORDS_BYTES_MAX);
-        let record = read.await.ok()?.records.into_iter().next();
-        record.filter(|record| record.position == position)
+        let record = read.await?.records.into_iter().next();
+        Ok(record.filter(|record| record.position == position))
+    }
+
+    /// Prevents claims of unreadable tiered records from counting towards the queue's receive limit.
+    async fn uncount_receives(&self, queue: QueueId, receipts: &[Receipt]) {
+        for (partition, receipts) in by_partition(receipts.iter().map(|r| (r.partition, *r))) {
+            let receipts = receipts.iter().map(|(_, receipt)| ReceiptRef {
+                position: receipt.position,
+                generation: receipt.generation,
+                log: receipt.queue.0,
+            });
+            let uncount = proto::UncountReceives {
+                queue: queue.0,
+                receipts: receipts.collect(),
+            };
+            if let Err(error) = self
+                .router
+                .write(partition, command::Kind::UncountReceives(uncount))
+                .await
+            {
+                tracing::debug!(%error, "failed to reset the receive counts of undelivered records");
+            }
+        }
     }
 
     /// Acknowledges records, which are not received again; results are in the order of the receipts.

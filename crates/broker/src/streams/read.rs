@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::LogSlice;
-use levada_engine::proto::{Record, ShardRow};
+use levada_engine::proto::{Record, ShardRow, TieredObject};
 use levada_replica::{Group, block_id};
-use levada_router::method::{self, UNREADABLE, malformed};
+use levada_router::method::{self, TIER_UNREADABLE, UNREADABLE, malformed};
 use levada_router::{BlockRead, Question, Records, RouteError, Router, proto as peer};
 use levada_rpc::RemoteError;
 use levada_types::{LogId, PartitionId, QueueId, Timestamp, boxed};
@@ -23,6 +23,9 @@ use crate::Broker;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// The least that a record counts towards the limit of an answer's bytes.
 const RECORD_BYTES_MIN: usize = 32;
+/// How long a read waits for the object store. It is below the timeout of a request to the leader, so that the caller
+/// receives the cause.
+const TIER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Shards whose ends are asked for at one time: each may take a read of the disk.
 const LOOKED_AT_ONCE_MAX: usize = 64;
@@ -71,8 +74,12 @@ impl Broker {
         if let Some(group) = route.ok_or(RouteError::Unavailable)?.group() {
             let (records, log) = (self.router.records(), log_of(shard));
             let found = read_here(records, &group, log, from, records_max, bytes_max);
-            if let Some(found) = found.await? {
-                return Ok(found);
+            match found.await {
+                Ok(Some(found)) => return Ok(found),
+                Ok(None) => {}
+                // While tiered storage is enabled node by node, only the leader may have the settings.
+                Err(RouteError::TierUnreadable(_)) if records.tier.options.is_none() => {}
+                Err(error) => return Err(error),
             }
         }
         self.read_at_leader(shard, from, records_max, bytes_max, false)
@@ -274,9 +281,7 @@ pub(super) async fn answer_read(
         request.records_max as usize,
         usize::try_from(request.bytes_max).unwrap_or(usize::MAX),
     );
-    let read = read
-        .await
-        .map_err(|e| RemoteError::new(UNREADABLE, e.to_string()))?;
+    let read = read.await.map_err(unreadable)?;
     // A shard that is not configured yet is empty.
     let read = read.unwrap_or(ShardRead {
         next: request.from,
@@ -310,12 +315,16 @@ pub(super) async fn answer_ends(router: &Router, question: Question) -> Result<B
     let (horizon, next) = view.map_or((1, 1), |view| (view.horizon, view.next));
     let bytes_taken = view.map_or(0, |view| view.bytes_taken);
     let since = match request.since {
-        Some(at) => first_since(records, &group, log, Timestamp::from_millis(at)).await,
+        Some(at) => first_since(records, &group, log, Timestamp::from_millis(at))
+            .await
+            .map_err(unreadable)?,
         None => next,
     };
     let newest = (request.newest && horizon < next).then(|| next - 1);
     let newest_at = match newest {
-        Some(newest) => records.record(&group, log, newest).await,
+        Some(newest) => record_at(records, &group, log, newest, Instant::now() + TIER_TIMEOUT)
+            .await
+            .unwrap_or_default(),
         None => None,
     };
     let newest_at = newest_at.map(|record| record.sent_at);
@@ -356,6 +365,7 @@ async fn read_here(
     let mut bytes = 0;
     let mut is_full = false;
     let mut ahead: Option<BlockRead> = None;
+    let mut deadline = None;
     while !is_full && next < view.next {
         let (max, bytes_left) = (records_max - records.len(), bytes_max.saturating_sub(bytes));
         if max == 0 {
@@ -375,7 +385,32 @@ async fn read_here(
                     ahead = behind.map(|block| records_of.begin(block_id(group.id(), block)));
                 }
                 let read = records_of.block_from(group, this, next).await;
+                if read.is_none() && group.read(|p| p.tiered_object(log, next).is_some()) {
+                    // The block was tiered during the read.
+                    continue;
+                }
                 read.ok_or_else(|| RouteError::Unreadable(format!("shard {log}, position {next}")))?
+            }
+            Some(LogSlice::Object(object)) => {
+                // The more a reader consumes in one call, the further the cache reads ahead.
+                let ahead_bytes = if records_max > 1 { 2 * bytes + 1 } else { 0 };
+                let deadline = *deadline.get_or_insert_with(|| Instant::now() + TIER_TIMEOUT);
+                match read_object(
+                    records_of,
+                    group,
+                    object,
+                    (next, max),
+                    ahead_bytes,
+                    deadline,
+                )
+                .await
+                {
+                    Ok(Some(encoded)) => encoded,
+                    Ok(None) => continue,
+                    // The reader receives the records before the failure now, and the error with its next call.
+                    Err(_) if !records.is_empty() => break,
+                    Err(error) => return Err(error),
+                }
             }
             None => Vec::new(),
         };
@@ -411,15 +446,75 @@ async fn read_here(
     }))
 }
 
+/// Reads up to `max` encoded records of an object from `position` on. Returns `None` if the object expired during the read.
+async fn read_object(
+    records: &Records,
+    group: &Group,
+    object: TieredObject,
+    (position, max): (u64, usize),
+    ahead_bytes: usize,
+    deadline: Instant,
+) -> Result<Option<Vec<Bytes>>, RouteError> {
+    let tier = records.tier.clone();
+    match tier
+        .read(group, object, position, ahead_bytes, deadline)
+        .await
+    {
+        Ok(chunk) => {
+            let start = chunk.partition_point(|(at, _)| *at < position);
+            let wanted = chunk[start..].iter().take(max);
+            Ok(Some(wanted.map(|(_, record)| record.clone()).collect()))
+        }
+        Err(_) if group.read(|p| p.tiered_object(QueueId(object.log), object.first).is_none()) => {
+            Ok(None)
+        }
+        Err(error) => {
+            records.tier.count_error(&error);
+            Err(RouteError::TierUnreadable(error.to_string()))
+        }
+    }
+}
+
+/// Reads one local or tiered record. Returns `None` if it has expired or its block is unreadable.
+async fn record_at(
+    records: &Records,
+    group: &Group,
+    log: LogId,
+    position: u64,
+    deadline: Instant,
+) -> Result<Option<Record>, RouteError> {
+    if let Some(record) = records.record(group, log, position).await {
+        return Ok(Some(record));
+    }
+    let Some(object) = group.read(|p| p.tiered_object(log, position)) else {
+        return Ok(None);
+    };
+    let read = read_object(records, group, object, (position, 1), 0, deadline).await?;
+    read.into_iter().flatten().next().map(decode).transpose()
+}
+
+fn unreadable(error: RouteError) -> RemoteError {
+    match error {
+        RouteError::TierUnreadable(message) => RemoteError::new(TIER_UNREADABLE, message),
+        other => RemoteError::new(UNREADABLE, other.to_string()),
+    }
+}
+
 /// The position of the first record that arrived at `at` or later. The index is exact to the minute; within it the
 /// records are searched.
-async fn first_since(records: &Records, group: &Group, log: LogId, at: Timestamp) -> u64 {
+async fn first_since(
+    records: &Records,
+    group: &Group,
+    log: LogId,
+    at: Timestamp,
+) -> Result<u64, RouteError> {
     let Some((mut first, mut behind)) = group.read(|p| p.shard_since(log, at)) else {
-        return 1;
+        return Ok(1);
     };
+    let deadline = Instant::now() + TIER_TIMEOUT;
     while first < behind {
         let middle = first + (behind - first) / 2;
-        let record = records.record(group, log, middle).await;
+        let record = record_at(records, group, log, middle, deadline).await?;
         // An unreadable record counts as late enough: the reader will find out by itself.
         if record.is_some_and(|record| record.sent_at < at.as_millis()) {
             first = middle + 1;
@@ -427,7 +522,7 @@ async fn first_since(records: &Records, group: &Group, log: LogId, at: Timestamp
             behind = middle;
         }
     }
-    first
+    Ok(first)
 }
 
 fn decode(encoded: Bytes) -> Result<Record, RouteError> {

@@ -46,6 +46,13 @@ impl Partition {
             command::Kind::Publish(c) => self.publish(c, fx),
             command::Kind::Replay(c) => self.replay(c, fx),
             command::Kind::RaiseFormat(c) => Ok(self.raise_format(c.format)),
+            command::Kind::StartUpload(c) => self.start_upload(&c),
+            command::Kind::CompleteUpload(c) => self.complete_upload(c, fx),
+            command::Kind::CompleteDeletion(c) => {
+                self.deletions.complete(c);
+                Ok(done())
+            }
+            command::Kind::UncountReceives(c) => self.uncount_receives(&c, fx),
         }
         .unwrap_or_else(outcome::Kind::Misconfigured)
     }
@@ -259,6 +266,7 @@ impl Partition {
             Entry::Occupied(shard) => {
                 let shard = shard.into_mut();
                 shard.configure(self.at, config, fx);
+                shard.expire_objects(self.at, &mut self.deletions);
                 shard
             }
             Entry::Vacant(entry) => entry.insert(Shard::new(config)),
@@ -273,10 +281,11 @@ impl Partition {
 
     /// Drops a queue, shard, table or topic with everything that it holds, and its items in outboxes.
     fn drop_queue(&mut self, id: QueueId, fx: &mut Effects) -> outcome::Kind {
-        if let Some(shard) = self.shards.remove(&id) {
+        if let Some(mut shard) = self.shards.remove(&id) {
             if let Some(due) = shard.due {
                 self.due.remove(&(due, id));
             }
+            shard.tier.expire(u64::MAX, self.at, &mut self.deletions);
             shard.log.drop_all(fx);
             self.note_queues(id);
         }

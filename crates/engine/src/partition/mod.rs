@@ -9,6 +9,7 @@ mod reads;
 mod rows;
 mod stream_queue;
 mod tables;
+mod tiering;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +23,7 @@ use crate::proposal_dedup::{ProposalDedup, Seen};
 use crate::proto::{Outcome, Proposal, command, outcome};
 use crate::shard::Shard;
 use crate::table::{Table, Transactions};
+use crate::tier::Deletions;
 use crate::topic::Topic;
 use crate::transfer::Transfers;
 use queue::Queue;
@@ -55,6 +57,7 @@ pub struct Partition {
     /// `dropped` by time.
     dropped_order: BTreeSet<(Timestamp, QueueId)>,
     transfers: Transfers,
+    deletions: Deletions,
     remembered: ProposalDedup,
     /// Only in partition 0.
     catalog: Option<Catalog>,
@@ -77,6 +80,7 @@ impl Partition {
             dropped: BTreeMap::new(),
             dropped_order: BTreeSet::new(),
             transfers: Transfers::default(),
+            deletions: Deletions::default(),
             remembered: ProposalDedup::default(),
             catalog: (id == PartitionId::CATALOG).then(Catalog::default),
         }
@@ -168,6 +172,7 @@ impl Partition {
                 queue.advance(self.at, effects);
             } else if let Some(shard) = self.shards.get_mut(&log) {
                 shard.advance(self.at, effects);
+                shard.expire_objects(self.at, &mut self.deletions);
             } else if let Some(topic) = self.topics.get_mut(&log) {
                 topic.advance(self.at, effects);
             }

@@ -82,7 +82,7 @@ impl Partition {
     }
 
     /// Records of a shard or an archive from `position` on, which must not be before its horizon: those in memory, at
-    /// most `max` and at most `bytes_max` bytes unless the first alone has more; or the block in which they begin.
+    /// most `max` and at most `bytes_max` bytes unless the first alone has more; or their block or object.
     pub fn shard_slice(
         &self,
         log: LogId,
@@ -90,6 +90,10 @@ impl Partition {
         max: usize,
         bytes_max: usize,
     ) -> Option<LogSlice> {
+        let shard = self.shards.get(&log);
+        if let Some(object) = shard.and_then(|shard| shard.tier.objects.at_or_after(position)) {
+            return Some(LogSlice::Object(object));
+        }
         Some(self.log_to_read(log)?.slice(position, max, bytes_max))
     }
 
@@ -115,7 +119,7 @@ impl Partition {
         self.due.first().map(|(at, _)| *at)
     }
 
-    /// Where a message's payload is; `None` if it is certainly gone.
+    /// Where a message's payload is; `None` if it is certainly gone, or in a [`Self::tiered_object`].
     pub fn locate(&self, queue: QueueId, position: u64) -> Option<Location> {
         self.any_log(queue)?.locate(position)
     }

@@ -14,6 +14,7 @@ use crate::shard::queue::PART_EXPIRED;
 use crate::shard::{PART_SHARD, PART_SHARD_STATE, Shard};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, decode, key_part};
 use crate::table::{self, PART_TABLE, PART_TABLE_ROWS};
+use crate::tier::{PART_KEY, PART_OBJECTS};
 use crate::topic::{self, Topic};
 
 /// A queue's configuration; its first row.
@@ -31,6 +32,7 @@ impl Partition {
         rows.put(Table::Header, &[], header.finish());
         self.remembered.encode(&mut rows);
         self.transfers.encode(&mut rows);
+        self.deletions.encode(&mut rows);
         for (queue, at) in &self.dropped {
             let mut w = Writer::default();
             w.time(*at);
@@ -93,7 +95,7 @@ impl Partition {
     }
 
     fn load_row(&mut self, table: u8, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
-        const TABLES: [Table; 10] = [
+        const TABLES: [Table; 11] = [
             Table::Lane,
             Table::Answer,
             Table::Dropped,
@@ -101,6 +103,7 @@ impl Partition {
             Table::OutboxItem,
             Table::Inbox,
             Table::Transaction,
+            Table::Deletion,
             Table::Queue,
             Table::Topic,
             Table::Catalog,
@@ -123,6 +126,7 @@ impl Partition {
                 self.transfers.load(table, key, value)
             }
             Table::Transaction => self.transactions.load(key, value),
+            Table::Deletion => self.deletions.load(self.id, key, value),
             Table::Queue => self.load_queue_row(key, value),
             Table::Topic => self.load_topic_row(key, value),
             Table::Catalog => match &mut self.catalog {
@@ -170,6 +174,10 @@ impl Partition {
         if let Some(shard) = self.shards.get_mut(&id) {
             return match part {
                 PART_SHARD_STATE => shard.load_state(value),
+                PART_KEY..=PART_OBJECTS => {
+                    let end = shard.log.next_position();
+                    shard.tier.load((self.id, id), end, part, value)
+                }
                 PART_EXPIRED.. => shard.load_queues(part, value),
                 _ => shard.log.load(part, suffix, value),
             };

@@ -163,6 +163,26 @@ impl Partition {
         Ok(outcome::Kind::Delete(DeleteOutcome { results }))
     }
 
+    pub(super) fn uncount_receives(
+        &mut self,
+        c: &proto::UncountReceives,
+        fx: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
+        let queue = self
+            .stream_queue(c.queue)
+            .ok_or_else(|| self.misconfigured(c.queue))?;
+        for receipt in &c.receipts {
+            self.on_part(queue, receipt.log, |shard| {
+                shard
+                    .queues
+                    .get_mut(&queue.number)?
+                    .uncount(queue.side, receipt, fx);
+                Some(())
+            });
+        }
+        Ok(outcome::Kind::Done(proto::Done {}))
+    }
+
     fn on_part<T>(
         &mut self,
         queue: StreamQueue,

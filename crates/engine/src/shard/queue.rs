@@ -358,6 +358,31 @@ impl ShardQueue {
         DeleteResult::NotFound
     }
 
+    /// Subtracts a receive whose record could not be read, so that an outage of the object store creates no dead letters.
+    /// The claim runs to its end, which lets later records be received meanwhile.
+    pub(crate) fn uncount(&mut self, side: Side, receipt: &ReceiptRef, effects: &mut Effects) {
+        let position = receipt.position;
+        let undone = |history: ReceiveHistory| {
+            let is_latest = history.generation == receipt.generation && history.accepts(receipt);
+            is_latest.then(|| ReceiveHistory {
+                generation: history.generation - 1,
+                ..history
+            })
+        };
+        if let Some(claim) = self.side(side).claims.get_mut(&position) {
+            claim.history = undone(claim.history).unwrap_or(claim.history);
+            return;
+        }
+        // The claim has ended already, and may have made the record a dead letter.
+        for current in [side, Side::Dead] {
+            let returned = &mut self.side(current).returned;
+            if let Some(history) = returned.get(&position).copied().and_then(undone) {
+                returned.remove(&position);
+                return self.return_record(side, position, history, effects);
+            }
+        }
+    }
+
     /// Ends claims up to `at`, and forgets what is before the log's horizon.
     pub(crate) fn advance(&mut self, at: Timestamp, horizon: u64, effects: &mut Effects) {
         let through = horizon.saturating_sub(1);

@@ -39,6 +39,7 @@ impl Script {
         match slice {
             None => vec!["no such shard".into()],
             Some(LogSlice::Block(block)) => vec![format!("in block {}", block.first)],
+            Some(LogSlice::Object(object)) => vec![format!("in object {}", object.first)],
             Some(LogSlice::Tail(records)) => records.into_iter().map(show_record).collect(),
         }
     }

@@ -257,6 +257,15 @@ impl Index {
             .collect()
     }
 
+    pub(super) fn bytes_in(&self, ids: impl RangeBounds<BlockId>) -> u64 {
+        let live = self.blocks.range(ids).filter(|(_, block)| !block.dropped);
+        live.map(|(_, block)| match &block.place {
+            Some(place) => place.header.footprint(),
+            None => block.memory_bytes as u64,
+        })
+        .sum()
+    }
+
     pub(super) fn partitions(&self) -> Vec<PartitionId> {
         let all: BTreeSet<_> = self.blocks.keys().map(|id| id.partition).collect();
         all.into_iter().collect()

@@ -23,6 +23,7 @@ mod writer;
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -252,6 +253,11 @@ impl BlockStore {
     /// The blocks of a partition, in order.
     pub fn ids(&self, partition: PartitionId) -> Vec<BlockId> {
         self.shared.index().ids(partition)
+    }
+
+    /// The size of a range of blocks on disk, or in memory for those that are not written yet.
+    pub fn bytes_in(&self, ids: RangeInclusive<BlockId>) -> u64 {
+        self.shared.index().bytes_in(ids)
     }
 
     /// The partitions that have blocks.

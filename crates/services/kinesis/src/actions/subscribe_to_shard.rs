@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use levada_broker::{Broker, ShardRead, Stream, SubscriptionKey, SubscriptionRefused};
+use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscriptionKey, SubscriptionRefused};
 use levada_engine::proto::ShardRow;
 use levada_wire::kinesis::subscribe_to_shard::{exception, initial_response};
 use levada_wire::kinesis::{
@@ -236,6 +236,13 @@ impl Subscription {
             );
             let read = match read.await {
                 Ok(read) => read,
+                Err(RouteError::TierUnreadable(cause)) => {
+                    let message = format!("Tiered storage error: {cause}");
+                    return Err(KinesisError::new(
+                        KinesisErrorKind::InternalFailure,
+                        message,
+                    ));
+                }
                 // An election, or a block that can't be read now: another attempt, without telling the client.
                 Err(error) if Instant::now() < until => {
                     debug!(consumer = %self.arn, %error, "failed to read a shard for SubscribeToShard");

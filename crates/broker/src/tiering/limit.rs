@@ -1,0 +1,107 @@
+//! Applies a node's limit of local bytes.
+//!
+//! Only leaders upload, and a follower may have more replicas or a lower limit than they do. A node over its limit
+//! therefore computes the size to which shards must shrink, and sends it to the leaders of its partitions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use levada_engine::BlockRef;
+use levada_replica::{Group, block_id};
+use levada_router::tier::TierOptions;
+use levada_router::{Question, method};
+use levada_rpc::RemoteError;
+use levada_types::{LogId, PartitionId};
+use prost::Message as _;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::plan;
+use super::state::{INTERVAL, State, lock};
+use crate::Broker;
+
+/// How long a requested size applies unless the request is repeated.
+const LIMIT_TTL: Duration = Duration::from_secs(3);
+
+/// A local replica of a shard that tiering applies to.
+pub(super) struct LocalShard {
+    pub(super) group: Arc<Group>,
+    pub(super) log: LogId,
+    /// The size of its blocks.
+    pub(super) bytes: u64,
+}
+
+/// The shards with local blocks.
+pub(super) fn local_shards(broker: &Broker, options: &TierOptions) -> Vec<LocalShard> {
+    let router = &broker.router;
+    let mut shards = Vec::new();
+    for group in router.hosted() {
+        for log in group.read(|p| p.shards().collect::<Vec<_>>()) {
+            let id = |first| block_id(group.id(), BlockRef { queue: log, first });
+            let bytes = router.records().blocks.bytes_in(id(0)..=id(u64::MAX));
+            let applies = |(stream, shard): (&_, &_)| (options.applies_to)(stream, shard);
+            if bytes > 0
+                && router
+                    .catalog()
+                    .read(|catalog| catalog.shard_of(log).is_some_and(applies))
+            {
+                shards.push(LocalShard {
+                    group: group.clone(),
+                    log,
+                    bytes,
+                });
+            }
+        }
+    }
+    shards
+}
+
+pub(super) async fn run(broker: &Broker, options: &TierOptions) {
+    loop {
+        let shards = local_shards(broker, options);
+        let sizes: Vec<u64> = shards.iter().map(|shard| shard.bytes).collect();
+        broker
+            .state
+            .tiering
+            .local_bytes
+            .store(sizes.iter().sum(), Relaxed);
+        let limit = options
+            .local_bytes
+            .and_then(|limit| plan::shard_limit(sizes, limit));
+        let limit = limit.unwrap_or(u64::MAX);
+        let over = shards.into_iter().filter(|shard| shard.bytes > limit);
+        let partitions: BTreeSet<_> = over.map(|shard| shard.group.id()).collect();
+        // A request that fails is repeated in the next round.
+        join_all(partitions.into_iter().map(|partition| {
+            timeout(
+                INTERVAL,
+                broker
+                    .router
+                    .ask_leader(partition, method::TIER_LIMIT, &limit),
+            )
+        }))
+        .await;
+        sleep(INTERVAL).await;
+    }
+}
+
+/// Records a replica's request.
+pub(super) fn handle(state: &State, request: Question) -> Result<Bytes, RemoteError> {
+    let limit = u64::decode(request.body).map_err(method::malformed)?;
+    let (mut limits, now) = (lock(&state.limits), Instant::now());
+    limits.retain(|_, (_, at)| now - *at < LIMIT_TTL);
+    limits.insert((request.partition, request.from), (limit, now));
+    Ok(Bytes::new())
+}
+
+/// The smallest size that a replica currently requests for the shards of a partition.
+pub(super) fn requested(state: &State, partition: PartitionId) -> Option<u64> {
+    let limits = lock(&state.limits);
+    let current = limits
+        .iter()
+        .filter(|((of, _), (_, at))| *of == partition && at.elapsed() < LIMIT_TTL);
+    current.map(|(_, (limit, _))| *limit).min()
+}

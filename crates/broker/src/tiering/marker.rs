@@ -1,0 +1,127 @@
+//! Checks that this node's store is the one that the cluster uses.
+//!
+//! The first node with data to upload writes a marker object and records its key in the catalog. A node that cannot read
+//! the marker neither uploads nor deletes, so different settings cannot scatter a stream over several buckets.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_engine::proto::{CatalogRefusal, ValueWrite};
+use levada_router::tier::{StoreError, TierError, TierStore, request};
+use tokio::time::sleep;
+
+use super::state::{INTERVAL, REQUEST_TIMEOUT};
+use crate::Broker;
+
+/// The kind of the catalog value. Its name is the cluster's id, so a restored cluster writes its own marker.
+const KIND: &str = "tiering-marker";
+const CONTENT: &[u8] =
+    b"This prefix holds stream data of a Levada cluster. Do not delete or modify its objects.\n";
+/// The interval of checks while they succeed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+pub(super) async fn run(broker: &Broker, store: &dyn TierStore) {
+    let state = &broker.state.tiering;
+    let cluster = format!("{:016x}", broker.cluster());
+    let mut is_probed = false;
+    loop {
+        let marker = broker.value(KIND, &cluster);
+        let result = match &marker {
+            Some((key, _)) => check(store, &String::from_utf8_lossy(key)).await,
+            None if is_needed(broker) => create(broker, store, &cluster).await,
+            None if is_probed => Ok(()),
+            None => {
+                let key = format!("{cluster}/probe-{}", broker.router.node());
+                probe(store, &key).await.map_err(|error| error.to_string())
+            }
+        };
+        is_probed = result.is_ok();
+        let is_verified = marker.is_some() && result.is_ok();
+        state.is_verified.store(is_verified, Relaxed);
+        state.checks.record(result.err());
+        sleep(if is_verified {
+            CHECK_INTERVAL
+        } else {
+            INTERVAL
+        })
+        .await;
+    }
+}
+
+/// Until the cluster has data to tier, its settings may change freely.
+fn is_needed(broker: &Broker) -> bool {
+    let status = broker.tiering_status();
+    status.is_supported && status.local_bytes + status.objects + status.pending_deletes > 0
+}
+
+async fn check(store: &dyn TierStore, key: &str) -> Result<(), String> {
+    read(store, key).await.map_err(|error| match error.cause {
+        StoreError::NotFound => format!(
+            "{error}. The cluster's objects are in another bucket or prefix: correct tiering.url, or copy them here. \
+             If they are lost, create this marker object with any content"
+        ),
+        _ => error.to_string(),
+    })
+}
+
+async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result<(), String> {
+    let key = format!("{cluster}/marker-{}", broker.router.node());
+    let unrecorded = |cause: &str| {
+        format!("failed to record the tiered storage location in the catalog: {cause}")
+    };
+    // After a restart the local catalog may lack the marker, which must not be written to a second store.
+    broker
+        .catch_up_catalog()
+        .await
+        .map_err(|error| unrecorded(&error.to_string()))?;
+    if broker.value(KIND, cluster).is_some() {
+        return Ok(());
+    }
+    write(store, &key)
+        .await
+        .map_err(|error| error.to_string())?;
+    let value = ValueWrite {
+        kind: KIND.to_owned(),
+        name: cluster.to_owned(),
+        value: Some(key.clone().into()),
+        if_version: Some(0),
+    };
+    match broker.set_values(vec![value]).await {
+        Ok(Ok(()) | Err(CatalogRefusal::Changed)) => {}
+        Ok(Err(_)) => return Err(unrecorded("the catalog is full")),
+        Err(error) => return Err(unrecorded(&error.to_string())),
+    }
+    if broker
+        .value(KIND, cluster)
+        .is_some_and(|(winner, _)| winner != key)
+    {
+        super::delete::delete(store, &key)
+            .await
+            .map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
+/// Tests the settings and permissions before there is any data.
+async fn probe(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
+    write(store, key).await?;
+    read(store, key).await?;
+    super::delete::delete(store, key).await
+}
+
+async fn write(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
+    request(
+        store,
+        ("write", key),
+        REQUEST_TIMEOUT,
+        store.put(key, Bytes::from_static(CONTENT)),
+    )
+    .await
+}
+
+async fn read(store: &dyn TierStore, key: &str) -> Result<(), TierError> {
+    request(store, ("read", key), REQUEST_TIMEOUT, store.get(key, 0..1))
+        .await
+        .map(drop)
+}

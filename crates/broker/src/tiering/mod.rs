@@ -1,0 +1,46 @@
+//! The tiering worker: moves old blocks of the shards that this node leads to the object store, and deletes expired
+//! objects (ADR 65).
+//!
+//! Its loops are independent, so a request that hangs in one does not delay the others. Correctness does not depend on
+//! leadership: the partition accepts or rejects each step.
+
+mod delete;
+mod limit;
+mod marker;
+mod plan;
+mod state;
+mod status;
+mod upload;
+
+use std::sync::Arc;
+
+use levada_router::{Duties, method};
+
+use crate::{Broker, broker};
+pub(crate) use state::State;
+pub use status::TieringStatus;
+
+/// Runs until the node stops. Returns at once if tiered storage is not configured.
+pub async fn run_tiering(broker: Broker) {
+    if let Some(options) = &broker.router.records().tier.options {
+        futures::join!(
+            limit::run(&broker, options),
+            marker::run(&broker, &*options.store),
+            upload::run(&broker, options),
+            delete::run(&broker, &*options.store),
+        );
+    }
+}
+
+/// Registers the handlers of peer requests.
+pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
+    duties.answer(method::TIER_LIMIT, state, |_, state, request| async move {
+        limit::handle(&state.tiering, request)
+    });
+    duties.answer(method::TIER_STATUS, state, |router, state, _| async move {
+        let status = Broker::new(router, state).tiering_status();
+        serde_json::to_vec(&status)
+            .map(Into::into)
+            .map_err(method::malformed)
+    });
+}

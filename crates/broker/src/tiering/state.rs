@@ -1,0 +1,60 @@
+//! The state that the loops of the tiering worker share.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use levada_types::{NodeId, PartitionId};
+use tokio::time::Instant;
+
+/// How often each loop looks for work.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a round in which everything failed.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// Timeout of a request that transfers no records.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub(crate) struct State {
+    /// The latest check found the cluster's marker in the store. Uploads and deletions wait for that.
+    pub(super) is_verified: AtomicBool,
+    pub(super) local_bytes: AtomicU64,
+    pub(super) uploaded_bytes: AtomicU64,
+    /// The size of a shard that each replica has asked for, and when.
+    pub(super) limits: Mutex<BTreeMap<(PartitionId, NodeId), (u64, Instant)>>,
+    pub(super) checks: Health,
+    pub(super) uploads: Health,
+    pub(super) deletes: Health,
+}
+
+/// The failures of one loop.
+#[derive(Default)]
+pub(super) struct Health {
+    pub(super) errors: AtomicU64,
+    current: Mutex<Option<String>>,
+}
+
+impl Health {
+    /// Records the errors of a round, and logs the start of a series of failures.
+    pub(super) fn record(&self, errors: impl IntoIterator<Item = String>) {
+        let mut errors: Vec<_> = errors.into_iter().collect();
+        self.errors.fetch_add(errors.len() as u64, Relaxed);
+        let mut current = lock(&self.current);
+        if let (None, Some(error)) = (&*current, errors.last()) {
+            tracing::warn!(
+                error,
+                "a tiered storage operation failed and will be retried"
+            );
+        }
+        *current = errors.pop();
+    }
+
+    pub(super) fn error(&self) -> Option<String> {
+        lock(&self.current).clone()
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,131 @@
+//! The state of tiered storage on each node, for metrics, `levada tiering` and `levada doctor`.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use levada_router::method;
+use levada_rpc::Class;
+use levada_types::{NodeId, boxed};
+use serde::{Deserialize, Serialize};
+
+use crate::Broker;
+
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a damaged object is reported after a read last failed on it.
+const DAMAGE_REPORTED: Duration = Duration::from_secs(3_600);
+
+/// Tiered storage on one node. Objects are those of the partitions that it leads; counters start with the process.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TieringStatus {
+    /// The store's URL; `None` if tiered storage is not configured.
+    pub url: Option<String>,
+    /// Whether the cluster's format allows tiering.
+    pub is_supported: bool,
+    /// Why uploads or deletions are failing.
+    pub error: Option<String>,
+    /// A recent read of a missing, truncated or corrupt object.
+    pub damage: Option<String>,
+    /// The size of the local blocks that tiering applies to.
+    pub local_bytes: u64,
+    /// Their configured limit.
+    pub local_bytes_limit: Option<u64>,
+    /// Objects with unexpired records.
+    pub objects: u64,
+    /// Their size.
+    pub object_bytes: u64,
+    /// Those of them that belong to the cluster that this one was recovered from.
+    pub inherited_objects: u64,
+    /// Entries of the deletion queues.
+    pub pending_deletes: u64,
+    /// The current size of the read cache.
+    pub cache_bytes: u64,
+    /// The size of the completed uploads.
+    pub uploaded_bytes: u64,
+    /// Bytes downloaded for readers and backups.
+    pub downloaded_bytes: u64,
+    /// Failed checks of the store.
+    pub check_errors: u64,
+    /// Failed uploads.
+    pub upload_errors: u64,
+    /// Failed batches of deletions.
+    pub delete_errors: u64,
+    /// Failed reads.
+    pub read_errors: u64,
+    /// Reads that found an object missing, truncated or corrupt.
+    pub damaged_reads: u64,
+}
+
+impl Broker {
+    /// The state of tiered storage on this node.
+    pub fn tiering_status(&self) -> TieringStatus {
+        let (state, tier) = (&self.state.tiering, &self.router.records().tier);
+        let options = tier.options.as_ref();
+        let damage = tier
+            .last_damage()
+            .filter(|(at, _)| at.elapsed() < DAMAGE_REPORTED);
+        let mut status = TieringStatus {
+            url: options.map(|options| options.store.location().to_owned()),
+            is_supported: self.router.catalog().group().read(|p| p.supports_tiering()),
+            error: [&state.checks, &state.uploads, &state.deletes]
+                .iter()
+                .find_map(|health| health.error()),
+            damage: damage.map(|(_, error)| error.to_string()),
+            local_bytes: state.local_bytes.load(Relaxed),
+            local_bytes_limit: options.and_then(|options| options.local_bytes),
+            cache_bytes: tier.cache_bytes() as u64,
+            uploaded_bytes: state.uploaded_bytes.load(Relaxed),
+            downloaded_bytes: tier.stats.downloaded_bytes.load(Relaxed),
+            check_errors: state.checks.errors.load(Relaxed),
+            upload_errors: state.uploads.errors.load(Relaxed),
+            delete_errors: state.deletes.errors.load(Relaxed),
+            read_errors: tier.stats.errors.load(Relaxed),
+            damaged_reads: tier.stats.damaged.load(Relaxed),
+            ..TieringStatus::default()
+        };
+        let cluster = self.cluster();
+        for group in self
+            .router
+            .hosted()
+            .iter()
+            .filter(|group| group.is_leader())
+        {
+            let usage = group.read(|p| p.tier_usage(cluster));
+            status.objects += usage.objects;
+            status.object_bytes += usage.bytes;
+            status.inherited_objects += usage.inherited;
+            status.pending_deletes += usage.pending_deletes;
+        }
+        status
+    }
+
+    /// The state of tiered storage on every member; `None` for one that is unreachable or runs an older version.
+    #[boxed]
+    pub async fn tiering_of_members(&self) -> Vec<(NodeId, Option<TieringStatus>)> {
+        let nodes = self.router.members().all().into_keys();
+        join_all(nodes.map(|node| async move { (node, self.tiering_of(node).await) })).await
+    }
+
+    async fn tiering_of(&self, node: NodeId) -> Option<TieringStatus> {
+        if node == self.router.node() {
+            return Some(self.tiering_status());
+        }
+        let peer = self
+            .router
+            .members()
+            .peer(node)
+            .filter(|_| self.router.is_healthy(Some(node)))?;
+        let response = peer
+            .call(
+                Class::Request,
+                method::TIER_STATUS,
+                0,
+                Bytes::new(),
+                PEER_TIMEOUT,
+            )
+            .await;
+        serde_json::from_slice(&response.ok()?).ok()
+    }
+}

@@ -1,0 +1,214 @@
+//! Uploads a shard's oldest blocks: commits the intent, writes and verifies the object, then commits the replacement.
+//!
+//! After a failure or a change of leader, the pending object is rebuilt with the same bytes and written to the same key.
+
+use std::cmp::Reverse;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use levada_engine::proto::{CompleteUpload, StartUpload, TieredObject, command, outcome};
+use levada_engine::{BlockRef, ObjectKey};
+use levada_replica::block_id;
+use levada_router::REQUEST_TIMEOUT;
+use levada_router::tier::{self, TierOptions};
+use tokio::time::sleep;
+
+use super::delete::delete;
+use super::limit::{self, LocalShard};
+use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_BYTES};
+use super::state::{INTERVAL, RETRY_PAUSE};
+use crate::Broker;
+
+/// Concurrent uploads of a node. Each holds an object in memory.
+const UPLOADS_MAX: usize = 3;
+/// Uploads of one round, after which the largest shards are first again.
+const ROUND_UPLOADS_MAX: usize = 24;
+
+pub(super) async fn run(broker: &Broker, options: &TierOptions) {
+    let state = &broker.state.tiering;
+    loop {
+        let mut shards = limit::local_shards(broker, options);
+        shards.sort_by_key(|shard| Reverse(shard.bytes));
+        let due = shards
+            .into_iter()
+            .filter_map(|shard| Upload::plan(broker, options, shard));
+        let uploads: Vec<_> = due.take(ROUND_UPLOADS_MAX).map(Upload::run).collect();
+        let results: Vec<_> = futures::stream::iter(uploads)
+            .buffer_unordered(UPLOADS_MAX)
+            .collect()
+            .await;
+        let bytes: u64 = results.iter().flatten().sum();
+        let has_failed = !results.is_empty() && results.iter().all(Result::is_err);
+        let has_backlog =
+            bytes >= OBJECT_BYTES / 2 || (bytes > 0 && results.len() == ROUND_UPLOADS_MAX);
+        state.uploaded_bytes.fetch_add(bytes, Relaxed);
+        state
+            .uploads
+            .record(results.into_iter().filter_map(Result::err));
+        if !has_backlog {
+            sleep(if has_failed { RETRY_PAUSE } else { INTERVAL }).await;
+        }
+    }
+}
+
+/// The upload of one object.
+struct Upload<'a> {
+    broker: &'a Broker,
+    options: &'a TierOptions,
+    shard: LocalShard,
+    /// At least one.
+    blocks: Vec<Block>,
+    pending: Option<TieredObject>,
+    key: Option<ObjectKey>,
+}
+
+impl<'a> Upload<'a> {
+    /// Returns `None` if this node has nothing to upload for the shard.
+    fn plan(broker: &'a Broker, options: &'a TierOptions, shard: LocalShard) -> Option<Self> {
+        let (group, log, records) = (&shard.group, shard.log, broker.router.records());
+        if !group.leads_with_all_applied() || !group.read(|p| p.supports_tiering()) {
+            return None;
+        }
+        let now = group.now();
+        let (oldest, pending, key) = group.read(|p| {
+            let oldest: Vec<_> = p.shard_blocks(log).take(OBJECT_BLOCKS_MAX).collect();
+            (oldest, p.pending_upload(log), p.object_key(log))
+        });
+        let is_over_limit = limit::requested(&broker.state.tiering, group.id())
+            .is_some_and(|limit| shard.bytes > limit);
+        if !is_over_limit && pending.is_none() && now - oldest.first()?.1 < options.local_age {
+            return None;
+        }
+        let blocks = oldest.into_iter().map(|(first, at)| {
+            let id = block_id(group.id(), BlockRef { queue: log, first });
+            Block {
+                first,
+                bytes: records.blocks.bytes_in(id..=id),
+                age: now - at,
+            }
+        });
+        let mut blocks: Vec<_> = blocks.collect();
+        blocks.truncate(match pending {
+            Some(pending) => blocks.partition_point(|block| block.first <= pending.last),
+            None => plan::blocks_to_upload(&blocks, options.local_age, is_over_limit),
+        });
+        let key = key.or_else(|| records.tier.encrypts.then(rand::random));
+        (!blocks.is_empty()).then_some(Self {
+            broker,
+            options,
+            shard,
+            blocks,
+            pending,
+            key,
+        })
+    }
+
+    /// Returns the object's size, or 0 if the upload has become unnecessary.
+    async fn run(self) -> Result<u64, String> {
+        let (group, log, store) = (&self.shard.group, self.shard.log, &*self.options.store);
+        if !self.broker.state.tiering.is_verified.load(Relaxed) || !group.is_leader() {
+            return Ok(0);
+        }
+        let Some(records) = self.read_blocks().await? else {
+            return Ok(0);
+        };
+        let (object, bytes) = self.pack(records).await?;
+        if Some(object) != self.pending {
+            let key = self
+                .key
+                .map(|key| Bytes::copy_from_slice(&key))
+                .unwrap_or_default();
+            let start = StartUpload {
+                object: Some(object),
+                key,
+            };
+            if !self.commit(command::Kind::StartUpload(start)).await? {
+                return Ok(0);
+            }
+        }
+        tier::upload(store, &object, bytes)
+            .await
+            .map_err(|error| error.to_string())?;
+        let complete = CompleteUpload {
+            log: log.0,
+            id: object.id,
+        };
+        if self.commit(command::Kind::CompleteUpload(complete)).await? {
+            return Ok(object.bytes.into());
+        }
+        // Unless another leader completed the object, it was abandoned, and this write may have followed its deletion.
+        let in_use = group.read(|p| [p.pending_upload(log), p.tiered_object(log, object.first)]);
+        if !in_use.contains(&Some(object)) {
+            delete(store, &object.key())
+                .await
+                .map_err(|error| error.to_string())?;
+        }
+        Ok(0)
+    }
+
+    /// Returns `None` if a block has been removed from the shard since the upload was planned.
+    async fn read_blocks(&self) -> Result<Option<Vec<Bytes>>, String> {
+        let (group, log, reader) = (
+            &self.shard.group,
+            self.shard.log,
+            self.broker.router.records(),
+        );
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for &Block { first, .. } in &self.blocks {
+            let read = reader.begin(block_id(group.id(), BlockRef { queue: log, first }));
+            let is_next = first == self.blocks[0].first + records.len() as u64;
+            match reader.block_from(group, read, first).await {
+                Some(block) if is_next && !block.is_empty() => {
+                    bytes += block.iter().map(|record| record.len() as u64).sum::<u64>();
+                    records.extend(block);
+                }
+                _ if group.read(|p| p.locate(log, first).is_none()) => return Ok(None),
+                _ => {
+                    return Err(format!(
+                        "failed to upload shard {log}: the block at position {first} is unreadable on all replicas"
+                    ));
+                }
+            }
+            // The plan does not know the size of blocks that had to be fetched from a peer.
+            if bytes >= OBJECT_BYTES {
+                break;
+            }
+        }
+        Ok(Some(records))
+    }
+
+    /// Rebuilds the pending object if its records, owner and key are unchanged, or else builds a new one.
+    async fn pack(&self, records: Vec<Bytes>) -> Result<(TieredObject, Bytes), String> {
+        let new = TieredObject {
+            cluster: self.broker.cluster(),
+            partition: self.shard.group.id().0,
+            log: self.shard.log.0,
+            id: rand::random(),
+            first: self.blocks[0].first,
+            ..TieredObject::default()
+        };
+        let (pending, key) = (self.pending, self.key);
+        let pack = move || {
+            let rebuilt = pending.map(|TieredObject { id, .. }| {
+                tier::pack(TieredObject { id, ..new }, key, &records)
+            });
+            let rebuilt = rebuilt.filter(|(object, _)| Some(*object) == pending);
+            rebuilt.unwrap_or_else(|| tier::pack(new, key, &records))
+        };
+        let packed = self.broker.router.records().blocking.run(pack).await;
+        packed.map_err(|error| format!("failed to encode an object: {error}"))
+    }
+
+    /// Returns whether the partition accepted the command, once the local replica has applied it.
+    async fn commit(&self, command: command::Kind) -> Result<bool, String> {
+        let group = &self.shard.group;
+        let committed = self.broker.router.write(group.id(), command).await;
+        let (outcome, index) =
+            committed.map_err(|error| format!("failed to commit an upload: {error}"))?;
+        if !group.wait_applied(index, REQUEST_TIMEOUT).await {
+            return Err("timed out waiting for the local replica to apply an upload".to_owned());
+        }
+        Ok(matches!(outcome.kind, Some(outcome::Kind::Done(_))))
+    }
+}

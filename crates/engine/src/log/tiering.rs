@@ -1,0 +1,35 @@
+//! Moves the oldest blocks of a shard's log to tiered storage, and back. The time index still covers their positions.
+
+use super::{BlockMeta, Log};
+use crate::effects::Effects;
+
+impl Log {
+    /// The first and last position of each block, oldest first.
+    pub(crate) fn block_extents(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
+        self.blocks.iter().map(|(first, meta)| (*first, meta.last))
+    }
+
+    /// Whether `first..=last` is exactly a run of the oldest blocks.
+    pub(crate) fn starts_with_blocks(&self, first: u64, last: u64) -> bool {
+        let end = self.blocks.range(..=last).next_back();
+        self.first_live_from() == first && end.is_some_and(|(_, meta)| meta.last == last)
+    }
+
+    /// Removes the blocks up to `last`, which an object has replaced.
+    pub(crate) fn offload_through(&mut self, last: u64, effects: &mut Effects) {
+        while let Some(block) = self
+            .blocks
+            .first_entry()
+            .filter(|block| block.get().last <= last)
+        {
+            let (first, _) = block.remove_entry();
+            effects.tiered.push(self.block(first));
+        }
+    }
+
+    /// Adds a block that was restored from an object.
+    pub(crate) fn insert_block(&mut self, first: u64, last: u64) {
+        let live = u32::try_from(last - first + 1).unwrap_or(u32::MAX);
+        self.blocks.insert(first, BlockMeta { last, live });
+    }
+}

@@ -1,0 +1,165 @@
+//! The replicated state of tiered storage (ADR 65).
+//!
+//! Every object that may exist in the store is in one of three places: a shard's pending upload, a shard's index, or the
+//! partition's deletion queue. An object never returns from the queue, so any node may delete what the queue lists,
+//! however stale its replica is. A shard's objects precede its blocks without a gap.
+
+mod pages;
+
+use std::collections::BTreeMap;
+
+use levada_types::{LogId, PartitionId, QueueId, Timestamp};
+
+use crate::proto::{CompleteDeletion, TieredObject};
+use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_part};
+use pages::{ObjectIndex, Page};
+
+/// Parts of a shard's rows in a snapshot.
+pub(crate) const PART_KEY: u8 = 0x30;
+const PART_PENDING: u8 = 0x31;
+pub(crate) const PART_OBJECTS: u8 = 0x32;
+
+/// Delay of a deletion, so that reads in flight can finish.
+const DELETE_DELAY_MS: u64 = 5_000;
+/// An abandoned upload is deleted a second time after this delay, because its PUT may have been in flight the first time.
+const DELETE_AGAIN_DELAY_MS: u64 = 3_600_000;
+
+/// The key that encrypts a shard's objects.
+pub type ObjectKey = [u8; 32];
+
+impl TieredObject {
+    /// Identifies the object's content, regardless of its owner.
+    pub fn name(&self) -> String {
+        format!(
+            "{}/{}/{:017}-{:016x}",
+            self.partition, self.log, self.first, self.id
+        )
+    }
+
+    /// The object's key in the store, relative to the configured prefix.
+    pub fn key(&self) -> String {
+        format!("{:016x}/{}", self.cluster, self.name())
+    }
+}
+
+/// A partition's use of the object store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TierUsage {
+    /// Objects with unexpired records.
+    pub objects: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// Those of them that another cluster owns.
+    pub inherited: u64,
+    /// Entries of the deletion queue.
+    pub pending_deletes: u64,
+}
+
+/// The tiered part of one shard.
+#[derive(Default)]
+pub(crate) struct ShardTier {
+    pub(crate) key: Option<ObjectKey>,
+    pub(crate) pending: Option<TieredObject>,
+    pub(crate) objects: ObjectIndex,
+}
+
+impl ShardTier {
+    /// Queues the objects that end before `horizon` for deletion.
+    pub(crate) fn expire(&mut self, horizon: u64, at: Timestamp, deletions: &mut Deletions) {
+        while let Some(page) = self.objects.pop_before(horizon) {
+            deletions.push(at.plus_millis(DELETE_DELAY_MS), page);
+        }
+        if self.pending.is_some_and(|object| object.last < horizon) {
+            self.abandon_upload(at, deletions);
+        }
+    }
+
+    pub(crate) fn abandon_upload(&mut self, at: Timestamp, deletions: &mut Deletions) {
+        if let Some(object) = self.pending.take() {
+            for delay_ms in [DELETE_DELAY_MS, DELETE_AGAIN_DELAY_MS] {
+                deletions.push(at.plus_millis(delay_ms), Page::of(&object));
+            }
+        }
+    }
+
+    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
+        if let Some(key) = self.key {
+            rows.put(PART_KEY, 0, key.to_vec());
+        }
+        if let Some(object) = &self.pending {
+            rows.put(PART_PENDING, 0, Page::of(object).encoded());
+        }
+        for page in self.objects.pages() {
+            rows.put(PART_OBJECTS, page.oldest().first, page.encoded());
+        }
+    }
+
+    /// Reads one row of `encode`. `end` is the shard's next position.
+    pub(crate) fn load(
+        &mut self,
+        (partition, log): (PartitionId, LogId),
+        end: u64,
+        part: u8,
+        value: &[u8],
+    ) -> Result<(), RestoreError> {
+        match part {
+            PART_KEY => self.key = Some(key_part(value, 0, "object key")?),
+            PART_PENDING => self.pending = Some(Page::decode(partition, log, value)?.oldest()),
+            _ => self
+                .objects
+                .load(Page::decode(partition, log, value)?, end)?,
+        }
+        Ok(())
+    }
+}
+
+/// Batches of objects to delete from the store, by due time and the id of their first object.
+#[derive(Default)]
+pub(crate) struct Deletions(BTreeMap<(Timestamp, u64), Page>);
+
+impl Deletions {
+    fn push(&mut self, due: Timestamp, page: Page) {
+        self.0.insert((due, page.oldest().id), page);
+    }
+
+    pub(crate) fn count(&self) -> u64 {
+        self.0.values().map(|page| page.len() as u64).sum()
+    }
+
+    pub(crate) fn due(
+        &self,
+        at: Timestamp,
+    ) -> impl Iterator<Item = (CompleteDeletion, Vec<TieredObject>)> + '_ {
+        self.0.range(..=(at, u64::MAX)).map(|(&(due, id), page)| {
+            let due_at = due.as_millis();
+            (CompleteDeletion { due_at, id }, page.iter().collect())
+        })
+    }
+
+    pub(crate) fn complete(&mut self, batch: CompleteDeletion) {
+        self.0
+            .remove(&(Timestamp::from_millis(batch.due_at), batch.id));
+    }
+
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        for ((due, id), page) in &self.0 {
+            let key = [due.as_millis(), *id, page.oldest().log].map(u64::to_be_bytes);
+            rows.put(Table::Deletion, key.as_flattened(), page.encoded());
+        }
+    }
+
+    pub(crate) fn load(
+        &mut self,
+        partition: PartitionId,
+        key: &[u8],
+        value: &[u8],
+    ) -> Result<(), RestoreError> {
+        let number = |at| key_part(key, at, "deletion").map(u64::from_be_bytes);
+        let page = Page::decode(partition, QueueId(number(16)?), value)?;
+        self.push(Timestamp::from_millis(number(0)?), page);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

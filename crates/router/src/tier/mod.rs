@@ -1,0 +1,12 @@
+//! Access to tiered storage: the injected object store, whole objects, and cached reads of records (ADR 65).
+//!
+//! The broker's tiering worker decides what to upload and delete.
+
+mod cache;
+mod objects;
+mod reader;
+mod store;
+
+pub use objects::{pack, unpack, upload, verify};
+pub use reader::{ReadStats, Tier, TierOptions};
+pub use store::{StoreError, TierError, TierStore, request};

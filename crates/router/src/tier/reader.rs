@@ -1,0 +1,304 @@
+//! Reads tiered records with range requests, through a cache and with read-ahead.
+//!
+//! A download is a task of its own, shared by all readers of the range. It continues after a reader has timed out, so
+//! retries make progress on a slow store. Failures are not cached.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::{BoxFuture, FutureExt as _, Shared};
+use levada_engine::ObjectKey;
+use levada_engine::proto::{ShardRow, StreamRow, TieredObject};
+use levada_replica::{Blocking, Group};
+use levada_storage::BlockRecords;
+use levada_storage::object::{CHUNK_BYTES, Chunk, HEADER_BYTES};
+use levada_types::{QueueId, boxed};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::cache::{Cache, Key};
+use super::objects::{TRANSFER_TIMEOUT, decode_chunk, decode_header, verified_chunks};
+use super::store::{StoreError, TierError, TierStore};
+
+/// Range requests in flight on a node. Read-ahead may use half of them.
+const DOWNLOADS_MAX: usize = 32;
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(20);
+/// Chunks that are read ahead of one reader: a little more than the largest response.
+const READ_AHEAD_CHUNKS_MAX: usize = 12;
+/// The least that an entry counts towards the cache's size, which limits the number of entries.
+const ENTRY_BYTES_MIN: usize = 64 << 10;
+
+/// The settings of tiered storage.
+#[derive(Clone)]
+pub struct TierOptions {
+    /// Where objects are stored.
+    pub store: Arc<dyn TierStore>,
+    /// Blocks older than this are uploaded.
+    pub local_age: Duration,
+    /// Blocks are uploaded while the node has more bytes of them than this.
+    pub local_bytes: Option<u64>,
+    /// The size of the read cache.
+    pub cache_bytes: usize,
+    /// Selects the shards that are tiered.
+    pub applies_to: fn(&StreamRow, &ShardRow) -> bool,
+}
+
+/// Counters since the node started.
+#[derive(Debug, Default)]
+pub struct ReadStats {
+    /// Bytes downloaded for readers and backups.
+    pub downloaded_bytes: AtomicU64,
+    /// Failed reads.
+    pub errors: AtomicU64,
+    /// Those of them that found an object missing, truncated or corrupt.
+    pub damaged: AtomicU64,
+}
+
+/// A range of an object: a chunk, or else the header.
+struct Part {
+    object: TieredObject,
+    key: Option<ObjectKey>,
+    chunk: Option<Chunk>,
+}
+
+impl Part {
+    fn cache_key(&self) -> Key {
+        (
+            self.object.id,
+            self.chunk.as_ref().map_or(0, |chunk| chunk.range.start),
+        )
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let bytes =
+            |chunk: &Chunk| chunk.range.len() + chunk.records as usize * size_of::<(u64, Bytes)>();
+        self.chunk.as_ref().map_or(0, bytes).max(ENTRY_BYTES_MIN)
+    }
+
+    fn decode(&self, bytes: Bytes) -> Result<Content, StoreError> {
+        let mut content = Content::default();
+        match &self.chunk {
+            Some(chunk) => content.records = decode_chunk(&self.object, self.key, chunk, bytes)?,
+            None => content.chunks = decode_header(&self.object, &bytes)?.into(),
+        }
+        Ok(content)
+    }
+}
+
+/// A decoded [`Part`]: the header's chunks, or a chunk's records.
+#[derive(Clone, Default)]
+struct Content {
+    chunks: Arc<[Chunk]>,
+    records: BlockRecords,
+}
+
+type Download = Shared<BoxFuture<'static, Result<Content, StoreError>>>;
+
+/// A node's tiered storage. It exists without a store too, and then fails every read.
+pub struct Tier {
+    /// `None` if tiered storage is not configured.
+    pub options: Option<TierOptions>,
+    /// Whether the node's disk is encrypted, so that its uploads must be too.
+    pub encrypts: bool,
+    /// Counters of reads.
+    pub stats: ReadStats,
+    blocking: Blocking,
+    cache: Mutex<Cache<Download>>,
+    downloads: Arc<Semaphore>,
+    last_damage: Mutex<Option<(Instant, TierError)>>,
+}
+
+impl Tier {
+    /// Starts with an empty cache.
+    pub fn new(options: Option<TierOptions>, encrypts: bool, blocking: Blocking) -> Arc<Self> {
+        Arc::new(Self {
+            cache: Mutex::new(Cache::new(options.as_ref().map_or(0, |o| o.cache_bytes))),
+            options,
+            encrypts,
+            stats: ReadStats::default(),
+            blocking,
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+            last_damage: Mutex::default(),
+        })
+    }
+
+    /// The current size of the cache.
+    pub fn cache_bytes(&self) -> usize {
+        lock(&self.cache).bytes()
+    }
+
+    /// The latest read that found an object missing, truncated or corrupt.
+    pub fn last_damage(&self) -> Option<(Instant, TierError)> {
+        lock(&self.last_damage).clone()
+    }
+
+    /// Downloads and verifies a whole object, bypassing the cache.
+    #[boxed]
+    pub async fn download(&self, object: &TieredObject) -> Result<Bytes, TierError> {
+        let download = async {
+            let bytes = self
+                .store()?
+                .get(&object.key(), 0..object.bytes as usize)
+                .await?;
+            self.stats
+                .downloaded_bytes
+                .fetch_add(bytes.len() as u64, Relaxed);
+            verified_chunks(object, &bytes)?;
+            Ok(bytes)
+        };
+        let result = timeout(TRANSFER_TIMEOUT, download).await;
+        // Not counted as damage: a backup may ask for an object that has expired since.
+        result
+            .unwrap_or(Err(StoreError::TimedOut))
+            .map_err(|cause| self.error(object, cause))
+    }
+
+    /// Returns the chunk of `object` that holds `position`, and prefetches about `ahead_bytes` after it.
+    #[boxed]
+    pub async fn read(
+        self: Arc<Self>,
+        group: &Group,
+        object: TieredObject,
+        position: u64,
+        ahead_bytes: usize,
+        deadline: Instant,
+    ) -> Result<BlockRecords, TierError> {
+        let log = QueueId(object.log);
+        let (key, next) =
+            group.read(|p| (p.object_key(log), p.tiered_object(log, object.last + 1)));
+        let part = |object, chunk: Option<&Chunk>| Part {
+            object,
+            key,
+            chunk: chunk.cloned(),
+        };
+        let read = async {
+            let chunks = self.fetch(part(object, None)).await?.await?.chunks;
+            let index = chunks
+                .partition_point(|chunk| chunk.first <= position)
+                .saturating_sub(1);
+            let download = self.fetch(part(object, Some(&chunks[index]))).await?;
+            if ahead_bytes > 0 {
+                let header =
+                    next.and_then(|next| self.prefetch(part(next, None))?.now_or_never()?.ok());
+                let header = header.unwrap_or_default();
+                let here = chunks[index + 1..]
+                    .iter()
+                    .map(|chunk| part(object, Some(chunk)));
+                let there = header
+                    .chunks
+                    .iter()
+                    .filter_map(|chunk| Some(part(next?, Some(chunk))));
+                let count = ahead_bytes.div_ceil(CHUNK_BYTES).min(READ_AHEAD_CHUNKS_MAX);
+                here.chain(there)
+                    .take(count)
+                    .map_while(|part| self.prefetch(part))
+                    .for_each(drop);
+            }
+            Ok(download.await?.records)
+        };
+        let result = timeout_at(deadline, read).await;
+        result
+            .unwrap_or(Err(StoreError::TimedOut))
+            .map_err(|cause| self.error(&object, cause))
+    }
+
+    /// Counts an error that a reader received.
+    pub fn count_error(&self, error: &TierError) {
+        self.stats.errors.fetch_add(1, Relaxed);
+        if matches!(error.cause, StoreError::NotFound | StoreError::Damaged(_)) {
+            self.stats.damaged.fetch_add(1, Relaxed);
+            let previous = lock(&self.last_damage).replace((Instant::now(), error.clone()));
+            if previous.is_none_or(|(_, previous)| previous != *error) {
+                tracing::error!(%error, "an object in tiered storage is missing or damaged");
+            }
+        }
+    }
+
+    fn store(&self) -> Result<&dyn TierStore, StoreError> {
+        let options = self.options.as_ref().ok_or(StoreError::NotConfigured)?;
+        Ok(&*options.store)
+    }
+
+    fn error(&self, object: &TieredObject, cause: StoreError) -> TierError {
+        TierError::new("read", self.store().ok(), &object.key(), cause)
+    }
+
+    /// Returns the cached download of a part, or waits for a permit and starts it.
+    async fn fetch(self: &Arc<Self>, part: Part) -> Result<Download, StoreError> {
+        if let Some(download) = lock(&self.cache).get(part.cache_key()) {
+            return Ok(download);
+        }
+        let permit = self
+            .downloads
+            .clone()
+            .acquire_owned()
+            .await
+            .map_err(failed)?;
+        let mut cache = lock(&self.cache);
+        let started = cache.get(part.cache_key());
+        Ok(started.unwrap_or_else(|| self.start(&mut cache, part, permit, false)))
+    }
+
+    /// Like `fetch`, but returns `None` if read-ahead has used up its share of the cache or of the permits.
+    fn prefetch(self: &Arc<Self>, part: Part) -> Option<Download> {
+        let mut cache = lock(&self.cache);
+        if let Some(download) = cache.peek(part.cache_key()) {
+            return Some(download);
+        }
+        if self.downloads.available_permits() <= DOWNLOADS_MAX / 2
+            || !cache.can_prefetch(part.memory_bytes())
+        {
+            return None;
+        }
+        let permit = self.downloads.clone().try_acquire_owned().ok()?;
+        Some(self.start(&mut cache, part, permit, true))
+    }
+
+    fn start(
+        self: &Arc<Self>,
+        cache: &mut Cache<Download>,
+        part: Part,
+        permit: OwnedSemaphorePermit,
+        is_prefetch: bool,
+    ) -> Download {
+        let (tier, key, bytes) = (self.clone(), part.cache_key(), part.memory_bytes());
+        let task = tokio::spawn(async move {
+            let result = tier.download_part(part).await;
+            if result.is_err() {
+                lock(&tier.cache).remove(key);
+            }
+            drop(permit);
+            result
+        });
+        let download = async { task.await.map_err(failed)? }.boxed().shared();
+        cache.insert(key, download.clone(), bytes, is_prefetch);
+        download
+    }
+
+    async fn download_part(&self, part: Part) -> Result<Content, StoreError> {
+        let range = part
+            .chunk
+            .as_ref()
+            .map_or(0..HEADER_BYTES, |chunk| chunk.range.clone());
+        let key = part.object.key();
+        let response = timeout(DOWNLOAD_TIMEOUT, self.store()?.get(&key, range)).await;
+        let bytes = response.unwrap_or(Err(StoreError::TimedOut))?;
+        self.stats
+            .downloaded_bytes
+            .fetch_add(bytes.len() as u64, Relaxed);
+        self.blocking
+            .run(move || part.decode(bytes))
+            .await
+            .map_err(failed)?
+    }
+}
+
+fn failed(error: impl std::fmt::Display) -> StoreError {
+    StoreError::Failed(error.to_string())
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

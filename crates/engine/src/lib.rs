@@ -36,6 +36,7 @@ pub use config::{config_of, replaced_shards, shard_config_of, table_config_of, t
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
 pub use format::FORMAT;
+pub use log::Footprint;
 pub use partition::Partition;
 pub use snapshot::RestoreError;
 pub use tier::{ObjectKey, TierUsage};

@@ -13,6 +13,7 @@
 //! Retention uses a sparse index of time: messages appended within one second expire together, when the last of them is
 //! due (see [`expiry`]).
 
+mod footprint;
 mod tiering;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,6 +23,7 @@ use bytes::Bytes;
 use levada_types::{QueueId, Timestamp};
 use prost::Message;
 
+pub use self::footprint::Footprint;
 use crate::effects::{BlockRef, Effects, SealedBlock};
 use crate::proto::Record;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};

@@ -49,6 +49,10 @@ pub const QUERY_TABLE: u32 = 91;
 pub const TABLE_SIZE: u32 = 92;
 /// What is kept in the memory of the node that leads a partition.
 pub const HOME: u32 = 93;
+/// The bytes that each account stores in the partitions that a member leads.
+pub const STORED_BYTES: u32 = 110;
+/// Reports a member's recent traffic by account.
+pub const TRAFFIC: u32 = 111;
 /// A replica over its limit of local bytes asks the leader to upload blocks.
 pub const TIER_LIMIT: u32 = 120;
 /// The state of tiered storage on a node.

@@ -11,6 +11,7 @@ mod stream_queue;
 mod tables;
 mod tiering;
 mod topics;
+mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 

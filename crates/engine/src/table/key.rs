@@ -39,6 +39,12 @@ pub(super) fn prefix(schema: &KeySchema, hash: &AttributeValue) -> Option<Vec<u8
     Some(key)
 }
 
+/// The hash key within a row's key.
+pub(super) fn hash_key(key: &[u8]) -> Option<&[u8]> {
+    let (length, rest) = key.get(8..)?.split_first_chunk()?;
+    rest.get(..u32::from_be_bytes(*length) as usize)
+}
+
 /// Appends a range key.
 pub(super) fn push_range(key: &mut Vec<u8>, range: &[u8]) {
     push_beginning(key, range);

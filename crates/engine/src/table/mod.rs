@@ -175,6 +175,13 @@ impl Table {
         self.bytes
     }
 
+    /// The hash key and the size of each item.
+    pub(crate) fn item_sizes(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        self.rows
+            .iter()
+            .filter_map(|(key, row)| Some((key::hash_key(key)?, u64::from(row.size))))
+    }
+
     /// How many items there are.
     pub(crate) fn len(&self) -> usize {
         self.rows.len()

@@ -37,6 +37,12 @@ pub(super) struct Header {
 }
 
 impl Header {
+    /// Bytes of the payload without its table of records.
+    pub(super) fn record_bytes(&self) -> u64 {
+        self.payload_len
+            .saturating_sub(u64::from(self.count) * TABLE_ROW_LEN as u64)
+    }
+
     /// Bytes from the block's beginning to the next one's.
     pub(super) fn footprint(&self) -> u64 {
         aligned(HEADER_LEN as u64 + self.payload_len)

@@ -239,6 +239,14 @@ impl Index {
         self.blocks.get(&id).is_some_and(|block| !block.dropped)
     }
 
+    pub(super) fn record_bytes(&self, id: BlockId) -> Option<u64> {
+        let block = self.blocks.get(&id)?;
+        match &block.records {
+            Some(records) => Some(records.iter().map(|(_, record)| record.len() as u64).sum()),
+            None => Some(block.place.as_ref()?.header.record_bytes()),
+        }
+    }
+
     pub(super) fn ids(&self, partition: PartitionId) -> Vec<BlockId> {
         let from = BlockId {
             partition,

@@ -250,6 +250,11 @@ impl BlockStore {
         self.shared.index().contains(id)
     }
 
+    /// The approximate size of a block's records, if the block exists. No I/O.
+    pub fn record_bytes(&self, id: BlockId) -> Option<u64> {
+        self.shared.index().record_bytes(id)
+    }
+
     /// The blocks of a partition, in order.
     pub fn ids(&self, partition: PartitionId) -> Vec<BlockId> {
         self.shared.index().ids(partition)

@@ -1,0 +1,39 @@
+//! A read-only view of the space that a log occupies.
+
+use std::ops::Bound;
+
+use levada_types::LogId;
+
+use super::Log;
+
+/// The records of a log that are in memory, and its blocks. Only the block store knows the size of a block.
+#[derive(Clone, Copy)]
+pub struct Footprint<'a>(pub(crate) &'a Log);
+
+impl<'a> Footprint<'a> {
+    /// The queue, shard or topic.
+    pub fn log(self) -> LogId {
+        self.0.queue
+    }
+
+    /// Bytes of the records that are not in a block.
+    pub fn tail_bytes(self) -> u64 {
+        self.0.tail_bytes as u64
+    }
+
+    /// The number of blocks.
+    pub fn block_count(self) -> usize {
+        self.0.blocks.len()
+    }
+
+    /// Whether a block starts at `first`.
+    pub fn has_block(self, first: u64) -> bool {
+        self.0.blocks.contains_key(&first)
+    }
+
+    /// The first positions of the blocks that start after `position`, in order.
+    pub fn blocks_after(self, position: u64) -> impl Iterator<Item = u64> + 'a {
+        let range = (Bound::Excluded(position), Bound::Unbounded);
+        self.0.blocks.range(range).map(|(first, _)| *first)
+    }
+}

@@ -1,0 +1,23 @@
+//! Reads from which the storage used by an account is computed.
+
+use levada_types::QueueId;
+
+use super::Partition;
+use crate::log::Footprint;
+
+impl Partition {
+    /// The logs of all queues, shards and topics.
+    pub fn footprints(&self) -> impl Iterator<Item = Footprint<'_>> {
+        let queues = self.queues.values().map(|queue| &queue.log);
+        queues
+            .chain(self.shards.values().map(|shard| &shard.log))
+            .chain(self.topics.values().map(|topic| &topic.log))
+            .map(Footprint)
+    }
+
+    /// The hash key and the size of each item of a table.
+    pub fn item_sizes(&self, table: QueueId) -> impl Iterator<Item = (&[u8], u64)> {
+        let table = self.tables.get(&table);
+        table.into_iter().flat_map(|table| table.item_sizes())
+    }
+}

@@ -8,6 +8,7 @@ use levada_types::clock::Clock;
 use levada_types::{PartitionId, QueueId, boxed};
 
 use crate::counts::{Counted, CountedOf, Counts, Samples};
+use crate::usage::local::{self, LocalUsage};
 use crate::{dropped, homes, queues, streams, tables, tiering, topics};
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
@@ -28,6 +29,7 @@ pub struct State {
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) counts: Counts,
+    pub(crate) usage: Arc<LocalUsage>,
 }
 
 impl Watcher for State {
@@ -55,6 +57,7 @@ impl State {
         tables::add_duties(&mut duties, self);
         tiering::add_duties(&mut duties, self);
         homes::add_duties(&mut duties, &self.homes);
+        local::add_duties(&mut duties, &self.usage);
         duties.watchers.push(self.clone());
         duties
     }

@@ -21,6 +21,7 @@ mod streams;
 mod tables;
 mod tiering;
 mod topics;
+mod usage;
 mod values;
 
 pub use broker::{Broker, State};
@@ -46,3 +47,5 @@ pub use topics::{
     Audience, Destination, Outgoing, PublishError, ReplayWatch, Subscribed, Subscription, Topic,
     keep_topics,
 };
+pub use usage::StoredBytes;
+pub use usage::local::TrafficListener;

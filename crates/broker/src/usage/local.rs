@@ -1,0 +1,186 @@
+//! Measures the partitions that this node leads, and handles the usage requests of peers.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use bytes::Bytes;
+use levada_engine::{BlockRef, Catalog};
+use levada_replica::{Group, block_id};
+use levada_router::{Duties, Router, method};
+use levada_types::{AccountId, LogId, NodeId, PartitionId, QueueId};
+
+use super::block_sizes::BlockSizes;
+
+/// The region of the streams that hold the metrics of all accounts.
+const METRICS_REGION: &str = "us-east-1-metrics";
+/// The region of the internal table that holds uploaded code, under hash keys of the form `KIND-code/ACCOUNT/...`.
+const CODE_REGION: &str = "checkpoints";
+
+/// Bytes by account number.
+type ByAccount = BTreeMap<u64, u64>;
+/// By partition number. Nodes exchange this map as JSON.
+pub(super) type ByPartition = BTreeMap<u32, ByAccount>;
+
+/// Receives a peer's traffic report.
+pub type TrafficListener = Box<dyn Fn(NodeId, &[u8]) + Send + Sync>;
+
+#[derive(Default)]
+pub(crate) struct LocalUsage {
+    pub(super) listener: OnceLock<TrafficListener>,
+    caches: Mutex<BTreeMap<PartitionId, Cache>>,
+    /// The latest measurement of every partition in the cluster.
+    latest: Mutex<ByPartition>,
+}
+
+/// The reusable part of a partition's previous measurement.
+#[derive(Default)]
+struct Cache {
+    blocks: BTreeMap<LogId, BlockSizes>,
+    code: ByAccount,
+    /// The size of the table from which `code` was computed.
+    code_table_bytes: u64,
+}
+
+enum Owner {
+    Account(AccountId),
+    /// Each item of the code table has its own owner.
+    PerItem,
+}
+
+impl LocalUsage {
+    pub(super) fn measure(&self, router: &Router) -> ByPartition {
+        let mut caches = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previous = std::mem::take(&mut *caches);
+        let mut measured = ByPartition::new();
+        for group in router.hosted() {
+            if group.leads_with_all_applied() {
+                let mut cache = previous.remove(&group.id()).unwrap_or_default();
+                measured.insert(group.id().0, cache.measure(router, &group));
+                caches.insert(group.id(), cache);
+            }
+        }
+        measured
+    }
+
+    /// Records new measurements, and returns each account's total over all partitions.
+    pub(super) fn merge(&self, measured: ByPartition) -> BTreeMap<AccountId, u64> {
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.extend(measured);
+        let mut totals = BTreeMap::<_, u64>::new();
+        for (account, bytes) in latest.values().flatten() {
+            if let Some(account) = AccountId::from_number(*account) {
+                let total = totals.entry(account).or_default();
+                *total = total.saturating_add(*bytes);
+            }
+        }
+        totals
+    }
+}
+
+impl Cache {
+    fn measure(&mut self, router: &Router, group: &Group) -> ByAccount {
+        let mut totals = ByAccount::new();
+        for (id, bytes) in self.resource_sizes(router, group) {
+            match router.catalog().read(|catalog| owner_of(catalog, id)) {
+                Some(Owner::Account(account)) => {
+                    *totals.entry(account.number()).or_default() += bytes
+                }
+                Some(Owner::PerItem) => {
+                    for (account, bytes) in self.code_sizes(group, id, bytes) {
+                        *totals.entry(*account).or_default() += bytes;
+                    }
+                }
+                None => {}
+            }
+        }
+        totals
+    }
+
+    /// The sizes of the partition's logs and tables. A log can occur twice.
+    fn resource_sizes(&mut self, router: &Router, group: &Group) -> Vec<(QueueId, u64)> {
+        let mut previous = std::mem::take(&mut self.blocks);
+        let mut sizes = Vec::new();
+        group.read(|partition| {
+            for footprint in partition.footprints() {
+                let (log, count) = (footprint.log(), footprint.block_count());
+                sizes.push((log, footprint.tail_bytes() + partition.tiered_bytes(log)));
+                if count > 0 {
+                    let mut blocks = previous.remove(&log).unwrap_or_default();
+                    let appended = footprint.blocks_after(blocks.newest());
+                    blocks.update(appended, count, |first| footprint.has_block(first));
+                    self.blocks.insert(log, blocks);
+                }
+            }
+            sizes.extend(
+                partition
+                    .tables()
+                    .map(|id| (id, partition.table_size(id).bytes)),
+            );
+        });
+        for (&queue, blocks) in &mut self.blocks {
+            let id = |first| block_id(group.id(), BlockRef { queue, first });
+            sizes.push((
+                queue,
+                blocks.total(|first| router.records().blocks.record_bytes(id(first))),
+            ));
+        }
+        sizes.retain(|(_, bytes)| *bytes > 0);
+        sizes
+    }
+
+    fn code_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &ByAccount {
+        if self.code_table_bytes != table_bytes {
+            self.code_table_bytes = table_bytes;
+            self.code.clear();
+            group.read(|partition| {
+                for (hash_key, bytes) in partition.item_sizes(table) {
+                    if let Some(account) = code_owner(hash_key) {
+                        *self.code.entry(account.number()).or_default() += bytes;
+                    }
+                }
+            });
+        }
+        &self.code
+    }
+}
+
+/// None for a deleted resource, and for data that all accounts share.
+fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
+    let account = if let Some(queue) = catalog.queue(id) {
+        &queue.account
+    } else if let Some(topic) = catalog.topic(id.0) {
+        &topic.account
+    } else if let Some(table) = catalog.table(id.0) {
+        // Only internal tables can have a colon in their name.
+        if table.name.starts_with(':') {
+            return (table.region == CODE_REGION).then_some(Owner::PerItem);
+        }
+        &table.account
+    } else {
+        let (stream, _) = catalog.shard_of(id)?;
+        if stream.region == METRICS_REGION && stream.account.parse() == Ok(AccountId::DEFAULT) {
+            return None;
+        }
+        &stream.account
+    };
+    account.parse().ok().map(Owner::Account)
+}
+
+fn code_owner(hash_key: &[u8]) -> Option<AccountId> {
+    let mut parts = str::from_utf8(hash_key).ok()?.split('/');
+    parts.next().filter(|kind| kind.ends_with("-code"))?;
+    parts.next()?.parse().ok()
+}
+
+pub(crate) fn add_duties(duties: &mut Duties, usage: &Arc<LocalUsage>) {
+    duties.answer(method::STORED_BYTES, usage, |router, usage, _| async move {
+        let encoded = serde_json::to_vec(&usage.measure(&router));
+        encoded.map(Bytes::from).map_err(method::malformed)
+    });
+    duties.answer(method::TRAFFIC, usage, |_, usage, request| async move {
+        if let Some(listener) = usage.listener.get() {
+            listener(request.from, &request.body);
+        }
+        Ok(Bytes::new())
+    });
+}

@@ -16,6 +16,7 @@ pub mod firehose;
 pub mod functions;
 pub mod outbox;
 pub mod queues;
+pub mod quotas;
 pub mod report;
 pub mod status;
 pub mod streams;

@@ -129,7 +129,10 @@ impl Error {
             || self.code().starts_with("Throttl")
             || matches!(
                 self.code(),
-                "LimitExceededException" | "ClientLimitExceededException"
+                "LimitExceededException"
+                    | "ClientLimitExceededException"
+                    | "ProvisionedThroughputExceededException"
+                    | "RequestThrottled"
             )
     }
 

@@ -8,11 +8,13 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::request::Parts;
 use hyper::body::Incoming;
+use levada_service::quotas::QuotaExceeded;
 use levada_service::web::body::{self, BodyError};
 use levada_service::web::is_read_only;
 use levada_service::web::memory::{Full, Room, Share};
 use levada_service::web::response::{self, HttpResponse};
 use levada_service::{Caller, Context, Failure, Response, Service, random};
+use levada_types::AccountId;
 use levada_wire::message::UuidText;
 use levada_wire::sigv4::{self, Signature};
 use levada_wire::{AwsError, Encoded, Fault, Route};
@@ -20,9 +22,10 @@ use tracing::error;
 
 use crate::audit::Pending;
 use crate::authentication::Claim;
-use crate::connection::Terms;
+use crate::connection::{Connection, Terms};
 use crate::front::Gateway;
 use crate::metrics::Outcome;
+use crate::quotas;
 
 /// How much of an unauthenticated body is read, so that the connection stays usable.
 const REJECTED_BODY_BYTES_MAX: usize = 64 * 1_024;
@@ -33,6 +36,7 @@ const READ_PREFIXES: [&str; 5] = ["Describe", "Get", "List", "Lookup", "Simulate
 /// The connection that a request arrived on.
 #[derive(Clone, Copy)]
 pub(crate) struct Client<'a> {
+    pub(crate) connection: &'a Connection,
     pub(crate) address: IpAddr,
     pub(crate) terms: Terms,
     pub(crate) body_room: Room<'a>,
@@ -87,6 +91,14 @@ pub(crate) async fn handle(
         return call.fail(error.clone().into()).await;
     }
     let caller = call.authenticate(client, &head, &body.bytes, claim);
+    if let Err(error) = call.check_quotas(client, &caller, body.bytes.len()) {
+        let response = call.fail(error.into()).await;
+        return if client.connection.is_over_quota() {
+            response::closing(response)
+        } else {
+            response
+        };
+    }
     // An unauthenticated caller learns nothing else about its request.
     let caller = match call.admit(caller).await {
         Ok(caller) => caller,
@@ -111,8 +123,14 @@ async fn stream(
 ) -> HttpResponse {
     let request = call.route.read(&call.gateway.apis, head, &Bytes::new());
     let caller = call.authenticate(client, head, &[], claim);
+    let admitted = match call.check_quotas(client, &caller, 0) {
+        Ok(()) => call.admit(caller).await,
+        Err(error) => Err(error),
+    };
+    // The service paces the upload. Its acknowledgements must not be delayed.
+    call.metered_account = None;
     let mut body = Some(body);
-    let response = match call.admit(caller).await {
+    let response = match admitted {
         Ok(caller) => {
             let started = async {
                 let (service, cx) = call.service(&caller)?;
@@ -174,6 +192,8 @@ struct Call<'a> {
     audit: Option<Box<Pending>>,
     /// Until then the call is counted as `unknown`.
     is_admitted: bool,
+    /// The account whose byte rate the response counts against.
+    metered_account: Option<AccountId>,
 }
 
 impl<'a> Call<'a> {
@@ -186,6 +206,7 @@ impl<'a> Call<'a> {
             started: Instant::now(),
             audit: None,
             is_admitted: false,
+            metered_account: None,
         }
     }
 
@@ -250,6 +271,30 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// Applies the quotas of an authenticated caller.
+    fn check_quotas(
+        &mut self,
+        client: Client<'_>,
+        caller: &Result<Caller, AwsError>,
+        body_bytes: usize,
+    ) -> Result<(), AwsError> {
+        if let (Ok(host), Ok(caller)) = (self.gateway.host(), caller) {
+            let admitted = quotas::admit(host, client.connection, &self.route, caller, body_bytes);
+            self.metered_account = admitted.inspect_err(|_| {
+                // Throttled calls are counted by action, but must not flood the audit log.
+                (self.is_admitted, self.audit) = (true, None);
+            })?;
+        }
+        Ok(())
+    }
+
+    fn metered(&self, mut response: HttpResponse) -> HttpResponse {
+        if let (Ok(host), Some(account)) = (self.gateway.host(), self.metered_account) {
+            response::meter(&mut response, &host.quotas, account);
+        }
+        response
+    }
+
     /// Rejects a change while the audit log cannot be written.
     async fn admit(&mut self, mut caller: Result<Caller, AwsError>) -> Result<Caller, AwsError> {
         if let Some(audit) = &mut self.audit {
@@ -292,7 +337,7 @@ impl<'a> Call<'a> {
         }
         Ok(match response {
             Response::Stream(frames, content_type) => {
-                response::stream(frames, content_type, &self.id)
+                self.metered(response::stream(frames, content_type, &self.id))
             }
             Response::Reserved(encoded, share) => self.respond(encoded, share),
             Response::Encoded(encoded) => {
@@ -340,7 +385,7 @@ impl<'a> Call<'a> {
         if let Some(crc32) = crc32 {
             response = response::checked(response, crc32);
         }
-        response::holding(response, share)
+        self.metered(response::holding(response, share))
     }
 }
 
@@ -364,6 +409,7 @@ fn outcome_of(error: &AwsError) -> Outcome {
         {
             Outcome::Throttled
         }
+        Fault::Sender if QuotaExceeded::is_cause_of(error) => Outcome::Throttled,
         Fault::Sender => Outcome::Refused,
     }
 }

@@ -19,10 +19,13 @@ use crate::limits::{
     WRITE_STALL_SECS_MAX,
 };
 use crate::places::payer;
+use levada_service::quotas::ConnectionPermit;
 use levada_service::web::memory::{Memory, Room, memory};
 
 /// `stalled_since` of a connection whose peer takes what is written.
 const NOT_STALLED: u32 = u32::MAX;
+/// The idle timeout of an HTTP/2 connection over its account's quota. An immediate GOAWAY would make some clients lose the error.
+const OVER_QUOTA_IDLE_SECS_MAX: u32 = 1;
 
 /// One connection's phase. Times are seconds of the table's clock.
 #[derive(Debug)]
@@ -41,6 +44,9 @@ pub(crate) struct Connection {
     is_silent: AtomicBool,
     bodies: Memory,
     answers: Memory,
+    /// Counts the connection against the account of its latest API call.
+    pub(crate) quota_permit: Mutex<Option<ConnectionPermit>>,
+    is_over_quota: AtomicBool,
     terms: Terms,
 }
 
@@ -78,6 +84,8 @@ impl Connection {
             is_silent: AtomicBool::new(true),
             bodies: memory(CONNECTION_BODIES_BYTES_MAX),
             answers: memory(CONNECTION_ANSWERS_BYTES_MAX),
+            quota_permit: Mutex::new(None),
+            is_over_quota: AtomicBool::new(false),
             terms,
         }
     }
@@ -95,6 +103,15 @@ impl Connection {
     /// Room for an answer, within that of all of the process.
     pub(crate) const fn answer_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
         Room::new(&self.answers, process, CONNECTION_ANSWERS_BYTES_MAX, is_h2)
+    }
+
+    /// Records whether the latest API call exceeded the connection quota. If so, the connection is closed when idle.
+    pub(crate) fn set_over_quota(&self, is_over: bool) {
+        self.is_over_quota.store(is_over, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_over_quota(&self) -> bool {
+        self.is_over_quota.load(Ordering::Relaxed)
     }
 
     /// Bytes have arrived.
@@ -142,7 +159,9 @@ impl Connection {
             return false;
         }
         let in_head = self.in_head.load(Ordering::Relaxed) && !self.is_h2.load(Ordering::Relaxed);
-        let allowed = if in_head {
+        let allowed = if self.is_over_quota() {
+            OVER_QUOTA_IDLE_SECS_MAX
+        } else if in_head {
             HEAD_READ_SECS_MAX
         } else if self.is_silent.load(Ordering::Relaxed) {
             FIRST_BYTE_SECS_MAX

@@ -68,6 +68,7 @@ async fn dispatch(
         return Box::pin(console::answer(gateway, connection, peer, &head, body)).await;
     }
     let client = Client {
+        connection,
         address: peer.ip(),
         terms: connection.terms(),
         body_room: connection.body_room(&gateway.process.bodies, is_h2),

@@ -22,6 +22,7 @@ mod metrics;
 mod options;
 mod pages;
 mod places;
+mod quotas;
 mod streams;
 mod tls;
 mod watched_io;

@@ -18,6 +18,7 @@ use crate::failure::Failure;
 use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX};
 use crate::options::Options;
 use crate::ports::Ports;
+use crate::quotas::Quotas;
 use crate::random;
 use crate::service::{Context, Response, Service};
 use crate::web::memory::{Memory, Room, memory};
@@ -71,6 +72,8 @@ pub struct Host {
     pub options: Options,
     /// Authorization.
     pub access: Access,
+    /// Quotas per account.
+    pub quotas: Quotas,
     /// Other services.
     pub ports: Ports,
     /// Outbound transports.
@@ -103,6 +106,7 @@ impl Host {
         let host = Arc::new_cyclic(|handle| Self {
             options,
             access: Access::new(broker.clock()),
+            quotas: Quotas::new(&broker),
             ports,
             outbound,
             process,

@@ -13,6 +13,7 @@ pub mod limits;
 mod options;
 pub mod ports;
 pub mod prometheus;
+pub mod quotas;
 pub mod random;
 pub mod seal;
 mod service;

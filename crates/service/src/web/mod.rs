@@ -4,6 +4,7 @@ pub mod body;
 pub mod endpoint;
 pub mod hostnames;
 pub mod memory;
+pub mod pacer;
 pub mod response;
 
 use http::Method;

@@ -10,12 +10,15 @@ use std::vec;
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
 use hyper::body::{Body, Frame, SizeHint};
+use levada_types::AccountId;
 use levada_wire::{Encoded, Protocol};
 use thiserror::Error;
 use tokio::sync::mpsc;
 
 use crate::limits::H2_PIECE_BYTES_MAX;
+use crate::quotas::Quotas;
 use crate::web::memory::Share;
+use crate::web::pacer::Pacer;
 use levada_wire::message::UuidText;
 
 /// What hyper sends.
@@ -102,6 +105,22 @@ pub struct Frames {
     is_cut: Arc<AtomicBool>,
     /// The request is under way until the answer ends.
     under_way: Option<Box<dyn Any + Send + Sync>>,
+    pacer: Option<Pacer>,
+    /// A frame that is waiting for the pacer.
+    delayed: Option<Bytes>,
+}
+
+impl Frames {
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        if self.delayed.is_none() {
+            self.delayed = ready!(self.frames.poll_recv(cx));
+        }
+        if let (Some(pacer), Some(frame)) = (&mut self.pacer, &self.delayed) {
+            ready!(pacer.poll_ready(cx));
+            pacer.charge(frame.len());
+        }
+        Poll::Ready(self.delayed.take())
+    }
 }
 
 /// Where the frames come from.
@@ -127,6 +146,8 @@ pub fn frames(waiting_max: usize) -> (FrameSender, Frames) {
         frames: receiver,
         is_cut: Arc::clone(&is_cut),
         under_way: None,
+        pacer: None,
+        delayed: None,
     };
     let sender = FrameSender {
         frames: sender,
@@ -153,7 +174,7 @@ impl Body for ResponseBody {
                 (pieces.on_progress)();
                 Poll::Ready(pieces.next().map(|piece| Ok(Frame::data(piece))))
             }
-            Self::Stream(stream) => Poll::Ready(match ready!(stream.frames.poll_recv(cx)) {
+            Self::Stream(stream) => Poll::Ready(match ready!(stream.poll_next(cx)) {
                 Some(frame) => Some(Ok(Frame::data(frame))),
                 None => stream
                     .is_cut
@@ -200,6 +221,14 @@ pub fn holding(mut answer: HttpResponse, share: Option<Share>) -> HttpResponse {
         pieces.hold(share);
     }
     answer
+}
+
+/// Counts a response against an account's byte rate. A stream is slowed to that rate.
+pub fn meter(response: &mut HttpResponse, quotas: &Quotas, account: AccountId) {
+    match response.body_mut() {
+        ResponseBody::Whole(pieces) => quotas.charge_bytes(account, pieces.bytes_left),
+        ResponseBody::Stream(frames) => frames.pacer = Some(Pacer::new(quotas, account)),
+    }
 }
 
 /// The same answer. If it goes on, so does its request: an hour of it is no idle connection.

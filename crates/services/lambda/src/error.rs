@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use levada_broker::DocumentError;
 use levada_service::Failure;
+use levada_service::quotas::QuotaExceeded;
 use levada_wire::{AwsError, Encoded, Fault, Protocol};
 
 use crate::format::to_json;
@@ -101,7 +102,11 @@ pub(crate) fn encode(error: &AwsError) -> Encoded {
     if name == "TooManyRequestsException" {
         body.insert(
             "Reason",
-            Some("ReservedFunctionConcurrentInvocationLimitExceeded"),
+            Some(if QuotaExceeded::is_cause_of(error) {
+                "CallerRateLimitExceeded"
+            } else {
+                "ReservedFunctionConcurrentInvocationLimitExceeded"
+            }),
         );
     }
     let mut encoded = Encoded::ok(Protocol::RestJson, to_json(&body).into_bytes());

@@ -10,7 +10,7 @@ use http::{HeaderValue, StatusCode};
 use levada_service::auth::access::AccessRequest;
 use levada_service::web::body::{self, BodyError};
 use levada_service::web::endpoint::{Authenticator, Denial, EndpointRequest, Verifier};
-use levada_service::web::response::{HttpResponse, closing};
+use levada_service::web::response::{HttpResponse, closing, meter};
 use levada_service::{Caller, Host};
 use levada_wire::{AwsError, Fault};
 use percent_encoding::percent_decode_str;
@@ -37,6 +37,10 @@ const NOT_FOUND: Rejection = (StatusCode::NOT_FOUND, "The function URL does not 
 const THROTTLED: Rejection = (
     StatusCode::TOO_MANY_REQUESTS,
     "The function has no available worker.",
+);
+const OVER_QUOTA: Rejection = (
+    StatusCode::TOO_MANY_REQUESTS,
+    "Rate exceeded: the account has reached a quota. Retry later.",
 );
 const UNAVAILABLE: Rejection = (StatusCode::SERVICE_UNAVAILABLE, "Service Unavailable");
 
@@ -95,6 +99,16 @@ pub(crate) async fn serve(
         audit_denial(authenticator, &target, caller, &error.message).await;
         return response::error(FORBIDDEN);
     }
+    let account = signer
+        .as_ref()
+        .map_or(target.key.account, |(caller, _)| caller.account);
+    if host
+        .quotas
+        .admit_endpoint_request(account, body.bytes.len())
+        .is_err()
+    {
+        return response::error(OVER_QUOTA);
+    }
     // An event takes several times the memory of its body, so it is built only after authorization.
     let id = new_id();
     let event = event::UrlRequest {
@@ -115,6 +129,7 @@ pub(crate) async fn serve(
         Err(InvokeError::Route(_)) => response::error(UNAVAILABLE),
         Err(_) => response::error(THROTTLED),
     };
+    meter(&mut response, &host.quotas, account);
     if let Ok(id) = HeaderValue::try_from(id) {
         response.headers_mut().insert("x-amzn-requestid", id);
     }

@@ -11,6 +11,7 @@ use http::{Method, StatusCode, header};
 use hyper::body::Incoming;
 use levada_policy::iam::{self, Outcome};
 use levada_service::auth::secrets::is_same;
+use levada_service::quotas::QuotaExceeded;
 use levada_service::web::body;
 use levada_service::web::memory::Room;
 use levada_service::web::response::{self, HttpResponse};
@@ -109,6 +110,14 @@ async fn forward(
     let Some(events) = events else {
         return Ok(None);
     };
+    let throttled =
+        |exceeded: QuotaExceeded| (StatusCode::SERVICE_UNAVAILABLE, exceeded.to_string());
+    host.quotas
+        .admit_endpoint_request(account, body.len())
+        .map_err(throttled)?;
+    if !host.quotas.try_store(account, events.message.len()).await {
+        return Err(throttled(host.quotas.reject_write(account)));
+    }
     let is_test = events.is_test;
     let caller = Caller::internal(account, region.clone());
     let sent = match target {

@@ -2,6 +2,7 @@
 //! workers of other services.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use levada_broker::{
     Audience, Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Topic,
 };
 use levada_engine::proto::Published;
+use levada_service::quotas::{QuotaExceeded, Quotas};
 use levada_types::boxed;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 use levada_wire::message::{StoredMessage, StoredNotification, Uuid};
@@ -89,6 +91,26 @@ pub(crate) struct Publisher<'a> {
     pub(crate) trace: &'a [u8],
     /// Counts copies that queues' policies have refused.
     pub(crate) refused: &'a AtomicU64,
+    /// None if storage quotas do not apply to the caller.
+    pub(crate) quotas: Option<&'a Quotas>,
+}
+
+/// Checks the storage quotas of the topic's owner and of the owner of each destination queue.
+async fn admit(quotas: &Quotas, topic: &Topic, messages: &[Outgoing]) -> Result<(), QuotaExceeded> {
+    let mut bytes_by_owner = BTreeMap::<_, usize>::new();
+    for message in messages {
+        let bytes = message.variants.iter().map(Bytes::len).max().unwrap_or(0);
+        let owners = message.destinations.iter().map(|to| to.queue.account);
+        for owner in owners.chain([topic.account]) {
+            *bytes_by_owner.entry(owner).or_default() += bytes;
+        }
+    }
+    for (owner, bytes) in bytes_by_owner {
+        if !quotas.try_store(owner, bytes).await {
+            return Err(quotas.reject_write(owner));
+        }
+    }
+    Ok(())
 }
 
 impl Publisher<'_> {
@@ -103,7 +125,7 @@ impl Publisher<'_> {
         &self,
         topic: u64,
         messages: &[Message<'_>],
-    ) -> Result<Vec<Published>, PublishError> {
+    ) -> Result<Result<Vec<Published>, QuotaExceeded>, PublishError> {
         for _ in 0..PUBLISH_ATTEMPTS_MAX {
             let audience = self.broker.audience(topic).ok_or(RouteError::NoSuchTopic)?;
             let of_topic = attributes_for_publishing(&audience.topic.row);
@@ -116,6 +138,11 @@ impl Publisher<'_> {
                 let addressed = self.addressed(&wanted, &of_topic, message, &mut tally);
                 outgoing.push(addressed.await?);
             }
+            if let Some(quotas) = self.quotas
+                && let Err(exceeded) = admit(quotas, &audience.topic, &outgoing).await
+            {
+                return Ok(Err(exceeded));
+            }
             let published = match (messages, &outgoing[..]) {
                 ([message], [one]) if message.is_once => {
                     self.broker.publish_once(&audience.topic, one).await
@@ -125,7 +152,7 @@ impl Publisher<'_> {
             match published {
                 Ok(published) if published.len() == messages.len() => {
                     self.count(&audience.topic, messages, &tally);
-                    return Ok(published);
+                    return Ok(Ok(published));
                 }
                 Ok(_) => {
                     let what =

@@ -136,6 +136,7 @@ pub(super) async fn write(
             writes,
             ..WriteItems::default()
         };
+        super::quota::admit(cx, &tables, &writes.writes).await?;
         let done = cx.broker.write_items(&tables, writes).await?;
         for ((result, action), place) in done.results.iter().zip(&actions).zip(of_table) {
             let Some(table) = tables.get(place) else {

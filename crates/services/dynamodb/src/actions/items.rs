@@ -100,6 +100,7 @@ async fn write_one(
         writes: vec![write],
         ..WriteItems::default()
     };
+    super::quota::admit(cx, std::slice::from_ref(&table), &writes.writes).await?;
     let done = cx
         .broker
         .write_items(std::slice::from_ref(&table), writes)

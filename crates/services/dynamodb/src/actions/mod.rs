@@ -11,6 +11,7 @@ mod items;
 mod keys;
 mod pages;
 mod policy;
+mod quota;
 mod refusal;
 mod reserved;
 mod settings;

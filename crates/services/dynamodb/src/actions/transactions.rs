@@ -75,6 +75,7 @@ pub(super) async fn write(
         token,
         fingerprint,
     };
+    super::quota::admit(cx, &tables, &writes.writes).await?;
     let done = cx.broker.write_items(&tables, writes).await?;
     match done.token() {
         TokenResult::New => {}

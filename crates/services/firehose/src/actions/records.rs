@@ -47,9 +47,15 @@ pub(super) async fn put_batch(
 }
 
 async fn store(call: &Call<'_>, records: Vec<Bytes>) -> Result<Ingested, Failure> {
-    if records.iter().map(Bytes::len).sum::<usize>() > REQUEST_BYTES_MAX {
+    let bytes: usize = records.iter().map(Bytes::len).sum();
+    if bytes > REQUEST_BYTES_MAX {
         return Err(invalid("Records size exceeds 4 MB limit"));
     }
+    call.host
+        .quotas
+        .admit_write(call.caller, call.key.account, bytes)
+        .await
+        .map_err(|exceeded| exceeded.error("firehose", "PutRecord"))?;
     let result = ingest::put(call.broker, &call.key, records).await;
     let mut ingested = result.map_err(|error| match error {
         PutError::NotFound => call.not_found(),

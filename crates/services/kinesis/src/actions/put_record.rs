@@ -30,6 +30,11 @@ pub(super) async fn call(
     let data = request.data.take().unwrap_or_default().0;
     let record = placing.place(&stream, request.partition_key.take(), explicit, data);
     end_dry_run(cx, request.dry_run)?;
+    cx.host
+        .quotas
+        .admit_write(cx.caller, stream.account, record.data.len())
+        .await
+        .map_err(|exceeded| exceeded.error("kinesis", "PutRecord"))?;
     let hash = record.hash;
     let put = cx.broker.put_records(&stream, vec![record]).await;
     let put = put.map_err(|error| refusal::of_route(error, &stream))?;

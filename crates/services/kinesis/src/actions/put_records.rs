@@ -27,6 +27,12 @@ pub(super) async fn call(
         records.push(placing.place(&stream, entry.partition_key.take(), explicit, data));
     }
     end_dry_run(cx, request.dry_run)?;
+    let bytes = records.iter().map(|record| record.data.len()).sum();
+    cx.host
+        .quotas
+        .admit_write(cx.caller, stream.account, bytes)
+        .await
+        .map_err(|exceeded| exceeded.error("kinesis", "PutRecords"))?;
     let hashes: Vec<u128> = records.iter().map(|record| record.hash).collect();
     let puts = cx.broker.put_records(&stream, records).await;
     let puts = puts.map_err(|error| refusal::of_route(error, &stream))?;

@@ -55,6 +55,9 @@ pub(super) async fn create(
     let mut function = Function::new(&key.name, call.host.now_ms());
     function.settings = settings::prepare(call, input.convert()).await?;
     let package = Package::new(&input.code)?;
+    if !package.zip.is_empty() {
+        call.admit_write(key.account, package.zip.len()).await?;
+    }
     set_code(&mut function, &input.code, &package);
     function.tags = input.tags.unwrap_or_default();
     check_tag_count(&function.tags)?;
@@ -265,6 +268,9 @@ pub(super) async fn update_code(
         return Err(invalid(
             "Please don't provide ImageUri when updating a function with packageType Zip.",
         ));
+    }
+    if !package.zip.is_empty() {
+        call.admit_write(key.account, package.zip.len()).await?;
     }
     if input.dry_run == Some(true) {
         check_revision(revision, &current.revision, FUNCTION_GETTERS)?;

@@ -3,7 +3,6 @@
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use bytes::Bytes;
-use levada_broker::RouteError;
 use levada_service::Failure;
 use levada_wire::AwsError;
 use serde::de::IgnoredAny;
@@ -80,13 +79,14 @@ async fn enqueue(
     target: &FunctionRef,
     payload: Bytes,
     client_context: Option<String>,
-) -> Result<(), RouteError> {
+) -> Result<(), Failure> {
+    call.admit_write(target.key.account, payload.len()).await?;
     let event = StoredEvent {
         id: call.request_id.to_owned(),
         client_context,
         ..StoredEvent::new(payload, target, call.host.now_ms())
     };
-    event.enqueue(call.broker, &target.key).await
+    Ok(event.enqueue(call.broker, &target.key).await?)
 }
 
 fn as_json(bytes: &[u8]) -> Option<&str> {

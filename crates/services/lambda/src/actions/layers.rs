@@ -103,6 +103,9 @@ pub(super) async fn publish(
     let layer = layer_key(call, &input.layer_name)?;
     call.auth.resource(&layer.arn_of("layer"))?;
     let package = Package::new(&input.content.convert())?;
+    if !package.zip.is_empty() {
+        call.admit_write(layer.account, package.zip.len()).await?;
+    }
     if call.rows::<LayerVersion>().len() >= LAYER_VERSIONS_MAX {
         let message =
             format!("The limit is {LAYER_VERSIONS_MAX} layer versions. Delete unused ones.");

@@ -33,11 +33,13 @@ pub(super) async fn publish(
         base_url: &cx.caller.link_url(&cx.host.options),
         trace: cx.caller.trace(),
         refused: &cx.state.denied_by_queues,
+        quotas: Some(&cx.host.quotas).filter(|quotas| quotas.applies_to(cx.caller)),
     };
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
         encryption::check_key(cx, &topic)?;
         match publisher.publish(topic.row.topic, messages).await {
-            Ok(published) => {
+            Ok(Err(exceeded)) => return Err(exceeded.error("sns", "Publish").into()),
+            Ok(Ok(published)) => {
                 let number = topic.row.topic;
                 cx.broker.count(Counted::Published, number, messages.len());
                 return Ok(published);

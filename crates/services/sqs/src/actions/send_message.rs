@@ -21,6 +21,11 @@ pub(super) async fn call(
     cx.caller.add_trace(&mut stored);
     let (message, digests) =
         outgoing::new_message(&queue, stored, delay_seconds, system_attributes);
+    cx.host
+        .quotas
+        .admit_write(cx.caller, queue.account, message.payload.len())
+        .await
+        .map_err(|exceeded| exceeded.error("sqs", "SendMessage"))?;
     let sent = cx.broker.send(&queue, vec![message]).await?;
     let sent = sent.first().ok_or_else(AwsError::internal_failure)?;
     cx.broker.count(Counted::SentBytes, queue.id.0, bytes);

@@ -39,6 +39,12 @@ pub(super) async fn call(
     if messages.is_empty() {
         return Ok(answer);
     }
+    let bytes = messages.iter().map(|message| message.payload.len()).sum();
+    cx.host
+        .quotas
+        .admit_write(cx.caller, queue.account, bytes)
+        .await
+        .map_err(|exceeded| exceeded.error("sqs", "SendMessageBatch"))?;
     let sent = cx.broker.send(&queue, messages).await?;
     if sent.len() != accepted.len() {
         return Err(AwsError::internal_failure().into());

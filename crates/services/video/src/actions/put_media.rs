@@ -3,6 +3,7 @@
 //! The body is not read while a part is being stored, which applies backpressure. After reconnecting, a producer resends the
 //! fragments that were not acknowledged as persisted.
 
+use std::future::poll_fn;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -14,7 +15,9 @@ use levada_broker::RouteError;
 use levada_media::matroska::{Piece, Splitter};
 use levada_service::Failure;
 use levada_service::ports::{Metric, Metrics};
+use levada_service::quotas::Quotas;
 use levada_service::web::body::linger;
+use levada_service::web::pacer::Pacer;
 use levada_service::web::response::{self, FrameSender, Frames};
 use levada_wire::AwsError;
 use serde::Serialize;
@@ -74,6 +77,11 @@ impl Call<'_> {
     ) -> Result<Frames, Failure> {
         let host = self.host;
         let recording = self.open(input.stream_name, input.stream_arn).await?;
+        self.host
+            .quotas
+            .admit_write(self.caller, recording.key.account, 0)
+            .await
+            .map_err(|exceeded| exceeded.error("kinesisvideo", "PutMedia"))?;
         let permit = self.store.producer_permit().ok_or_else(|| {
             ErrorKind::ConnectionLimitExceeded
                 .error("This node has too many producers. Retry, or use another node.")
@@ -102,6 +110,8 @@ impl Call<'_> {
             draining: host.process.watch_draining(),
             recording: recording.clone(),
             metrics: host.ports.metrics.clone(),
+            quotas: host.quotas.clone(),
+            pacer: Pacer::new(&host.quotas, self.caller.account),
             acks: sender,
             splitter: Splitter::new(FRAGMENT_BYTES_MAX),
             start_ms,
@@ -126,6 +136,8 @@ struct Producer {
     draining: watch::Receiver<bool>,
     recording: Recording,
     metrics: Option<std::sync::Arc<dyn Metrics>>,
+    quotas: Quotas,
+    pacer: Pacer,
     acks: FrameSender,
     splitter: Splitter,
     /// The time of timecode 0.
@@ -186,7 +198,10 @@ impl Producer {
         let mut next = first.map_or(Next::End, Next::Data);
         loop {
             let (pieces, is_last) = match next {
-                Next::Data(data) => (self.splitter.push(data), false),
+                Next::Data(data) => {
+                    self.pacer.charge(data.len());
+                    (self.splitter.push(data), false)
+                }
                 Next::End => (self.splitter.finish(), true),
                 Next::Disconnected => return Ok(()),
             };
@@ -220,8 +235,13 @@ impl Producer {
             if left.is_zero() {
                 return Next::Disconnected;
             }
+            let pacer = &mut self.pacer;
+            let paced = async {
+                poll_fn(|cx| pacer.poll_ready(cx)).await;
+                body.frame().await
+            };
             tokio::select! {
-                frame = body.frame() => match frame.map(|frame| frame.map(Frame::into_data)) {
+                frame = paced => match frame.map(|frame| frame.map(Frame::into_data)) {
                     Some(Ok(Ok(data))) => return Next::Data(data),
                     // Trailers.
                     Some(Ok(Err(_))) => {}
@@ -251,6 +271,12 @@ impl Producer {
         match piece {
             Piece::Header(header) => recorder.header(header).await.map_err(to_ack)?,
             Piece::FragmentBegins { timecode_ms } => {
+                let owner = self.recording.key.account;
+                if !self.quotas.try_store(owner, 0).await {
+                    self.quotas.reject_write(owner);
+                    // The producer reconnects, and that response gives the reason.
+                    return Err((5001, "ARCHIVAL_ERROR"));
+                }
                 if self.is_first {
                     self.is_first = false;
                     self.start_ms = timecode_origin(
@@ -294,6 +320,9 @@ impl Producer {
                     ControlFlow::Continue(())
                 };
                 self.open = None;
+                // The size is known only now. If the account is full, the next fragment is rejected.
+                let owner = self.recording.key.account;
+                self.quotas.try_store(owner, fragment.bytes as usize).await;
                 let is_last = self.is_closing || lease.is_displaced() || recorder.is_displaced();
                 if acknowledged.is_break() || is_last {
                     return Ok(ControlFlow::Break(()));

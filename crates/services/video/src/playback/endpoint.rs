@@ -92,6 +92,24 @@ async fn respond(
             "The session is invalid or has expired. Call GetHLSStreamingSessionURL for a new one.";
         return Err(ErrorKind::NotAuthorized.error(message).into());
     };
+    let account = session.key.account;
+    host.quotas
+        .admit_endpoint_request(account, 0)
+        .map_err(|exceeded| exceeded.error("kinesisvideo", file))?;
+    let mut response = serve_file(host, store, head, room, session, file).await?;
+    response::meter(&mut response, &host.quotas, account);
+    Ok(response)
+}
+
+async fn serve_file(
+    host: &Host,
+    store: &Store,
+    head: &Parts,
+    room: &Room<'_>,
+    session: Session,
+    file: &str,
+) -> Result<HttpResponse, Failure> {
+    let seal = host.seal();
     let query = Form::parse(head.uri.query().unwrap_or_default().as_bytes(), b"")?;
     let parameter = |name: &str| query.get(name).unwrap_or_default();
     if file == "getMP4InitFragment.mp4" {

@@ -1,0 +1,342 @@
+//! Connects a node's ledger to the catalog, the clock and the other nodes.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use levada_admin_model::quotas::{Limits, PerQuota, Quota, QuotaStatus};
+use levada_broker::Broker;
+use levada_types::{AccountId, boxed};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::error::QuotaExceeded;
+use super::ledger::{Demand, Ledger};
+use super::settings::{self, Settings};
+use crate::auth::caller::Caller;
+
+/// The shortest interval between two traffic reports, and between two measurements of storage.
+const INTERVAL_MIN: Duration = Duration::from_millis(25);
+/// The regular interval of both.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a measurement, as a multiple of its duration.
+const MEASUREMENT_PAUSE_FACTOR: u32 = 9;
+/// How long a write waits for a measurement before the previous one is used.
+const MEASUREMENT_WAIT_MAX: Duration = Duration::from_secs(3);
+/// An estimate of the metadata stored with a record.
+const RECORD_OVERHEAD_BYTES: usize = 64;
+
+/// Enforces quotas on one node. Cheap to clone.
+#[derive(Clone)]
+pub struct Quotas(Arc<Shared>);
+
+struct Shared {
+    broker: Broker,
+    /// The catalog generation at which the settings were last checked.
+    generation: AtomicU64,
+    /// The revision of the loaded settings. The lock serializes reloads.
+    revision: Mutex<u64>,
+    is_enabled: AtomicBool,
+    ledger: Mutex<Ledger>,
+    report_needed: Notify,
+    measurement_needed: Notify,
+    measured: Notify,
+}
+
+impl std::fmt::Debug for Quotas {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Quotas").finish_non_exhaustive()
+    }
+}
+
+/// Counts a connection against an account until dropped.
+#[derive(Debug)]
+pub struct ConnectionPermit {
+    quotas: Quotas,
+    account: AccountId,
+}
+
+impl Drop for ConnectionPermit {
+    fn drop(&mut self) {
+        self.quotas
+            .update(|ledger, _| ledger.disconnect(self.account));
+    }
+}
+
+/// The state of an account's quotas.
+#[derive(Debug)]
+pub struct AccountUsage {
+    /// Limits and cluster-wide usage.
+    pub status: PerQuota<QuotaStatus>,
+    /// The requests that this node has rejected.
+    pub throttled: PerQuota<u64>,
+}
+
+impl Quotas {
+    pub(crate) fn new(broker: &Broker) -> Self {
+        let shared = Arc::new(Shared {
+            broker: broker.clone(),
+            generation: AtomicU64::new(u64::MAX),
+            revision: Mutex::new(0),
+            is_enabled: AtomicBool::new(false),
+            ledger: Mutex::default(),
+            report_needed: Notify::new(),
+            measurement_needed: Notify::new(),
+            measured: Notify::new(),
+        });
+        let weak = Arc::downgrade(&shared);
+        broker.on_traffic_report(Box::new(move |peer, report| {
+            if let Some(quotas) = weak.upgrade().map(Self).filter(Self::is_enabled)
+                && let Ok(report) = serde_json::from_slice(report)
+            {
+                quotas.ledger().apply_report(peer, &report, Instant::now());
+            }
+        }));
+        Self(shared)
+    }
+
+    /// Whether any quota is set. Takes no lock unless the catalog has changed.
+    #[inline]
+    pub fn is_enabled(&self) -> bool {
+        self.refresh();
+        self.0.is_enabled.load(Ordering::Relaxed)
+    }
+
+    #[inline]
+    fn refresh(&self) {
+        if self.0.broker.catalog_generation() != self.0.generation.load(Ordering::Acquire) {
+            self.reload();
+        }
+    }
+
+    #[cold]
+    fn reload(&self) {
+        let mut loaded = self
+            .0
+            .revision
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        // Both are read before the settings, so that no change is missed.
+        let generation = self.0.broker.catalog_generation();
+        let revision = settings::revision(&self.0.broker);
+        if std::mem::replace(&mut *loaded, revision) != revision {
+            let settings = Settings::load(&self.0.broker);
+            let is_enabled = Quota::ALL.into_iter().any(|quota| settings.uses(quota));
+            self.ledger().configure(settings, Instant::now());
+            self.0.is_enabled.store(is_enabled, Ordering::Relaxed);
+            self.0.measurement_needed.notify_one();
+        }
+        self.0.generation.store(generation, Ordering::Release);
+    }
+
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.0.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the ledger, and schedules a report if necessary.
+    fn update<T>(&self, change: impl FnOnce(&mut Ledger, Instant) -> T) -> T {
+        let now = Instant::now();
+        let mut ledger = self.ledger();
+        let had_report = ledger.has_report();
+        let result = change(&mut ledger, now);
+        if !had_report && ledger.has_report() {
+            self.0.report_needed.notify_one();
+        }
+        result
+    }
+
+    /// Admits a request with a body of `bytes`, and assigns its connection to the account.
+    ///
+    /// # Errors
+    /// A rate is exceeded, or the account has too many connections. In the second case `permit` is released.
+    pub fn admit_request(
+        &self,
+        account: AccountId,
+        bytes: usize,
+        ignores_byte_rate: bool,
+        permit: &mut Option<ConnectionPermit>,
+    ) -> Result<(), QuotaExceeded> {
+        // A proxy sends the requests of several accounts over one connection.
+        drop(permit.take_if(|permit| permit.account != account));
+        let demand = Demand {
+            bytes: bytes as u64,
+            ignores_byte_rate,
+            new_connections: Some(permit.is_none().into()),
+        };
+        let result = self.update(|ledger, now| ledger.admit(account, demand, now));
+        match result {
+            Ok(true) if permit.is_none() => {
+                *permit = Some(ConnectionPermit {
+                    quotas: self.clone(),
+                    account,
+                })
+            }
+            Err(exceeded) if exceeded.quota == Quota::Connections => *permit = None,
+            _ => {}
+        }
+        result.map(drop)
+    }
+
+    /// Admits a request to an endpoint outside AWS's protocols. Its connection is not counted.
+    ///
+    /// # Errors
+    /// A rate is exceeded.
+    pub fn admit_endpoint_request(
+        &self,
+        account: AccountId,
+        bytes: usize,
+    ) -> Result<(), QuotaExceeded> {
+        if self.is_enabled() {
+            let demand = Demand {
+                bytes: bytes as u64,
+                ..Demand::default()
+            };
+            self.update(|ledger, now| ledger.admit(account, demand, now))?;
+        }
+        Ok(())
+    }
+
+    /// Counts transferred bytes against the account's byte rate.
+    pub fn charge_bytes(&self, account: AccountId, bytes: u64) {
+        if self.is_enabled() {
+            self.update(|ledger, now| ledger.charge(account, 0, bytes, now));
+        }
+    }
+
+    /// How long a stream must pause before it checks again; None if it may continue.
+    pub fn stream_delay(&self, account: AccountId) -> Option<Duration> {
+        if !self.is_enabled() {
+            return None;
+        }
+        // Capped, so that a raised quota takes effect.
+        Some(
+            self.ledger()
+                .byte_delay(account, Instant::now())?
+                .min(INTERVAL),
+        )
+    }
+
+    /// Admits about `bytes` into a resource of `owner`. A worker's records are always admitted, because they have already been
+    /// acknowledged.
+    ///
+    /// # Errors
+    /// The owner has reached its storage quota.
+    pub async fn admit_write(
+        &self,
+        caller: &Caller,
+        owner: AccountId,
+        bytes: usize,
+    ) -> Result<(), QuotaExceeded> {
+        if self.applies_to(caller) && !self.try_store(owner, bytes).await {
+            return Err(self.reject_write(owner));
+        }
+        Ok(())
+    }
+
+    /// Whether any quota is set, and the caller is a client and not a worker.
+    pub fn applies_to(&self, caller: &Caller) -> bool {
+        self.is_enabled() && caller.address().is_some()
+    }
+
+    /// Counts a write unless the owner has reached its storage quota. Close to the quota, waits for a new measurement.
+    #[boxed]
+    pub async fn try_store(&self, owner: AccountId, bytes: usize) -> bool {
+        if !self.is_enabled() {
+            return true;
+        }
+        let wait = async {
+            // The first measurement may have started before the previous write.
+            for _ in 0..2 {
+                let measured = self.0.measured.notified();
+                if !self.ledger().needs_measurement(owner) {
+                    break;
+                }
+                self.0.measurement_needed.notify_one();
+                measured.await;
+            }
+        };
+        let _ = timeout(MEASUREMENT_WAIT_MAX, wait).await;
+        self.ledger()
+            .try_store(owner, (bytes + RECORD_OVERHEAD_BYTES) as u64)
+    }
+
+    /// Records the rejection of a write after [`Self::try_store`] has failed.
+    pub fn reject_write(&self, owner: AccountId) -> QuotaExceeded {
+        self.update(|ledger, now| ledger.reject_write(owner, now))
+    }
+
+    /// The limits of accounts without overrides.
+    pub fn default_limits(&self) -> Limits {
+        self.refresh();
+        self.ledger().settings().limits(None)
+    }
+
+    /// The accounts that have overrides, recent traffic or measured data.
+    pub fn accounts(&self) -> BTreeSet<AccountId> {
+        self.refresh();
+        self.ledger().accounts()
+    }
+
+    /// The state of an account's quotas.
+    pub fn usage(&self, account: AccountId) -> AccountUsage {
+        self.refresh();
+        let ledger = self.ledger();
+        AccountUsage {
+            status: ledger.status(account, Instant::now()),
+            throttled: ledger.throttled(account),
+        }
+    }
+
+    /// Exchanges usage with the other nodes. Idle while no quota is set.
+    #[boxed]
+    pub async fn run(&self) -> Infallible {
+        tokio::select! {
+            never = self.report() => never,
+            never = self.measure() => never,
+            never = self.tick() => never,
+        }
+    }
+
+    async fn report(&self) -> Infallible {
+        loop {
+            self.0.report_needed.notified().await;
+            let report = self.ledger().take_report();
+            if let Ok(report) = serde_json::to_vec(&report) {
+                self.0.broker.report_traffic(&report.into());
+            }
+            sleep(INTERVAL_MIN).await;
+        }
+    }
+
+    async fn measure(&self) -> Infallible {
+        loop {
+            self.0.measurement_needed.notified().await;
+            let started = Instant::now();
+            if self.ledger().settings().uses(Quota::StoredBytes) {
+                self.ledger().start_measurement();
+                let stored = self.0.broker.stored_bytes().await;
+                self.ledger()
+                    .finish_measurement(stored.accounts, self.0.broker.member_count());
+            }
+            self.0.measured.notify_waiters();
+            sleep((started.elapsed() * MEASUREMENT_PAUSE_FACTOR).clamp(INTERVAL_MIN, INTERVAL))
+                .await;
+        }
+    }
+
+    async fn tick(&self) -> Infallible {
+        loop {
+            let generation = self.0.broker.catalog_generation();
+            if self.is_enabled() {
+                let started = Instant::now();
+                sleep(INTERVAL).await;
+                self.update(|ledger, now| ledger.tick(now - started, now));
+                self.0.measurement_needed.notify_one();
+            } else {
+                self.0.broker.catalog_changed(generation).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! The throttling error of each service. SDKs retry every combination of code and status used here.
+
+use std::fmt;
+use std::time::Duration;
+
+use levada_admin_model::quotas::Quota;
+use levada_types::AccountId;
+use levada_wire::AwsError;
+
+const MESSAGE_PREFIX: &str = "Rate exceeded: account ";
+
+/// A request was rejected because of a quota. The message omits the limit, because the caller may be another account.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaExceeded {
+    /// The account whose quota is exhausted.
+    pub account: AccountId,
+    /// The exhausted quota.
+    pub quota: Quota,
+    /// For a rate, the time until requests are accepted again.
+    pub retry_after: Duration,
+}
+
+impl fmt::Display for QuotaExceeded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{MESSAGE_PREFIX}{} has reached its {} quota. ",
+            self.account,
+            self.quota.name()
+        )?;
+        match self.quota {
+            Quota::StoredBytes => f.write_str("Delete stored data")?,
+            Quota::Connections => f.write_str("Close unused connections")?,
+            Quota::RequestsPerSecond | Quota::BytesPerSecond => {
+                write!(f, "Retry in {} s", self.retry_after.as_secs_f64().ceil())?;
+            }
+        }
+        f.write_str(", or ask the operator to raise the quota.")
+    }
+}
+
+impl QuotaExceeded {
+    /// The error for an action of the service with this signing name.
+    pub fn error(self, service: &str, action: &str) -> AwsError {
+        let plain = |code: &'static str, status: u16| (code, code, status);
+        let (json_type, query_code, status) = match (service, action) {
+            ("sqs", _) => (
+                "com.amazonaws.sqs#RequestThrottled",
+                "RequestThrottled",
+                403,
+            ),
+            ("kinesis", "GetRecords" | "GetShardIterator" | "PutRecord" | "PutRecords") => {
+                plain("ProvisionedThroughputExceededException", 400)
+            }
+            ("kinesis", _) => plain("LimitExceededException", 400),
+            ("dynamodb", _) if action.contains("Item") || matches!(action, "Query" | "Scan") => (
+                "com.amazonaws.dynamodb.v20120810#ProvisionedThroughputExceededException",
+                "ProvisionedThroughputExceededException",
+                400,
+            ),
+            ("firehose", "PutRecord" | "PutRecordBatch") => {
+                plain("ServiceUnavailableException", 503)
+            }
+            ("lambda", _) => plain("TooManyRequestsException", 429),
+            // AWS returns this code with status 400, which SDKs do not retry.
+            ("kinesisvideo", _) => plain("ClientLimitExceededException", 503),
+            ("tagging", _) => plain("ThrottledException", 400),
+            _ => {
+                return AwsError {
+                    message: self.to_string().into(),
+                    ..AwsError::throttling()
+                };
+            }
+        };
+        AwsError::sender(json_type, query_code, status, self.to_string().into())
+    }
+
+    /// Whether [`Self::error`] created this error.
+    pub fn is_cause_of(error: &AwsError) -> bool {
+        error.message.starts_with(MESSAGE_PREFIX)
+    }
+}

@@ -1,0 +1,362 @@
+//! One node's view of the usage of accounts, and the decisions based on that view. It has no clock and performs no I/O.
+//!
+//! Every node has the full budget of each rate, and deducts its own traffic and the traffic that its peers report.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use levada_admin_model::quotas::{Limits, PerQuota, Quota, QuotaStatus};
+use levada_types::{AccountId, NodeId};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::bucket::Bucket;
+use super::error::QuotaExceeded;
+use super::settings::Settings;
+
+/// Active accounts whose traffic is tracked. Beyond this number, only accounts with overrides are added.
+const METERS_MAX: usize = 50_000;
+/// An account without traffic, connections or debt is removed after this time.
+const IDLE_MAX: Duration = Duration::from_secs(600);
+/// The connections of a peer stop counting if the peer does not report them for this long.
+const PEER_SILENCE_MAX: Duration = Duration::from_secs(5);
+/// How long a quota is shown as throttled.
+const THROTTLED_WINDOW: Duration = Duration::from_secs(60);
+
+/// A node's traffic since its previous report, by account number.
+pub(super) type Report = BTreeMap<u64, Traffic>;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Traffic {
+    requests: u64,
+    bytes: u64,
+    /// The current number, not a difference.
+    connections: u64,
+    /// In the order of [`Quota::ALL`].
+    throttled: [bool; 4],
+}
+
+/// The cost of a request.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Demand {
+    pub(super) bytes: u64,
+    /// Whether the request is accepted although the byte rate is exceeded.
+    pub(super) ignores_byte_rate: bool,
+    /// The connections that the request adds, 0 or 1. None exempts the request from the connection quota.
+    pub(super) new_connections: Option<u64>,
+}
+
+struct Meter {
+    limits: Limits,
+    requests: Bucket,
+    bytes: Bucket,
+    connections: u64,
+    peer_connections: BTreeMap<NodeId, (u64, Instant)>,
+    /// Rejections on this node, in the order of [`Quota::ALL`].
+    throttled: [u64; 4],
+    /// The last rejection on any node.
+    throttled_at: [Option<Instant>; 4],
+    active_at: Instant,
+}
+
+impl Meter {
+    fn all_connections(&self) -> u64 {
+        let peers = self.peer_connections.values();
+        peers.fold(self.connections, |sum, (count, _)| {
+            sum.saturating_add(*count)
+        })
+    }
+
+    fn exhausted(&self, demand: Demand, now: Instant) -> Option<(Quota, Duration)> {
+        if let Some((limit, new)) = self.limits.connections.zip(demand.new_connections)
+            && self.all_connections().saturating_add(new) > limit
+        {
+            return Some((Quota::Connections, Duration::ZERO));
+        }
+        match self.bytes.delay(now) {
+            Some(delay) if !demand.ignores_byte_rate => Some((Quota::BytesPerSecond, delay)),
+            _ => Some((Quota::RequestsPerSecond, self.requests.delay(now)?)),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Ledger {
+    settings: Settings,
+    meters: BTreeMap<AccountId, Meter>,
+    unreported: BTreeMap<AccountId, Traffic>,
+    /// None while storage is not measured.
+    stored: Option<BTreeMap<AccountId, u64>>,
+    /// Bytes that this node has accepted since the latest measurement started.
+    written: BTreeMap<AccountId, u64>,
+    /// Bytes accepted before the running measurement started.
+    measuring: BTreeMap<AccountId, u64>,
+    /// Whether the settings have changed since the last measurement.
+    is_stale: bool,
+    members: u64,
+}
+
+impl Ledger {
+    pub(super) const fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub(super) fn configure(&mut self, settings: Settings, now: Instant) {
+        for (account, meter) in &mut self.meters {
+            let limits = settings.limits(Some(*account));
+            if limits != meter.limits {
+                meter.requests.set_rate(limits.requests_per_second, now);
+                meter.bytes.set_rate(limits.bytes_per_second, now);
+                (meter.limits, meter.throttled_at) = (limits, [None; 4]);
+            }
+        }
+        // Writes of an account that had no storage quota were not counted.
+        self.is_stale = true;
+        if !settings.uses(Quota::StoredBytes) {
+            self.stored = None;
+        }
+        self.settings = settings;
+    }
+
+    /// None if the account has no quota, or too many accounts are active.
+    fn meter(&mut self, account: AccountId, now: Instant) -> Option<&mut Meter> {
+        let is_full = self.meters.len() >= METERS_MAX;
+        let meter = match self.meters.entry(account) {
+            Entry::Occupied(entry) if entry.get().limits == Limits::default() => return None,
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let limits = self.settings.limits(Some(account));
+                if limits == Limits::default()
+                    || (is_full && !self.settings.overrides.contains_key(&account))
+                {
+                    return None;
+                }
+                entry.insert(Meter {
+                    limits,
+                    requests: Bucket::new(limits.requests_per_second, now),
+                    bytes: Bucket::new(limits.bytes_per_second, now),
+                    connections: 0,
+                    peer_connections: BTreeMap::new(),
+                    throttled: [0; 4],
+                    throttled_at: [None; 4],
+                    active_at: now,
+                })
+            }
+        };
+        meter.active_at = now;
+        Some(meter)
+    }
+
+    /// Returns whether the request was counted. A rejected request costs nothing.
+    pub(super) fn admit(
+        &mut self,
+        account: AccountId,
+        demand: Demand,
+        now: Instant,
+    ) -> Result<bool, QuotaExceeded> {
+        let Some(meter) = self.meter(account, now) else {
+            return Ok(false);
+        };
+        if let Some((quota, retry_after)) = meter.exhausted(demand, now) {
+            return Err(self.reject(
+                QuotaExceeded {
+                    account,
+                    quota,
+                    retry_after,
+                },
+                now,
+            ));
+        }
+        meter.connections += demand.new_connections.unwrap_or(0);
+        self.charge(account, 1, demand.bytes, now);
+        Ok(true)
+    }
+
+    pub(super) fn charge(&mut self, account: AccountId, requests: u64, bytes: u64, now: Instant) {
+        if let Some(meter) = self.meter(account, now) {
+            meter.requests.spend(requests, now);
+            meter.bytes.spend(bytes, now);
+            let traffic = self.unreported.entry(account).or_default();
+            traffic.requests += requests;
+            traffic.bytes += bytes;
+        }
+    }
+
+    pub(super) fn byte_delay(&self, account: AccountId, now: Instant) -> Option<Duration> {
+        self.meters.get(&account)?.bytes.delay(now)
+    }
+
+    pub(super) fn disconnect(&mut self, account: AccountId) {
+        if let Some(meter) = self.meters.get_mut(&account) {
+            meter.connections = meter.connections.saturating_sub(1);
+            self.unreported.entry(account).or_default();
+        }
+    }
+
+    fn reject(&mut self, exceeded: QuotaExceeded, now: Instant) -> QuotaExceeded {
+        let index = exceeded.quota as usize;
+        if let Some(meter) = self.meter(exceeded.account, now) {
+            meter.throttled[index] += 1;
+            meter.throttled_at[index] = Some(now);
+            self.unreported
+                .entry(exceeded.account)
+                .or_default()
+                .throttled[index] = true;
+        }
+        exceeded
+    }
+
+    /// The free part of the storage quota at the last measurement; None if the account has no such quota.
+    fn headroom(&self, account: AccountId) -> Option<u64> {
+        let limit = self.settings.limits(Some(account)).stored_bytes?;
+        let stored = self.stored.as_ref().and_then(|stored| stored.get(&account));
+        Some(limit.saturating_sub(stored.copied().unwrap_or(0)))
+    }
+
+    /// Whether this node has used up its share of the account's headroom, so that the account may be full by now.
+    pub(super) fn needs_measurement(&self, account: AccountId) -> bool {
+        let Some(headroom @ 1..) = self.headroom(account) else {
+            return false;
+        };
+        let written = [&self.written, &self.measuring]
+            .into_iter()
+            .filter_map(|bytes| bytes.get(&account));
+        self.is_stale || written.sum::<u64>().saturating_mul(self.members) >= headroom
+    }
+
+    /// Counts a write, unless the account is full.
+    pub(super) fn try_store(&mut self, account: AccountId, bytes: u64) -> bool {
+        let headroom = self.headroom(account);
+        if let Some(1..) = headroom {
+            *self.written.entry(account).or_default() += bytes;
+        }
+        headroom != Some(0)
+    }
+
+    pub(super) fn reject_write(&mut self, account: AccountId, now: Instant) -> QuotaExceeded {
+        self.reject(
+            QuotaExceeded {
+                account,
+                quota: Quota::StoredBytes,
+                retry_after: Duration::ZERO,
+            },
+            now,
+        )
+    }
+
+    pub(super) fn start_measurement(&mut self) {
+        self.measuring = std::mem::take(&mut self.written);
+    }
+
+    pub(super) fn finish_measurement(&mut self, stored: BTreeMap<AccountId, u64>, members: usize) {
+        self.measuring.clear();
+        self.is_stale = false;
+        (self.stored, self.members) = (Some(stored), members.max(1) as u64);
+    }
+
+    pub(super) fn has_report(&self) -> bool {
+        !self.unreported.is_empty()
+    }
+
+    pub(super) fn take_report(&mut self) -> Report {
+        let entries = std::mem::take(&mut self.unreported)
+            .into_iter()
+            .map(|(account, traffic)| {
+                let connections = self
+                    .meters
+                    .get(&account)
+                    .map_or(0, |meter| meter.connections);
+                (
+                    account.number(),
+                    Traffic {
+                        connections,
+                        ..traffic
+                    },
+                )
+            });
+        entries.collect()
+    }
+
+    pub(super) fn apply_report(&mut self, peer: NodeId, report: &Report, now: Instant) {
+        for (account, traffic) in report {
+            let Some(meter) =
+                AccountId::from_number(*account).and_then(|account| self.meter(account, now))
+            else {
+                continue;
+            };
+            meter.requests.spend(traffic.requests, now);
+            meter.bytes.spend(traffic.bytes, now);
+            meter
+                .peer_connections
+                .insert(peer, (traffic.connections, now));
+            for (at, is_throttled) in meter.throttled_at.iter_mut().zip(traffic.throttled) {
+                *at = is_throttled.then_some(now).or(*at);
+            }
+        }
+    }
+
+    /// Samples the rates, expires old state, and schedules a report of the open connections.
+    pub(super) fn tick(&mut self, elapsed: Duration, now: Instant) {
+        self.meters.retain(|account, meter| {
+            meter.requests.sample(elapsed);
+            meter.bytes.sample(elapsed);
+            meter
+                .peer_connections
+                .retain(|_, (_, at)| now - *at < PEER_SILENCE_MAX);
+            if meter.connections > 0 {
+                self.unreported.entry(*account).or_default();
+            }
+            meter.connections > 0
+                || now - meter.active_at < IDLE_MAX
+                || meter.bytes.delay(now).is_some()
+        });
+    }
+
+    /// The accounts that have overrides, recent traffic or measured data.
+    pub(super) fn accounts(&self) -> BTreeSet<AccountId> {
+        let stored = self.stored.iter().flat_map(BTreeMap::keys);
+        stored
+            .chain(self.settings.overrides.keys())
+            .chain(self.meters.keys())
+            .copied()
+            .collect()
+    }
+
+    pub(super) fn status(&self, account: AccountId, now: Instant) -> PerQuota<QuotaStatus> {
+        let (limits, meter) = (
+            self.settings.limits(Some(account)),
+            self.meters.get(&account),
+        );
+        let traffic = |usage: fn(&Meter) -> u64| {
+            (limits != Limits::default()).then(|| meter.map_or(0, usage))
+        };
+        PerQuota::from_fn(|quota| QuotaStatus {
+            limit: limits[quota],
+            overridden: self
+                .settings
+                .overrides
+                .get(&account)
+                .is_some_and(|row| row.0[quota].is_some()),
+            usage: match quota {
+                Quota::StoredBytes => self
+                    .stored
+                    .as_ref()
+                    .map(|stored| stored.get(&account).copied().unwrap_or(0)),
+                Quota::RequestsPerSecond => traffic(|meter| meter.requests.usage),
+                Quota::BytesPerSecond => traffic(|meter| meter.bytes.usage),
+                Quota::Connections => traffic(Meter::all_connections),
+            },
+            throttled: meter
+                .and_then(|meter| meter.throttled_at[quota as usize])
+                .is_some_and(|at| now - at < THROTTLED_WINDOW),
+        })
+    }
+
+    /// The requests that this node has rejected.
+    pub(super) fn throttled(&self, account: AccountId) -> PerQuota<u64> {
+        let meter = self.meters.get(&account);
+        PerQuota::from_fn(|quota| meter.map_or(0, |meter| meter.throttled[quota as usize]))
+    }
+}

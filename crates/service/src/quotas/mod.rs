@@ -1,0 +1,17 @@
+//! Quotas per account (ADR 64).
+//!
+//! The gateway admits each request against the caller's rates and connections. A handler that stores a client's data calls
+//! [`Quotas::admit_write`] for the resource's owner. Workers are never limited.
+
+mod bucket;
+mod enforcer;
+mod error;
+mod ledger;
+mod settings;
+#[cfg(test)]
+mod tests;
+
+pub use enforcer::{AccountUsage, ConnectionPermit, Quotas};
+pub use error::QuotaExceeded;
+pub use levada_admin_model::quotas::Quota;
+pub use settings::{Limit, change_limits};

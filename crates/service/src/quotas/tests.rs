@@ -1,0 +1,132 @@
+//! Tests of the ledger, with simulated time and peers.
+
+use std::time::Duration;
+
+use levada_admin_model::quotas::{PerQuota, Quota};
+use levada_types::{AccountId, NodeId};
+use tokio::time::Instant;
+
+use super::ledger::{Demand, Ledger};
+use super::settings::{Limit, Row, Settings};
+
+const ACCOUNT: AccountId = AccountId::DEFAULT;
+const SECOND: Duration = Duration::from_secs(1);
+
+fn settings(limited: Quota, limit: u64) -> Settings {
+    Settings {
+        default: Row(PerQuota::from_fn(|quota| {
+            (quota == limited).then_some(Limit::Max(limit))
+        })),
+        ..Settings::default()
+    }
+}
+
+fn ledger(quota: Quota, limit: u64) -> Ledger {
+    let mut ledger = Ledger::default();
+    ledger.configure(settings(quota, limit), Instant::now());
+    ledger
+}
+
+/// The requests that five nodes accept in 20 s with a quota of 100 per second, if `used` nodes get one every `interval_ms`.
+fn accepted(used: usize, interval_ms: usize) -> usize {
+    let mut nodes = [(); 5].map(|()| ledger(Quota::RequestsPerSecond, 100));
+    let (start, mut accepted) = (Instant::now(), 0);
+    for ms in 0..20_000_usize {
+        let now = start + Duration::from_millis(ms as u64);
+        if ms.is_multiple_of(interval_ms) {
+            for node in &mut nodes[..used] {
+                accepted += usize::from(node.admit(ACCOUNT, Demand::default(), now).is_ok());
+            }
+        }
+        if ms.is_multiple_of(5) {
+            let sender = ms / 5 % 5;
+            let report = nodes[sender].take_report();
+            for receiver in (0..5).filter(|receiver| *receiver != sender) {
+                nodes[receiver].apply_report(NodeId(sender as u64), &report, now);
+            }
+        }
+    }
+    accepted
+}
+
+#[test]
+fn a_rate_holds_for_any_number_of_nodes() {
+    for used in 1..=5 {
+        let count = accepted(used, 1);
+        assert!((2_050..=2_150).contains(&count), "{used} nodes: {count}");
+        assert_eq!(
+            accepted(used, 10 * used),
+            2_000_usize.div_ceil(used) * used,
+            "traffic at the quota is accepted"
+        );
+    }
+}
+
+#[test]
+fn a_large_request_succeeds_and_leaves_a_debt() {
+    let (mut ledger, now) = (ledger(Quota::BytesPerSecond, 1_000), Instant::now());
+    let large = Demand {
+        bytes: 1_000_000,
+        ..Demand::default()
+    };
+    assert!(ledger.admit(ACCOUNT, large, now).is_ok());
+    let later = now + SECOND * 900;
+    ledger.tick(SECOND, later);
+    assert_eq!(
+        ledger
+            .admit(ACCOUNT, large, later)
+            .unwrap_err()
+            .retry_after
+            .as_secs(),
+        99
+    );
+    let later = now + SECOND * 1_000;
+    assert!(ledger.admit(ACCOUNT, large, later).is_ok());
+    ledger.configure(settings(Quota::BytesPerSecond, 2_000), later);
+    assert_eq!(ledger.byte_delay(ACCOUNT, later), None);
+}
+
+#[test]
+fn the_connections_of_a_silent_peer_expire() {
+    let [mut local, mut peer] = [(); 2].map(|()| ledger(Quota::Connections, 1));
+    let (connect, now) = (
+        Demand {
+            new_connections: Some(1),
+            ..Demand::default()
+        },
+        Instant::now(),
+    );
+    assert!(peer.admit(ACCOUNT, connect, now).is_ok());
+    local.apply_report(NodeId(2), &peer.take_report(), now);
+    local.tick(SECOND, now + SECOND);
+    assert!(local.admit(ACCOUNT, connect, now + SECOND).is_err());
+    local.tick(SECOND, now + SECOND * 6);
+    assert!(local.admit(ACCOUNT, connect, now + SECOND * 6).is_ok());
+}
+
+#[test]
+fn recent_writes_trigger_a_measurement_but_no_rejection() {
+    let mut ledger = ledger(Quota::StoredBytes, 1_000);
+    assert!(ledger.needs_measurement(ACCOUNT));
+    ledger.finish_measurement([(ACCOUNT, 400)].into(), 3);
+    assert!(ledger.try_store(ACCOUNT, 199) && !ledger.needs_measurement(ACCOUNT));
+    assert!(ledger.try_store(ACCOUNT, 1) && ledger.needs_measurement(ACCOUNT));
+    ledger.start_measurement();
+    assert!(ledger.needs_measurement(ACCOUNT));
+    ledger.finish_measurement([(ACCOUNT, 1_000)].into(), 3);
+    assert!(!ledger.try_store(ACCOUNT, 1));
+}
+
+#[test]
+fn tracked_accounts_are_limited_and_expire() {
+    let (mut ledger, now) = (ledger(Quota::RequestsPerSecond, 1), Instant::now());
+    for account in (0..50_010).filter_map(AccountId::from_number) {
+        assert!(ledger.admit(account, Demand::default(), now).is_ok());
+    }
+    assert_eq!(
+        (ledger.accounts().len(), ledger.take_report().len()),
+        (50_000, 50_000)
+    );
+    ledger.tick(SECOND, now + SECOND * 600);
+    assert!(ledger.accounts().is_empty());
+}

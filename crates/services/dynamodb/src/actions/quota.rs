@@ -1,0 +1,90 @@
+//! Applies the storage quota to writes. Stream consumers store leases and checkpoints in tables, so small writes that cannot
+//! add much data are accepted even when the account is full.
+
+use std::sync::Arc;
+
+use levada_broker::Table;
+use levada_engine::proto::item_write::Action;
+use levada_engine::proto::{ItemRead, ItemWrite, ReadItems};
+use levada_service::Failure;
+use prost::Message as _;
+
+use super::context::Context;
+
+/// The largest write, and the largest existing item, that is treated as a checkpoint.
+const CHECKPOINT_BYTES_MAX: usize = 4 * 1024;
+/// Below this size a table accepts new leases. It holds the leases of a few thousand shards.
+const LEASE_TABLE_BYTES_MAX: u64 = 1024 * 1024;
+/// Below this size the existing items of a table may grow.
+const CHECKPOINT_TABLE_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+pub(super) async fn admit(
+    cx: &Context<'_>,
+    tables: &[Arc<Table>],
+    writes: &[ItemWrite],
+) -> Result<(), Failure> {
+    let quotas = &cx.host.quotas;
+    if !quotas.applies_to(cx.caller) {
+        return Ok(());
+    }
+    for (index, table) in tables.iter().enumerate() {
+        let id = table.row.table;
+        let stores = |write: &&ItemWrite| {
+            write.table == id && matches!(write.action, Some(Action::Put(_) | Action::Update(_)))
+        };
+        let writes: Vec<&ItemWrite> = writes.iter().filter(stores).collect();
+        let is_repeated = tables[..index]
+            .iter()
+            .any(|earlier| earlier.row.table == id);
+        let bytes = writes.iter().map(|write| write.encoded_len()).sum();
+        if is_repeated || writes.is_empty() || quotas.try_store(table.account, bytes).await {
+            continue;
+        }
+        for write in writes {
+            if !is_checkpoint(cx, table, write).await? {
+                return Err(quotas
+                    .reject_write(table.account)
+                    .error("dynamodb", "PutItem")
+                    .into());
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn is_checkpoint(
+    cx: &Context<'_>,
+    table: &Arc<Table>,
+    write: &ItemWrite,
+) -> Result<bool, Failure> {
+    if write.encoded_len() > CHECKPOINT_BYTES_MAX {
+        return Ok(false);
+    }
+    let read = ReadItems {
+        reads: vec![ItemRead {
+            table: write.table,
+            version: write.version,
+            key: write.key.clone(),
+            projection: Vec::new(),
+        }],
+        bytes_max: LEASE_TABLE_BYTES_MAX,
+    };
+    let response = cx
+        .broker
+        .read_items(std::slice::from_ref(table), &read)
+        .await?;
+    if let Some(existing) = response
+        .items
+        .first()
+        .filter(|found| !found.item.is_empty())
+    {
+        if matches!(&write.action, Some(Action::Put(item)) if item.len() <= existing.item.len()) {
+            return Ok(true);
+        }
+        return Ok(existing.item.len() <= CHECKPOINT_BYTES_MAX
+            && cx.broker.table_size(table).await?.bytes < CHECKPOINT_TABLE_BYTES_MAX);
+    }
+    let may_be_lease =
+        !write.condition.is_empty() || matches!(write.action, Some(Action::Update(_)));
+    Ok(may_be_lease && cx.broker.table_size(table).await?.bytes < LEASE_TABLE_BYTES_MAX)
+}

@@ -466,6 +466,21 @@ impl FifoQueue {
         }
     }
 
+    /// Removes the messages of a block that the log has discarded.
+    pub(crate) fn discard(
+        &mut self,
+        context: &mut CommandContext<'_>,
+        positions: &std::ops::Range<u64>,
+    ) {
+        for position in self.groups.remove_range(positions) {
+            self.delay.remove_waiting(position);
+            self.returned.remove(&position);
+        }
+        for position in positions.clone() {
+            self.remove_claimed(context, position);
+        }
+    }
+
     /// Removes every message and all deduplication ids, as AWS does.
     pub(crate) fn purge(&mut self, context: &mut CommandContext<'_>) {
         self.deduplication = Deduplication::default();

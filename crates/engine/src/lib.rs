@@ -37,7 +37,7 @@ pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
 pub use format::FORMAT;
 pub use log::Footprint;
-pub use partition::Partition;
+pub use partition::{Inconsistency, Partition};
 pub use snapshot::RestoreError;
 pub use tier::{ObjectKey, TierUsage};
 pub use transfer::{OutboxItem, OutboxKind, Shipment, partition_of_group};

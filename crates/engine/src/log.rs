@@ -14,6 +14,7 @@
 //! due (see [`expiry`]).
 
 mod footprint;
+mod recovery;
 mod tiering;
 
 use std::collections::{BTreeMap, VecDeque};

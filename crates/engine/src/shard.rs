@@ -85,6 +85,12 @@ impl Shard {
         self.advance(at, effects);
     }
 
+    /// Sets the first position of a new shard.
+    pub(crate) fn start_at(&mut self, position: u64) {
+        self.log.start_at(position);
+        self.horizon = self.log.next_position();
+    }
+
     fn configure_queues(&mut self, wanted: &[ShardQueueConfig], effects: &mut Effects) {
         let numbers: BTreeSet<u64> = wanted.iter().map(|queue| queue.queue).collect();
         self.queues.retain(|number, _| {

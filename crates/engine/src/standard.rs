@@ -318,6 +318,26 @@ impl StandardQueue {
         }
     }
 
+    /// Removes the messages of a block that the log has discarded.
+    pub(crate) fn discard(
+        &mut self,
+        context: &mut CommandContext<'_>,
+        positions: &std::ops::Range<u64>,
+    ) {
+        for (due, run) in std::mem::take(&mut self.delayed).iter() {
+            if run.first < positions.end && positions.start < run.end {
+                self.tenants.delay_ended(run.tenant, run.first, run.end);
+            } else {
+                self.delayed.insert(due, run);
+            }
+        }
+        for position in positions.clone() {
+            if !self.end_claim(context, position) {
+                self.tenants.remove_anywhere(position);
+            }
+        }
+    }
+
     /// Removes every message.
     pub(crate) fn purge(&mut self, context: &mut CommandContext<'_>) {
         context.log.purge(context.effects);

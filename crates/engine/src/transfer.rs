@@ -7,6 +7,7 @@
 //! many of its items bring it.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 use bytes::Bytes;
 use levada_types::{PartitionId, QueueId, Timestamp};
@@ -294,9 +295,21 @@ impl Transfers {
 
     /// Drops every item whose record is in the log of `queue`.
     pub(crate) fn drop_source(&mut self, queue: QueueId) {
+        self.drop_records(queue, &(0..u64::MAX));
+    }
+
+    /// The number of the last item that was added for `to`.
+    pub(crate) fn last_number(&self, to: PartitionId) -> u64 {
+        self.outboxes.get(&to).map_or(0, |outbox| outbox.last)
+    }
+
+    /// Drops the items whose records are at these positions.
+    pub(crate) fn drop_records(&mut self, queue: QueueId, positions: &Range<u64>) {
         for outbox in self.outboxes.values_mut() {
             let before = outbox.items.len();
-            outbox.items.retain(|item| item.from_queue != queue);
+            outbox
+                .items
+                .retain(|item| item.from_queue != queue || !positions.contains(&item.position));
             self.waiting -= before - outbox.items.len();
         }
     }
@@ -471,119 +484,4 @@ fn decode_item(number: u64, r: &mut Reader<'_>) -> Result<OutboxItem, RestoreErr
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn dead(received_before: u32) -> OutboxKind {
-        OutboxKind::DeadLetter {
-            received_before,
-            first_received_at: Timestamp::from_millis(u64::from(received_before) * 7),
-        }
-    }
-
-    #[test]
-    fn numbers_go_on_after_everything_was_delivered() {
-        let (to, q) = (PartitionId(3), QueueId(7));
-        let mut transfers = Transfers::default();
-        transfers.push(to, q, (q, 10), dead(1));
-        transfers.push(to, q, (q, 11), dead(1));
-        let positions = |items: Vec<OutboxItem>| -> Vec<u64> {
-            items.iter().map(|item| item.position).collect()
-        };
-        assert_eq!(positions(transfers.delivered(to, 1)), [10]);
-        assert!(transfers.delivered(to, 1).is_empty());
-        assert_eq!(transfers.waiting(), 1);
-        assert_eq!(positions(transfers.delivered(to, 2)), [11]);
-        assert!(transfers.destinations().is_empty());
-        transfers.push(to, q, (q, 12), dead(1));
-        assert_eq!(transfers.items(to, 0, 9)[0].number, 3);
-        assert!(transfers.items(to, 3, 9).is_empty());
-    }
-
-    #[test]
-    fn a_group_has_one_partition() {
-        let partitions = [4, 9, 2];
-        let of = |g: &str| partition_of_group(g, &partitions);
-        assert_eq!(of("a"), of("a"));
-        assert!(
-            (0..50).any(|i| of(&format!("g{i}")) != of("a")),
-            "groups spread"
-        );
-        assert_eq!(partition_of_group("a", &[]), None);
-    }
-
-    #[test]
-    fn items_come_back_from_their_rows() {
-        let mut transfers = Transfers::default();
-        transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 77), dead(4));
-        transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 76), dead(0));
-        let message_id = Bytes::from_static(b"0123456789abcdef");
-        let moved = OutboxKind::Move { message_id };
-        transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 78), moved);
-        let published = OutboxKind::Publish {
-            suffix: Bytes::from_static(b"for this one"),
-            is_original: true,
-        };
-        transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 79), published);
-        transfers.set_applied(PartitionId(2), 12);
-        let mut rows = Rows::default();
-        transfers.encode(&mut rows);
-        let mut back = Transfers::default();
-        for (key, value) in rows.finish() {
-            let table = match key[0] {
-                k if k == Table::Outbox as u8 => Table::Outbox,
-                k if k == Table::OutboxItem as u8 => Table::OutboxItem,
-                _ => Table::Inbox,
-            };
-            back.load(table, &key[1..], &value).unwrap();
-        }
-        assert_eq!(
-            back.items(PartitionId(1), 0, 9),
-            transfers.items(PartitionId(1), 0, 9)
-        );
-        assert_eq!(back.waiting(), 4);
-        assert_eq!(back.applied_from(PartitionId(2)), 12);
-        assert_eq!(back.outboxes[&PartitionId(1)].last, 4);
-    }
-
-    #[test]
-    fn a_shipment_carries_what_is_published_once() {
-        let mut shipment = Shipment::from(PartitionId(4));
-        for (number, queue) in [(1, 7), (2, 8), (3, 7)] {
-            let item = OutboxItem {
-                number,
-                to_queue: QueueId(queue),
-                from_queue: QueueId(9),
-                position: 5 + number / 3,
-                kind: OutboxKind::Publish {
-                    suffix: Bytes::from_static(b"!"),
-                    is_original: true,
-                },
-            };
-            let record = Record {
-                message_id: vec![number as u8; 16].into(),
-                payload: "hello".into(),
-                ..Record::default()
-            };
-            let record = Some(record).filter(|_| !shipment.has(&item));
-            shipment.add(item, record);
-        }
-        assert_eq!(
-            (shipment.payload_bytes(), shipment.arriving_bytes()),
-            (10, 18)
-        );
-        assert_eq!(shipment.through(), 3);
-        let deliver = shipment.into_command();
-        let shared: Vec<u32> = deliver.items.iter().map(|item| item.shared).collect();
-        assert_eq!((shared, deliver.shared.len()), (vec![1, 1, 2], 2));
-        let of = |item: usize| {
-            let item = &deliver.items[item];
-            let record = &deliver.shared[item.shared as usize - 1];
-            published(record, item.queue, &item.suffix)
-        };
-        assert_eq!(of(0).payload, "hello!");
-        assert_eq!(of(0).message_id, of(0).message_id);
-        assert_ne!(of(0).message_id, of(1).message_id, "each queue has its own");
-        assert_ne!(of(0).message_id, of(2).message_id);
-    }
-}
+mod tests;

@@ -11,7 +11,7 @@ use levada_engine::proto::{
     Catalog, ChangeMembers, Command, Done, MemberRow, PartitionRow, PlacePartitions, Proposal,
     RemoveMember, SetMember, catalog, change_members, command,
 };
-use levada_engine::{BlockRef, Effects, Partition};
+use levada_engine::{BlockRef, Effects, Inconsistency, Partition};
 use levada_replica::{block_id, lay_down};
 use levada_storage::blocks::BlockId;
 use levada_storage::disk::remove_dir;
@@ -47,6 +47,7 @@ pub(super) struct Created {
     pub(super) cluster: u64,
     /// The number of users' queues.
     pub(super) queues: usize,
+    pub(super) inconsistencies: Vec<(PartitionId, Inconsistency)>,
 }
 
 /// Adds every partition and its blocks.
@@ -87,6 +88,7 @@ impl NewCluster {
             .map_err(failed)?
             .sealed_with(seal);
         self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
+        let inconsistencies = Partition::reconcile(&mut self.partitions);
         let mut queues = 0;
         for mut state in std::mem::take(&mut self.partitions) {
             make_only_member(&mut state, &self);
@@ -109,6 +111,7 @@ impl NewCluster {
             node: self.node,
             cluster: self.cluster,
             queues,
+            inconsistencies,
         })
     }
 }

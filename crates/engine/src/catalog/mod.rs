@@ -232,6 +232,11 @@ impl Catalog {
 
 /// Changes, for the partition.
 impl Catalog {
+    /// Ensures that no id up to `id` is assigned again. For `partition::recovery`.
+    pub(crate) fn reserve_ids_through(&mut self, id: QueueId) {
+        self.next_queue = self.next_queue.max(id.0.saturating_add(1));
+    }
+
     /// Applies one command. Never panics, whatever it holds: what is not a command is refused.
     pub(crate) fn apply(
         &mut self,

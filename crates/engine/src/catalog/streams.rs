@@ -169,6 +169,23 @@ impl Catalog {
         Ok(row)
     }
 
+    /// Ensures that no queue on a stream starts beyond the end of a shard. For `partition::recovery`.
+    pub(crate) fn limit_queue_starts(&mut self, log: LogId, end: u64) {
+        let Some((stream, shard)) = self
+            .shard_of(log)
+            .map(|(row, shard)| (row.stream, shard.number))
+        else {
+            return;
+        };
+        let rows = self.streams.rows.get_mut(&stream).into_iter();
+        for queue in rows.flat_map(|row| &mut row.queues) {
+            queue
+                .starts
+                .entry(shard)
+                .and_modify(|start| *start = end.min(*start));
+        }
+    }
+
     fn begin_stream(&mut self, at: Timestamp, row: &mut StreamRow) -> Result<(), Refusal> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self

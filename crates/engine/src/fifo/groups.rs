@@ -278,6 +278,22 @@ impl Groups {
         }
     }
 
+    /// Removes the waiting messages at these positions, and returns them.
+    pub(super) fn remove_range(&mut self, positions: &std::ops::Range<u64>) -> Vec<u64> {
+        let mut removed = Vec::new();
+        let numbers: Vec<_> = self.by_name.values().copied().collect();
+        for number in numbers {
+            self.unindex(number);
+            let waiting = &mut self.get_mut(number).waiting;
+            let [first, end] = [positions.start, positions.end]
+                .map(|bound| waiting.partition_point(|p| *p < bound));
+            removed.extend(waiting.drain(first..end));
+            self.index_or_remove(number);
+        }
+        self.waiting -= removed.len() as u64;
+        removed
+    }
+
     /// Each group's name and waiting positions, by name; groups that have messages only in flight too.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &VecDeque<u64>)> + '_ {
         self.by_name

@@ -280,7 +280,7 @@ impl Partition {
     }
 
     /// Drops a queue, shard, table or topic with everything that it holds, and its items in outboxes.
-    fn drop_queue(&mut self, id: QueueId, fx: &mut Effects) -> outcome::Kind {
+    pub(super) fn drop_queue(&mut self, id: QueueId, fx: &mut Effects) -> outcome::Kind {
         if let Some(mut shard) = self.shards.remove(&id) {
             if let Some(due) = shard.due {
                 self.due.remove(&(due, id));

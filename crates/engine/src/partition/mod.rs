@@ -6,6 +6,7 @@
 mod commands;
 mod queue;
 mod reads;
+mod recovery;
 mod rows;
 mod stream_queue;
 mod tables;
@@ -28,6 +29,7 @@ use crate::tier::Deletions;
 use crate::topic::Topic;
 use crate::transfer::Transfers;
 use queue::Queue;
+pub use recovery::Inconsistency;
 
 /// For how long a partition remembers that a queue was dropped, so that a late configuration does not bring it back:
 /// longer than any such command can be delayed.

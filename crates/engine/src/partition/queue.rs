@@ -129,6 +129,15 @@ impl Queue {
         with_context!(self, at, fx, purge());
     }
 
+    pub(super) fn discard(
+        &mut self,
+        at: Timestamp,
+        fx: &mut Effects,
+        positions: &std::ops::Range<u64>,
+    ) {
+        with_context!(self, at, fx, discard(positions));
+    }
+
     pub(super) fn take(
         &mut self,
         at: Timestamp,

@@ -1,0 +1,186 @@
+//! Makes partitions that were captured at different times consistent, before a new cluster starts on them.
+//!
+//! A running cluster assumes that no partition ever moves back in time. These functions reestablish the invariants that
+//! depend on that. They run offline, on the only replica, so they bypass the log.
+
+use std::collections::BTreeMap;
+
+use levada_types::{LogId, PartitionId, QueueId, Timestamp};
+
+use super::Partition;
+use crate::{BlockRef, Catalog, Effects};
+
+/// A lost shard resumes at the cluster's last time in milliseconds, multiplied by this. No shard accepts as many records in a
+/// millisecond, so new records follow every position that a consumer has stored, even after an earlier recovery.
+const POSITIONS_PER_MS: u64 = 1_000;
+
+/// An inconsistency in a partition that an operator should know about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Inconsistency {
+    /// Another partition had delivered messages that this one lacks.
+    TransfersLost {
+        /// The other partition.
+        source: PartitionId,
+        /// An upper bound of their number.
+        count: u64,
+    },
+    /// This partition has messages that the source does not remember sending, and may send again.
+    TransfersRepeated {
+        /// The other partition.
+        source: PartitionId,
+        /// An upper bound of their number.
+        count: u64,
+    },
+    /// A resource is newer than the catalog. Its name and account are unknown, so it was dropped.
+    Orphaned(LogId),
+    /// A resource was deleted or reconfigured later than the catalog knows, and now matches the catalog again.
+    Reverted(LogId),
+}
+
+impl Partition {
+    /// Reconciles all partitions of a cluster with each other and with the catalog.
+    pub fn reconcile(partitions: &mut [Self]) -> Vec<(PartitionId, Inconsistency)> {
+        let mut found = align_transfers(partitions);
+        let Some(mut catalog) = partitions.iter_mut().find_map(|p| p.catalog.take()) else {
+            return found;
+        };
+        let now = partitions.iter().map(|p| p.at).max().unwrap_or_default();
+        let highest = partitions.iter().filter_map(Self::highest_id).max();
+        for partition in partitions.iter_mut() {
+            for (id, shard) in &partition.shards {
+                catalog.limit_queue_starts(*id, shard.log.next_position());
+            }
+            let conformed = partition.conform_to(&catalog, now);
+            found.extend(conformed.into_iter().map(|each| (partition.id, each)));
+        }
+        // Otherwise a new resource would inherit the tombstone or the pending transfers of an orphan.
+        catalog.reserve_ids_through(highest.unwrap_or(QueueId(0)));
+        if let Some(owner) = partitions.iter_mut().find(|p| p.id == PartitionId::CATALOG) {
+            owner.catalog = Some(catalog);
+        }
+        found
+    }
+
+    /// Removes an unreadable block and its messages, which would otherwise block readers, transfers and snapshots.
+    /// Returns the number of records.
+    pub fn discard_block(&mut self, block: BlockRef) -> u64 {
+        let id = block.queue;
+        let log = self
+            .queues
+            .get_mut(&id)
+            .map(|queue| &mut queue.log)
+            .or(self.shards.get_mut(&id).map(|shard| &mut shard.log))
+            .or(self.topics.get_mut(&id).map(|topic| &mut topic.log));
+        let Some((positions, records)) = log.and_then(|log| log.discard_block(block.first)) else {
+            return 0;
+        };
+        self.transfers.drop_records(id, &positions);
+        if let Some(queue) = self.queues.get_mut(&id) {
+            queue.discard(self.at, &mut Effects::default(), &positions);
+        }
+        self.reschedule(id);
+        records
+    }
+
+    /// The highest resource id that the partition refers to.
+    fn highest_id(&self) -> Option<LogId> {
+        let destinations = self.outbox_destinations().into_iter();
+        let items = destinations.flat_map(|to| self.outbox(to, usize::MAX));
+        let ids = self
+            .numbers()
+            .into_iter()
+            .chain(self.dropped.keys().copied());
+        ids.chain(items.map(|item| item.to_queue)).max()
+    }
+
+    fn conform_to(&mut self, catalog: &Catalog, now: Timestamp) -> Vec<Inconsistency> {
+        let mut found = Vec::new();
+        let wanted = catalog.numbers_in(self.id);
+        for id in self.numbers().difference(&wanted) {
+            found.extend((!catalog.is_gone(*id)).then_some(Inconsistency::Orphaned(*id)));
+            self.drop_queue(*id, &mut Effects::default());
+        }
+        for id in wanted {
+            let (version, was_dropped) = (self.version_of(id), self.was_dropped(id));
+            self.force_configuration(catalog, id);
+            if catalog
+                .command_towards(id, self.id, self.version_of(id))
+                .is_some()
+            {
+                // An uncommitted catalog entry gave the id to a resource of another kind.
+                found.push(Inconsistency::Orphaned(id));
+                self.drop_queue(id, &mut Effects::default());
+                self.force_configuration(catalog, id);
+            } else if was_dropped || version > self.version_of(id) {
+                found.push(Inconsistency::Reverted(id));
+            }
+            if version.is_none()
+                && let Some((_, row)) = catalog.shard_of(id)
+                && let Some(shard) = self.shards.get_mut(&id)
+            {
+                shard.start_at(match row.end {
+                    0 => now.as_millis().saturating_mul(POSITIONS_PER_MS),
+                    end => end,
+                });
+            }
+        }
+        found
+    }
+
+    /// Applies the catalog's configuration, even if the partition has a later one.
+    fn force_configuration(&mut self, catalog: &Catalog, id: LogId) {
+        if let Some(at) = self.dropped.remove(&id) {
+            self.dropped_order.remove(&(at, id));
+        }
+        if let Some(queue) = self.queues.get_mut(&id) {
+            queue.config.version = 0;
+        } else if let Some(shard) = self.shards.get_mut(&id) {
+            (shard.config.version, shard.config.closed) = (0, false);
+        } else if let Some(table) = self.tables.get_mut(&id) {
+            table.config.version = 0;
+        } else if let Some(topic) = self.topics.get_mut(&id) {
+            topic.config.version = 0;
+        }
+        if let Some(command) = catalog.configuration(id) {
+            // A starting node deletes the blocks that its checkpoint does not reference.
+            self.run(command, &mut Effects::default());
+        }
+    }
+}
+
+/// Lowers each destination's mark to the last number that its source has assigned. Otherwise the destination would
+/// discard the source's next transfers as duplicates.
+fn align_transfers(partitions: &mut [Partition]) -> Vec<(PartitionId, Inconsistency)> {
+    let mut sent = BTreeMap::new();
+    for source in partitions.iter() {
+        for (to, acknowledged) in source.transfers.acknowledged() {
+            sent.insert(
+                (source.id, to),
+                (acknowledged, source.transfers.last_number(to)),
+            );
+        }
+    }
+    // A partition that was lost entirely is reported as such.
+    let sources: Vec<_> = partitions
+        .iter()
+        .map(|p| (p.id, p.at == Timestamp::ZERO))
+        .collect();
+    let mut found = Vec::new();
+    for to in partitions {
+        for &(source, is_source_empty) in &sources {
+            let (acknowledged, last) = sent.get(&(source, to.id)).copied().unwrap_or_default();
+            let applied = to.transfers.applied_from(source);
+            if applied > last {
+                to.transfers.set_applied(source, last);
+                if !is_source_empty {
+                    let count = applied - last;
+                    found.push((to.id, Inconsistency::TransfersRepeated { source, count }));
+                }
+            } else if acknowledged > applied && to.at != Timestamp::ZERO {
+                let count = acknowledged - applied;
+                found.push((to.id, Inconsistency::TransfersLost { source, count }));
+            }
+        }
+    }
+    found
+}

@@ -10,6 +10,8 @@ mod capture;
 mod consistent;
 mod files;
 mod new_cluster;
+mod recover;
+mod recovery_report;
 mod remote;
 mod restore;
 mod session;
@@ -21,5 +23,7 @@ pub use files::{
     BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,
 };
 pub use levada_storage::{Seal, WrappedKey};
+pub use recover::recover;
+pub use recovery_report::{Origin, Recovered, RecoveredPartition};
 pub use restore::{Restored, restore};
 pub(crate) use session::Sessions;

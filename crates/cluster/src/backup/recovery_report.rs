@@ -1,0 +1,103 @@
+//! The report of a recovery: how recent each partition is, and what may be missing.
+
+use std::collections::BTreeSet;
+
+use levada_engine::{Catalog, Inconsistency};
+use levada_types::{LogId, PartitionId};
+use serde::Serialize;
+
+/// The result of a recovery, and the output of `levada recover --json`.
+#[derive(Clone, Debug, Serialize)]
+pub struct Recovered {
+    /// The id of the lost cluster.
+    pub old_cluster: String,
+    /// The id of the new cluster.
+    pub cluster: String,
+    /// The id of its only node.
+    pub node: String,
+    /// The number of users' queues.
+    pub queues: usize,
+    /// All partitions, starting with the catalog.
+    pub partitions: Vec<RecoveredPartition>,
+}
+
+/// The last known role of the replica that a partition was recovered from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Origin {
+    /// It led the partition.
+    Leader,
+    /// It did not, and may have lagged.
+    Follower,
+    /// No survivor has a readable replica.
+    #[default]
+    Missing,
+}
+
+/// One partition.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct RecoveredPartition {
+    /// Its number.
+    pub partition: u32,
+    /// The kind of replica that it came from.
+    pub replica: Origin,
+    /// The directory of that replica.
+    pub source: Option<String>,
+    /// The index of the last recovered log entry.
+    pub last_index: u64,
+    /// The time of the last recovered write, in milliseconds since the epoch.
+    pub last_write_ms: Option<u64>,
+    /// The resources with data in this partition.
+    pub resources: BTreeSet<String>,
+    /// The number of objects that remain in tiered storage.
+    pub tiered_objects: usize,
+    /// Known losses and inconsistencies.
+    pub warnings: Vec<String>,
+}
+
+pub(super) fn resources_in(partition: PartitionId, catalog: &Catalog) -> BTreeSet<String> {
+    let ids = catalog.numbers_in(partition).into_iter();
+    ids.map(|id| resource_name(id, catalog)).collect()
+}
+
+pub(super) fn resource_name(id: LogId, catalog: &Catalog) -> String {
+    let (kind, account, region, name) = if let Some(row) = catalog.queue(id) {
+        if row.subscription != 0 {
+            return format!(
+                "push subscription backlog {}/{}/{}",
+                row.account, row.region, row.subscription
+            );
+        }
+        ("queue", &row.account, &row.region, &row.name)
+    } else if let Some((row, _)) = catalog.shard_of(id) {
+        ("stream", &row.account, &row.region, &row.name)
+    } else if let Some(row) = catalog.table(id.0) {
+        ("table", &row.account, &row.region, &row.name)
+    } else if let Some(row) = catalog.topic(id.0) {
+        ("topic", &row.account, &row.region, &row.name)
+    } else {
+        return format!("resource {}", id.0);
+    };
+    format!("{kind} {account}/{region}/{name}")
+}
+
+pub(super) fn describe(inconsistency: Inconsistency, catalog: &Catalog) -> String {
+    match inconsistency {
+        Inconsistency::TransfersLost { source, count } => format!(
+            "up to {count} dead-lettered, moved or published messages from partition {} are missing",
+            source.0
+        ),
+        Inconsistency::TransfersRepeated { source, count } => format!(
+            "up to {count} dead-lettered or moved messages may also still be in partition {}",
+            source.0
+        ),
+        Inconsistency::Orphaned(id) => format!(
+            "dropped resource {}, which is newer than the recovered catalog; its name and account are unknown",
+            id.0
+        ),
+        Inconsistency::Reverted(id) => format!(
+            "{} was changed or deleted after the catalog's last write; repeat that change",
+            resource_name(id, catalog)
+        ),
+    }
+}

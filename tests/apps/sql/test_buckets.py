@@ -47,7 +47,7 @@ def environment(environment: dict[str, str], store: Store) -> dict[str, str]:
 def test_rows_go_into_a_bucket_by_a_delivery_stream(sql, kinesis, node, environment, store, tmp_path):
     make(kinesis, "truck-positions", 1)
     put(kinesis, "truck-positions", TRUCKS)
-    (commands,), (archive,) = blocks("sh", "Into a bucket"), blocks("sql", "Into a bucket")
+    (commands,), (archive,) = blocks("sh", "Write to a bucket"), blocks("sql", "Write to a bucket")
     commands = commands.replace("http://127.0.0.1:4566", node.endpoint)
     subprocess.run(["bash", "-euc", commands], check=True, env=environment | {"PATH": os.environ["PATH"]}, timeout=100)
     (tmp_path / "archive.sql").write_text(archive)
@@ -67,7 +67,7 @@ def test_reference_data_from_a_bucket(sql, kinesis, store, tmp_path):
     make(kinesis, "truck-positions", 1)
     put(kinesis, "truck-positions", TRUCKS)
     store.client().put_object(Bucket=BUCKET, Key="drivers.csv", Body=b"truck-1,Ann\ntruck-2,Bo\n")
-    joined, declared = blocks("sql", "With data from a file or a bucket")
+    joined, declared = blocks("sql", "Join reference data")
     query = joined[joined.index("SELECT") :]
     (tmp_path / "drivers.sql").write_text(declared + query)
     running = sql("drivers.sql")

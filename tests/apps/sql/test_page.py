@@ -36,7 +36,7 @@ def shell(node, environment, tmp_path):
 
 
 def test_trucks_that_stand_still(shell, sql, node, flink, tmp_path):
-    section = "Trucks that stand still"
+    section = "Example: find stationary trucks"
     (program,), (query,), (commands,) = blocks("python", section), blocks("sql", section), blocks("sh", section)
     (tmp_path / "trucks.py").write_text(program.replace("http://127.0.0.1:4566", node.endpoint))
     (tmp_path / "standing.sql").write_text(query)
@@ -82,7 +82,7 @@ def test_reference_data_from_a_file(sql, kinesis, tmp_path):
     make(kinesis, "truck-positions", 1)
     put(kinesis, "truck-positions", [{"truck": f"truck-{n}", "lat": 47.0, "lon": 8.5} for n in range(3)])
     (tmp_path / "drivers.csv").write_text("truck-1,Ann\ntruck-2,Bo\n")
-    joined, _ = blocks("sql", "With data from a file or a bucket")
+    joined, _ = blocks("sql", "Join reference data")
     (tmp_path / "drivers.sql").write_text(joined.replace("/tmp/drivers.csv", str(tmp_path / "drivers.csv")))
     query = sql("drivers.sql")
     query.shows('{"truck":"truck-1","driver":"Ann","lat":47.0,"lon":8.5}')

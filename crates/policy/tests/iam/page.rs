@@ -28,7 +28,7 @@ fn what_is_decided() {
         let wanted = match wanted {
             "allowed" => Outcome::Allow,
             "denied" => Outcome::Deny,
-            "nothing" => Outcome::NoMatch,
+            "no match" => Outcome::NoMatch,
             other => panic!("{other} is no outcome"),
         };
         assert_eq!(outcome(&json(statement), &json(request)), wanted, "{row:?}");

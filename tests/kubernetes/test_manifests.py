@@ -55,7 +55,7 @@ def test_every_manifest_fits_the_published_schemas(version):
         kinds.add(document["kind"])
     assert kinds == {
         "StatefulSet", "Service", "PodDisruptionBudget", "NetworkPolicy", "ServiceAccount", "Role", "RoleBinding",
-        "ServiceMonitor", "CronJob",
+        "ServiceMonitor", "CronJob", "Deployment",
     }
 
 

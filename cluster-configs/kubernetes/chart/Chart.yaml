@@ -6,9 +6,6 @@ type: application
 version: 0.2.0
 appVersion: 0.2.0
 kubeVersion: ">=1.27.0-0"
-home: https://github.com/levada-mq/levada
-sources:
-  - https://github.com/levada-mq/levada
 keywords: [sqs, queue, broker, raft]
 annotations:
   licenses: Apache-2.0

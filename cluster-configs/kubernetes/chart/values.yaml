@@ -1,6 +1,7 @@
 # Default values for the Levada chart. See docs/operations/kubernetes.md for installation and operation.
 
-# Number of Levada nodes: 3 tolerate one node failure, 5 tolerate two. You can also change it with `kubectl scale`.
+# Number of Levada nodes. 3 nodes tolerate one failure; 5 tolerate a second after the first has been repaired.
+# You can also change the number with `kubectl scale`.
 # Scaling to 0 stops the cluster; its volumes are retained if storage.whenScaled is Retain.
 replicas: 3
 
@@ -40,6 +41,29 @@ storage:
   whenScaled: Retain
   # Whether to Retain or Delete the volumes when the StatefulSet is deleted.
   whenDeleted: Retain
+
+# Rebuilds the replicas of an unreachable pod on other pods. Requires more than 3 pods.
+repair:
+  # Seconds for which a pod must be unreachable before repair starts; 0 disables repair. Defaults to 600.
+  afterSeconds: null
+  # Maximum rate at which a pod receives moved replicas. Defaults to 64.
+  mibPerSecond: null
+
+# Moves older stream and video data to an S3-compatible bucket.
+tiering:
+  # Bucket and prefix, such as s3://streams/levada. Setting it enables tiered storage.
+  url: ""
+  # URL of the object store. Required, even for Amazon S3.
+  endpoint: ""
+  region: ""
+  # Name of the Secret with LEVADA_TIERING_ACCESS_KEY and LEVADA_TIERING_SECRET_KEY. Defaults to <fullname>-tiering.
+  secret: ""
+  # Age in seconds at which data moves to the bucket. Defaults to 86400.
+  localSeconds: null
+  # Data moves earlier if a pod stores more stream data than this, such as 10Gi. Defaults to no limit.
+  localSize: null
+  # Size of each pod's in-memory read cache, from 16Mi to 4Gi. Defaults to 64Mi.
+  cacheSize: null
 
 # Resources of the Levada container.
 resources:
@@ -127,6 +151,23 @@ backup:
       memory: 64Mi
     limits:
       memory: 256Mi
+  continuous:
+    # Runs a continuous backup as a Deployment, independently of backup.enabled. Uses the Secret in backup.secret.
+    enabled: false
+    # Bucket and prefix, such as s3://backups/continuous. Use a new prefix after a restore or recovery.
+    place: ""
+    # Seconds between backups.
+    intervalSeconds: 15
+    # Number of backups to retain.
+    keep: 240
+    # Size of the cache that avoids downloading the previous backup's state. Counts toward the memory limit.
+    cacheMib: 256
+    resources:
+      requests:
+        cpu: 100m
+        memory: 256Mi
+      limits:
+        memory: 1Gi
 
 serviceMonitor:
   # Creates a ServiceMonitor. Requires the Prometheus Operator CRDs.

@@ -70,3 +70,69 @@ readOnlyRootFilesystem: true
 capabilities:
   drop: [ALL]
 {{- end -}}
+
+{{/* Renders a dict as environment variables. Omits unset values, so that they do not override `config`; 0 is a value. */}}
+{{- define "levada.optionalEnv" -}}
+{{- range $name, $value := . }}
+{{- if not (or (kindIs "invalid" $value) (eq (toString $value) "")) }}
+- name: {{ $name }}
+  {{- /* Helm reads numbers as floats, and would print large ones in exponent notation. */}}
+  value: {{ kindIs "string" $value | ternary $value (int64 $value) | quote }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* Repair and tiering settings. Both tables are absent when `--reuse-values` upgrades a release that predates them. */}}
+{{- define "levada.storageEnv" -}}
+{{- with .Values.repair }}
+{{- include "levada.optionalEnv" (dict
+  "LEVADA_PEERS_REPAIR_AFTER_SECS" .afterSeconds
+  "LEVADA_PEERS_REPAIR_MIB_PER_SEC" .mibPerSecond) }}
+{{- end }}
+{{- with .Values.tiering }}
+{{- $settings := include "levada.optionalEnv" (dict
+  "LEVADA_TIERING_URL" .url
+  "LEVADA_TIERING_ENDPOINT" .endpoint
+  "LEVADA_TIERING_REGION" .region
+  "LEVADA_TIERING_LOCAL_SECS" .localSeconds
+  "LEVADA_TIERING_LOCAL_BYTES" .localSize
+  "LEVADA_TIERING_CACHE_BYTES" .cacheSize) }}
+{{- if or $settings .secret }}
+{{- if not (and .url .endpoint) }}
+{{- fail "tiered storage requires both tiering.url and tiering.endpoint" }}
+{{- end }}
+{{- $settings }}
+{{- $secret := default (printf "%s-tiering" (include "levada.fullname" $)) .secret }}
+{{- range list "LEVADA_TIERING_ACCESS_KEY" "LEVADA_TIERING_SECRET_KEY" }}
+- name: {{ . }}
+  valueFrom:
+    secretKeyRef:
+      name: {{ $secret | quote }}
+      key: {{ . }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end -}}
+
+{{/* Pod settings shared by scheduled and continuous backups. */}}
+{{- define "levada.backupPod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+{{- with .Values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}

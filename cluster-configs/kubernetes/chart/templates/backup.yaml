@@ -25,25 +25,7 @@ spec:
           labels: {{- include "levada.backupSelector" . | nindent 12 }}
         spec:
           restartPolicy: Never
-          automountServiceAccountToken: false
-          enableServiceLinks: false
-          {{- with .Values.imagePullSecrets }}
-          imagePullSecrets: {{- toYaml . | nindent 12 }}
-          {{- end }}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile:
-              type: RuntimeDefault
-          {{- with .Values.nodeSelector }}
-          nodeSelector: {{- toYaml . | nindent 12 }}
-          {{- end }}
-          {{- with .Values.tolerations }}
-          tolerations: {{- toYaml . | nindent 12 }}
-          {{- end }}
+          {{- include "levada.backupPod" . | nindent 10 }}
           containers:
             - name: backup
               image: {{ include "levada.image" . | quote }}

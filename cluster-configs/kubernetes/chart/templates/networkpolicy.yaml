@@ -23,7 +23,7 @@ spec:
       ports:
         - port: http
     {{- end }}
-    {{- if .Values.backup.enabled }}
+    {{- if or .Values.backup.enabled (.Values.backup.continuous).enabled }}
     - from:
         - podSelector:
             matchLabels: {{- include "levada.backupSelector" . | nindent 14 }}

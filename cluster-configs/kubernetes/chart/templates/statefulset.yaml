@@ -120,6 +120,7 @@ spec:
             - name: LEVADA_PUBLIC_URL
               value: {{ . | quote }}
             {{- end }}
+            {{- with include "levada.storageEnv" . }}{{ trim . | nindent 12 }}{{ end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - name: http

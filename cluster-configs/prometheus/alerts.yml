@@ -1,9 +1,9 @@
-# Prometheus alerting rules for Levada. See docs/services/cloudwatch.md for setup.
+# Prometheus alerting rules for Levada. See docs/operations/monitoring.md for setup.
 groups:
   - name: levada
     rules:
       - alert: LevadaNodeIsDown
-        expr: up{job="levada"} == 0
+        expr: up{job=~"levada.*"} == 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -65,3 +65,100 @@ groups:
         annotations:
           summary: "Requests are failing on {{ $labels.instance }}"
           action: "Check the node's log for the errors and their request IDs."
+  # Every node reports the cluster-wide values, so these rules aggregate them by job and namespace.
+  - name: levada-operations
+    rules:
+      - alert: LevadaMajorityLost
+        expr: >-
+          max by (job, namespace) (avg by (job, namespace, instance) (levada_member_up)) <= 0.5
+          or max by (job, namespace) (up{job=~"levada.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No majority of the nodes is reachable"
+          action: "Start the stopped nodes and check the network. If their disks are lost, follow docs/operations/lost-majority.md to recover."
+      - alert: LevadaMemberDead
+        expr: max by (job, namespace, address) (levada_member_dead) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.address }} has been unreachable for longer than the repair delay"
+          action: "Start, replace or remove the node."
+      - alert: LevadaPartitionsUnderReplicated
+        expr: max by (job, namespace) (levada_partitions_under_replicated) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions are under-replicated"
+          action: "Do not stop another node. Run `levada doctor` to see whether repair is blocked."
+      - alert: LevadaDiskFull
+        expr: max by (job, namespace, address) (levada_member_disk_full) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.address }} is nearly full, so sends are rejected"
+          action: "Consume messages, free space or enlarge the volume."
+      - alert: LevadaDiskStalled
+        expr: levada_disk_stalled == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is not completing writes"
+          action: "Do not stop another node. Replace this node if its disk does not recover."
+      - alert: LevadaContinuousBackupStale
+        expr: >-
+          min by (job, namespace) (levada_backup_age_seconds{kind="continuous"})
+          > 4 * max by (job, namespace) (levada_backup_interval_seconds)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The continuous backup is {{ $value | humanizeDuration }} old"
+          action: "Check that `levada backup --continuous` is running, and read its log."
+      - alert: LevadaScheduledBackupStale
+        expr: min by (job, namespace) (levada_backup_age_seconds{kind=~"full|incremental"}) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The newest full or incremental backup is more than 26 hours old"
+          action: "Check the backup job. If you do not schedule backups, run `levada backup --forget`."
+      - alert: LevadaBackupMissing
+        expr: count by (job, namespace) (levada_ready) unless count by (job, namespace) (levada_backup_age_seconds)
+        for: 26h
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has no complete backup"
+          action: "See docs/operations/backups.md to set up backups."
+      - alert: LevadaStorageQuotaNearlyFull
+        expr: max by (job, namespace, account) (levada_quota_usage{quota="stored_bytes"} / levada_quota_limit) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Account {{ $labels.account }} uses {{ $value | humanizePercentage }} of its storage quota"
+          action: "Reduce the account's backlog or retention, or raise the quota with `levada quotas set`."
+      - alert: LevadaAccountThrottled
+        expr: sum by (job, namespace, account, quota) (rate(levada_quota_throttled_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Account {{ $labels.account }} is throttled by its {{ $labels.quota }} quota"
+          action: "Reduce the account's usage, or raise the quota with `levada quotas set`."
+      - alert: LevadaTieringUnhealthy
+        expr: levada_tiering_healthy == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot upload to or delete from tiered storage"
+          action: "Run `levada tiering status` to see the error. Stream data accumulates on the local disk until uploads succeed."
+      - alert: LevadaTieredReadsFailing
+        expr: rate(levada_tiering_errors_total{operation="read"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read from tiered storage"
+          action: "Check the object store and the node's credentials."
+      - alert: LevadaTieredObjectDamaged
+        expr: increase(levada_tiering_damaged_reads_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} found a missing, truncated or corrupt object in tiered storage"
+          action: "Find the object's name in the node's log, and see docs/operations/tiered-storage.md for the next steps."

@@ -1,0 +1,230 @@
+# Run with `promtool test rules alerts.test.yml`. Each check lists all alerts that are firing at that time.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: a lone survivor reports a lost majority, even beside a healthy cluster
+    interval: 1m
+    input_series:
+      - {series: 'levada_member_up{job="levada", instance="a", node="1"}', values: '1+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="2"}', values: '1 0+0x4'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="3"}', values: '1 0+0x4'}
+      - {series: 'levada_member_up{job="levada-test", instance="b", node="1"}', values: '1+0x5'}
+    promql_expr_test:
+      - expr: &firing count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="LevadaMajorityLost", job="levada"}', value: 1}
+
+  - name: one isolated node is not a lost majority
+    interval: 1m
+    input_series:
+      - {series: 'levada_member_up{job="levada", instance="a", node="1"}', values: '1+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="2"}', values: '0+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="3"}', values: '0+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="b", node="1"}', values: '0+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="b", node="2"}', values: '1+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="b", node="3"}', values: '1+0x5'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+
+  - name: half of the members is not a majority
+    interval: 1m
+    input_series:
+      - {series: 'levada_member_up{job="levada", instance="a", node="1"}', values: '1+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="2"}', values: '1+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="3"}', values: '0+0x5'}
+      - {series: 'levada_member_up{job="levada", instance="a", node="4"}', values: '0+0x5'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LevadaMajorityLost", job="levada"}', value: 1}
+
+  - name: all nodes are down, with the Helm chart's job name
+    interval: 1m
+    input_series:
+      - {series: 'up{job="levada-peers", instance="a"}', values: '0+0x5'}
+      - {series: 'up{job="levada-peers", instance="b"}', values: '1+0x2 0+0x2'}
+      - {series: 'up{job="other"}', values: '0+0x5'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="LevadaNodeIsDown", job="levada-peers", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LevadaNodeIsDown", job="levada-peers", instance="a"}', value: 1}
+          - {labels: '{alertname="LevadaNodeIsDown", job="levada-peers", instance="b"}', value: 1}
+          - {labels: '{alertname="LevadaMajorityLost", job="levada-peers"}', value: 1}
+
+  - name: a dead member raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'levada_member_dead{instance="a", address="c:7100"}', values: '0+0x2 1+0x2'}
+      - {series: 'levada_member_dead{instance="b", address="c:7100"}', values: '0+0x2 1+0x2'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LevadaMemberDead", address="c:7100"}', value: 1}
+
+  - name: only a repair that does not finish raises an alert
+    interval: 1m
+    input_series:
+      - {series: 'levada_partitions_under_replicated{namespace="repaired"}', values: '9+0x20 0+0x20'}
+      - {series: 'levada_partitions_under_replicated{namespace="blocked"}', values: '9+0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="LevadaPartitionsUnderReplicated", namespace="blocked"}', value: 1}
+
+  - name: disk alerts fire and resolve
+    interval: 1m
+    input_series:
+      - {series: 'levada_member_disk_full{instance="a", address="c:7100"}', values: '0 1 1 0'}
+      - {series: 'levada_disk_stalled{instance="a"}', values: '0 1 1 0'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="LevadaDiskFull", address="c:7100"}', value: 1}
+          - {labels: '{alertname="LevadaDiskStalled", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 3m
+        exp_samples: []
+
+  - name: the continuous backup stops
+    interval: 1m
+    input_series:
+      - {series: 'levada_backup_age_seconds{kind="continuous"}', values: '20+0x4 80+60x5'}
+      - {series: 'levada_backup_age_seconds{kind="full"}', values: '0+5x10'}
+      - {series: 'levada_backup_interval_seconds', values: '15+0x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="LevadaContinuousBackupStale"}', value: 1}
+
+  - name: a long interval or a lagging node does not make the backup stale
+    interval: 1m
+    input_series:
+      - {series: 'levada_backup_age_seconds{kind="continuous", instance="a"}', values: '500+0x10'}
+      - {series: 'levada_backup_age_seconds{kind="continuous", instance="b"}', values: '9000+0x10'}
+      - {series: 'levada_backup_interval_seconds{instance="a"}', values: '300+0x10'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+
+  - name: the nightly backup stops while the continuous backup works
+    interval: 1m
+    input_series:
+      - {series: 'levada_backup_age_seconds{kind="full"}', values: '900000+60x20'}
+      - {series: 'levada_backup_age_seconds{kind="incremental"}', values: '93000+60x20'}
+      - {series: 'levada_backup_age_seconds{kind="continuous"}', values: '20+0x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="LevadaScheduledBackupStale"}', value: 1}
+
+  - name: one of two clusters has never been backed up
+    interval: 1m
+    input_series:
+      - {series: 'levada_ready{namespace="a"}', values: '1+0x1560'}
+      - {series: 'levada_ready{namespace="b"}', values: '1+0x1560'}
+      - {series: 'levada_backup_age_seconds{kind="continuous", namespace="b"}', values: '20+0x1560'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 26h
+        exp_samples:
+          - {labels: '{alertname="LevadaBackupMissing", namespace="a"}', value: 1}
+
+  - name: storage usage passes 90% of the quota
+    interval: 1m
+    input_series:
+      - {series: 'levada_quota_usage{account="1", quota="stored_bytes"}', values: '90+0x9 95+0x10'}
+      - {series: 'levada_quota_limit{account="1", quota="stored_bytes"}', values: '100+0x20'}
+      - {series: 'levada_quota_usage{account="1", quota="connections"}', values: '10+0x20'}
+      - {series: 'levada_quota_limit{account="1", quota="connections"}', values: '10+0x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="LevadaStorageQuotaNearlyFull", account="1"}', value: 1}
+
+  - name: sustained throttling raises an alert, but a burst does not
+    interval: 1m
+    input_series:
+      - {series: 'levada_quota_throttled_total{account="1", quota="connections"}', values: '0+10x20'}
+      - {series: 'levada_quota_throttled_total{account="2", quota="connections"}', values: '0 500+0x19'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="LevadaAccountThrottled", account="1", quota="connections"}', value: 1}
+
+  - name: the object store has an outage
+    interval: 1m
+    input_series:
+      - {series: 'levada_tiering_healthy{instance="a"}', values: '0+0x15 1+0x15'}
+      - {series: 'levada_tiering_errors_total{instance="a", operation="read"}', values: '0+1x15 15+0x15'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 9m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="LevadaTieringUnhealthy", instance="a"}', value: 1}
+          - {labels: '{alertname="LevadaTieredReadsFailing", instance="a", operation="read"}', value: 1}
+      - expr: *firing
+        eval_time: 30m
+        exp_samples: []
+
+  - name: a single read finds a damaged object
+    interval: 1m
+    input_series:
+      - {series: 'levada_tiering_damaged_reads_total{instance="a"}', values: '0+0x4 1+0x70'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LevadaTieredObjectDamaged", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 70m
+        exp_samples: []

@@ -42,6 +42,7 @@ OPERATOR_ROUTES = [
     "outbox/list",
     "outbox/show",
     "report",
+    "tiering/status",
 ]
 LIST_ROUTES = [
     "alarms/list",

@@ -71,6 +71,7 @@ COMMANDS = {
     "streams list": "clicks",
     "streams peek clicks": "home",
     "streams show clicks": "shardId-",
+    "tiering status": "Tiered storage is off",
     "topics list": "news",
     "topics show news": "news",
     "video list": "video stream",

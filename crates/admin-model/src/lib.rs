@@ -20,5 +20,6 @@ pub mod quotas;
 pub mod report;
 pub mod status;
 pub mod streams;
+pub mod tiering;
 pub mod topics;
 pub mod video;

@@ -22,6 +22,7 @@ mod place;
 mod s3;
 mod serve;
 mod sql;
+mod tiering;
 mod video;
 mod view;
 mod words;
@@ -84,6 +85,9 @@ enum Command {
     /// Inspect Kinesis data streams, shards and records.
     #[command(subcommand)]
     Streams(view::streams::Command),
+    /// Inspect the tiered storage of streams and video.
+    #[command(subcommand)]
+    Tiering(tiering::Command),
     /// Inspect SNS topics, subscriptions and pending deliveries.
     #[command(subcommand)]
     Topics(view::topics::Command),
@@ -152,6 +156,7 @@ fn main() -> ExitCode {
         Command::Certs(command) => run(certs::run(command)),
         Command::Queues(command) => run(view::queues::run(command)),
         Command::Streams(command) => run(view::streams::run(command)),
+        Command::Tiering(command) => run(tiering::run(command)),
         Command::Topics(command) => run(view::topics::run(command)),
         Command::Firehose(command) => run(view::firehose::run(command)),
         Command::Functions(command) => return functions::run(command).map_or_else(failed, done),

@@ -5,6 +5,7 @@ mod cluster;
 mod document;
 mod dropped;
 mod outbox;
+mod tiering;
 
 use std::net::ToSocketAddrs as _;
 use std::os::unix::fs::PermissionsExt as _;
@@ -20,6 +21,7 @@ pub use self::cluster::{check_cluster, is_this_machine};
 pub(crate) use self::document::examine;
 pub use self::document::{document, mark, worst};
 pub use self::outbox::check_outbox;
+pub use self::tiering::check_tiering;
 
 /// A certificate that ends sooner than this should have been renewed by now.
 const RENEWED_BEFORE: Duration = Duration::from_secs(14 * 86_400);
@@ -47,6 +49,9 @@ pub fn check_config(
         }
     }
     findings.extend(check_ways_out(&config.delivery));
+    if let Some(tiering) = &config.tiering {
+        findings.extend(tiering.open(&config.s3).err().map(Finding::problem));
+    }
     if let Some(tls) = &config.tls {
         findings.extend(check_tls(tls));
     }

@@ -13,7 +13,7 @@ use levada_service::Host;
 use levada_types::AccountId;
 use serde_json::json;
 
-use crate::{auth, doctor, operations, prometheus, status};
+use crate::{auth, doctor, operations, prometheus, status, tiering};
 
 /// What the pages are made of.
 pub(crate) struct Pages {
@@ -136,7 +136,11 @@ impl Admin for Pages {
                 }
             });
             let report = self.operate("report", Bytes::from_static(b"{}"));
-            return Box::pin(doctor::examine(status, report, outbox));
+            let tiering = self.operate("tiering/status", Bytes::new());
+            return Box::pin(doctor::examine(status, report, outbox, tiering));
+        }
+        if name == "tiering/status" {
+            return Box::pin(tiering::status(self.with_node(Node::broker)));
         }
         if auth::is_operation(name) {
             return auth::operate(self.with_node(Node::broker), self.account, name, body);

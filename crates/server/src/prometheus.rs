@@ -88,6 +88,7 @@ pub(crate) fn page(
         write_queues(&mut page, node);
         write_stream_queues(&mut page, node);
         write_dropped(&mut page, node);
+        crate::tiering::write_metrics(&mut page, &node.broker);
         write_partitions(&mut page, &node.status);
         write_clock(&mut page, &node.stats);
         write_disk(&mut page, &node.stats);

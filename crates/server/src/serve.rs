@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use levada_broker::tier::TierOptions;
 use levada_cluster::master::MasterKeys;
 use levada_gateway::{Admin as _, Gateway, GatewayOptions, Listening, ModeSetting, RequestMetrics};
 use levada_identity::Identity;
@@ -59,6 +60,9 @@ pub enum ServeError {
     /// What is to leave the broker cannot.
     #[error(transparent)]
     Transports(#[from] TransportsError),
+    /// The settings of tiered storage are incomplete.
+    #[error("{0}")]
+    Tiering(String),
     /// There is no key for signatures.
     #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_delivery::SigningError),
@@ -144,6 +148,11 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let certificate = certificate(&config)?;
     let peer_tls = config.peers.as_ref().and_then(|peers| peers.tls.as_ref());
     let peer_tls = peer_tls.map(PeerTlsFiles::load).transpose()?;
+    let tier = config
+        .tiering
+        .as_ref()
+        .map(|tiering| tiering.open(&config.s3));
+    let tier = tier.transpose().map_err(ServeError::Tiering)?;
     let ways = Transports::open(&config).await?;
     let listening = levada_gateway::listen(config.http_listen, Arc::clone(&gateway)).await;
     let mut listening =
@@ -161,7 +170,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let name = tokio::select! {
         never = following => match never {},
         never = follow_peers(peer_tls.clone()) => match never {},
-        failed = run(&pages, &gateway, &config, http, (&ways, environment(peer_tls, master_keys)), audit_records, begun) => {
+        failed = run(&pages, &gateway, &config, http, (&ways, environment(peer_tls, master_keys, tier)), audit_records, begun) => {
             if matches!(failed, ServeError::Removed(_)) {
                 stop(listening, &pages).await;
             }
@@ -295,10 +304,12 @@ async fn say_if_it_waits<T>(config: &Config, start: impl Future<Output = T>) -> 
 fn environment(
     peer_tls: Option<Arc<PeerTlsFiles>>,
     master_keys: Option<MasterKeys>,
+    tier: Option<TierOptions>,
 ) -> Environment {
     Environment {
         transport: peer_tls.map(|tls| Arc::new(TlsTransport(tls)) as _),
         master_keys,
+        tier,
         ..Environment::default()
     }
 }

@@ -230,6 +230,11 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "backups list, read and delete objects, where delivery streams write them",
     ),
     (
+        "levada-server",
+        "object_store",
+        "it provides the store of tiered storage to the core",
+    ),
+    (
         "levada-flink",
         "reqwest",
         "it calls an API over HTTPS that the operator names",

@@ -148,6 +148,7 @@ pub(super) fn overlay(
     of.set("LEVADA_S3_SECRET_KEY", &mut s3.secret_key, values::text)?;
     let rules = |text: &str| Ok(text.split(',').map(str::to_owned).collect());
     of.set("LEVADA_S3_BUCKETS", &mut s3.buckets, rules)?;
+    super::tiering::overlay(&mut file.tiering, &of)?;
     let flink = &mut file.flink;
     of.set("LEVADA_FLINK_REST", &mut flink.rest, values::flink_address)?;
     let gateway = &mut flink.sql_gateway;

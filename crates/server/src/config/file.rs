@@ -42,6 +42,7 @@ pub(super) struct File {
     pub(super) console: Console,
     pub(super) encryption: Encryption,
     pub(super) s3: S3,
+    pub(super) tiering: super::tiering::Table,
     pub(super) flink: Flink,
     pub(super) log: Log,
     #[serde(deserialize_with = "queues")]

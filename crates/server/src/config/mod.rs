@@ -13,6 +13,7 @@ mod reference_tests;
 mod s3;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod tls;
 mod values;
 #[cfg(test)]
@@ -32,6 +33,7 @@ pub use encryption::{Encryption, MasterKeySource};
 pub use environment::{Spoken, unknown_variables, variables};
 use listen::Listen;
 pub use s3::S3;
+pub use tiering::Tiering;
 pub use tls::{PEER_NAME_DEFAULT, PeerTls, Tls};
 pub use values::member as member_address;
 
@@ -113,6 +115,8 @@ pub struct Config {
     pub encryption: Option<Encryption>,
     /// The store whose buckets delivery streams write into.
     pub s3: S3,
+    /// Tiered storage, if it is enabled.
+    pub tiering: Option<Tiering>,
     /// What runs applications on streams.
     pub flink: Flink,
     /// What is logged.
@@ -313,6 +317,7 @@ fn complete(
         },
         encryption: encryption::complete(file.encryption)?,
         s3: s3::complete(file.s3)?,
+        tiering: tiering::complete(file.tiering)?,
         flink: Flink {
             rest: file.flink.rest,
             sql_gateway: file.flink.sql_gateway,

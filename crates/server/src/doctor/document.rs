@@ -6,7 +6,7 @@ use levada_gateway::{AdminAnswer, Operation};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::{Finding, Severity, check_cluster, check_outbox};
+use super::{Finding, Severity, check_cluster, check_outbox, check_tiering};
 
 /// The worst of all areas.
 pub fn worst(areas: &[(&str, Vec<Finding>)]) -> Severity {
@@ -46,10 +46,19 @@ pub fn document(areas: &[(&str, Vec<Finding>)]) -> Diagnosis {
 }
 
 /// What is found in the cluster of this node, by its own documents of status, report and outbox.
-pub(crate) async fn examine(status: Status, report: Operation, outbox: Operation) -> AdminAnswer {
-    let (report, outbox) = futures::join!(report, outbox);
+pub(crate) async fn examine(
+    status: Status,
+    report: Operation,
+    outbox: Operation,
+    tiering: Operation,
+) -> AdminAnswer {
+    let (report, outbox, tiering) = futures::join!(report, outbox, tiering);
     let areas = [
         ("cluster", check_cluster(&status, parse(&report).as_ref())),
+        (
+            "tiering",
+            check_tiering(&parse(&tiering).unwrap_or_default()),
+        ),
         ("outbox", check_outbox(&parse(&outbox).unwrap_or_default())),
     ];
     AdminAnswer::json(200, &json!(document(&areas)))

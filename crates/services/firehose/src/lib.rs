@@ -28,4 +28,4 @@ mod store;
 mod workers;
 
 pub use service::{API, Firehose};
-pub use store::{RetryPolicy, Stores, open_bucket};
+pub use store::{RetryPolicy, Stores, describe_error, open_bucket};

@@ -402,7 +402,7 @@ impl WriteErrorKind {
 }
 
 /// Describes an error without its request id and duration, so that repeated errors compare equal.
-fn describe_error(endpoint: &str, error: &(dyn Error + 'static)) -> String {
+pub fn describe_error(endpoint: &str, error: &(dyn Error + 'static)) -> String {
     let text = error.to_string();
     let tag = |name: &str| {
         let (_, rest) = text.split_once(&format!("<{name}>"))?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_broker::RouteError;
 use levada_media::matroska::{
     CONTINUATION_TOKEN, FRAGMENT_NUMBER, MILLIS_BEHIND_NOW, PRODUCER_TIMESTAMP, SERVER_TIMESTAMP,
     tags,
@@ -48,7 +49,7 @@ impl Call<'_> {
     pub(super) async fn get_media(&self, input: GetMediaInput) -> Result<Frames, Failure> {
         let recording = self.open(input.stream_name, input.stream_arn).await?;
         let position = start_position(&recording, input.start_selector).await?;
-        self.send(recording, Selection::From(position))
+        self.send(recording, Selection::From(position)).await
     }
 
     pub(super) async fn get_fragments(
@@ -62,10 +63,17 @@ impl Call<'_> {
             .iter()
             .filter_map(|number| number.parse().ok());
         self.send(recording, Selection::Numbers(numbers.collect()))
+            .await
     }
 
-    fn send(&self, recording: Recording, selection: Selection) -> Result<Frames, Failure> {
+    async fn send(&self, recording: Recording, selection: Selection) -> Result<Frames, Failure> {
         let permit = self.store.reader_permit().ok_or_else(too_many_readers)?;
+        // A response that has started can only be aborted. The client then resumes at the failed fragment, and gets the cause here.
+        if let Err(ReadError::Route(error @ RouteError::TierUnreadable(_))) =
+            read_first(&recording, &selection).await
+        {
+            return Err(error.into());
+        }
         let (sender, frames) = response::frames(QUEUED_PARTS_MAX);
         let revoked = self.until_revoked(&recording);
         let reader = Reader {
@@ -81,6 +89,23 @@ impl Call<'_> {
         ));
         Ok(frames)
     }
+}
+
+/// Checks that the first selected fragment is readable.
+async fn read_first(recording: &Recording, selection: &Selection) -> Result<(), ReadError> {
+    let fragment = match selection {
+        Selection::From(position) => recording.next(*position, Duration::ZERO).await?,
+        Selection::Numbers(numbers) => match numbers.first() {
+            Some(number) => recording.find(*number).await?,
+            None => None,
+        },
+    };
+    if let Some(fragment) = fragment {
+        recording.header(&fragment).await?;
+        let mut parts = recording.parts(&fragment);
+        while parts.next().await?.is_some() {}
+    }
+    Ok(())
 }
 
 async fn start_position(recording: &Recording, selector: StartSelector) -> Result<u64, Failure> {

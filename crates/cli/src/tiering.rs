@@ -1,0 +1,77 @@
+//! `levada tiering`: the state of tiered storage.
+
+use clap::Subcommand;
+use levada_admin_model::tiering::{NodeTiering, Tiering};
+use serde_json::{Value, json};
+
+use crate::cluster::At;
+use crate::document::or_dash;
+use crate::error::Error;
+use crate::view::{shown, table_of};
+use crate::words::{bytes_in_words, one_line, print};
+
+/// The length at which a store's error message is cut.
+const ERROR_CHARS_MAX: usize = 600;
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Show how much data is in the object store and on each node, and any errors.
+    #[command(after_help = "\
+Examples:
+  levada tiering status
+  levada tiering status --json | jq .object_bytes")]
+    Status {
+        #[command(flatten)]
+        at: At,
+    },
+}
+
+pub(crate) async fn run(Command::Status { at }: Command) -> Result<(), Error> {
+    let document: Value = at
+        .node
+        .client()
+        .await?
+        .admin("tiering/status", &json!({}))
+        .await?;
+    Ok(print(&shown(&at, &document, render)?)?)
+}
+
+fn render(tiering: &Tiering) -> String {
+    if !tiering.is_in_use() {
+        return "Tiered storage is off. To enable it, set tiering.url on every node.\n".to_owned();
+    }
+    let mut out = format!(
+        "Objects: {} ({})\nPending deletes: {}\n",
+        tiering.objects,
+        bytes_in_words(tiering.object_bytes),
+        tiering.pending_deletes
+    );
+    if tiering.inherited_objects > 0 {
+        out += &format!("Inherited objects: {}\n", tiering.inherited_objects);
+    }
+    out.push('\n');
+    out += &table_of(
+        ["node", "store", "local", "limit", "status"],
+        &tiering.nodes,
+        |node| {
+            [
+                node.node.clone(),
+                or_dash(node.url.as_ref()),
+                or_dash(node.url.is_some().then(|| bytes_in_words(node.local_bytes))),
+                or_dash(node.local_bytes_limit.map(bytes_in_words)),
+                one_line(status(tiering, node), ERROR_CHARS_MAX),
+            ]
+        },
+    );
+    out
+}
+
+fn status<'a>(tiering: &Tiering, node: &'a NodeTiering) -> &'a str {
+    match node.error.as_ref().or(node.damage.as_ref()) {
+        Some(error) => error,
+        None if !node.reachable => "unreachable",
+        None if node.url.is_none() => "not configured",
+        None if !tiering.supported => "waiting for the cluster upgrade to finish",
+        None => "ok",
+    }
+}

@@ -1,0 +1,295 @@
+"""Tiered storage, with real nodes and a real S3 server."""
+
+import base64
+import re
+
+import pytest
+from botocore.exceptions import ClientError
+from chaos import shim
+from support import video
+from support.functions import Running, lambda_client, wanted
+from support.kinesis import iterator, read
+from support.nodes import ROOT, Cluster
+from support.operate import eventually, leads, levada, name
+from support.s3_server import BUCKET, KEY, SECRET, S3Server
+from support.tiering import RECORD_BYTES, TIMEOUT_S, Stream, TieredCluster, metric, numbers, payload
+
+MINUTE_S, DAY_S = 60, 86_400
+NO_TIERING = {"LEVADA_TIERING_URL": "", "LEVADA_TIERING_LOCAL_BYTES": ""}
+
+
+@pytest.fixture(scope="module")
+def s3():
+    with S3Server() as server:
+        yield server
+
+
+@pytest.fixture
+def cluster(s3):
+    with TieredCluster(s3) as cluster:
+        yield cluster
+
+
+def restart(node, **environment):
+    node.kill()
+    node.environment |= environment
+    node.start()
+
+
+def doctor(node):
+    return levada("doctor", endpoint=node.endpoint, check=False).stdout
+
+
+def put_objects(cluster, stream, *counts):
+    """Creates an object for each count of records, and returns the keys in order."""
+    for count in counts:
+        stream.put(count)
+        cluster.wait_tiered(stream.count)
+    return sorted(cluster.objects())
+
+
+def test_the_documented_setup_works(s3):
+    blocks = dict(re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs/operations/tiered-storage.md").read_text(), re.DOTALL))
+    settings = blocks["toml"].replace("https://s3.example.com", s3.endpoint)
+    with Cluster(1, extra_config=settings.replace("ACCESS_KEY", KEY).replace("SECRET_KEY", SECRET)) as cluster:
+        (node,) = cluster.nodes
+        Stream(node).put(1)
+        eventually(lambda: any("/marker-" in key for key in s3.objects("production/")), TIMEOUT_S)
+        commands = [line.split()[1:] for line in blocks["sh"].splitlines()]
+        status, findings = (levada(*words, endpoint=node.endpoint, check=False).stdout for words in commands)
+        assert "Objects: 0" in status
+        assert re.search(r"s3://levada/production .* ok\n", status)
+        assert "tiered storage is working" in findings
+
+
+def test_encrypted_objects_are_uploaded_once_and_read_by_every_node(s3):
+    with TieredCluster(s3, 3, LEVADA_ENCRYPTION_KEY="ab" * 32) as cluster:
+        stream = Stream(cluster.nodes[0])
+        keys = put_objects(cluster, stream, 1, 1)
+        assert sum(cluster.objects().values()) < 3 * RECORD_BYTES
+        assert payload(0)[:64] not in s3.get(keys[0])
+        replaced = cluster.nodes[2]
+        replaced.kill()
+        replaced.wipe()
+        cluster.start()
+        for node in cluster.nodes:
+            eventually(lambda node=node: metric(node, "local_bytes") == 0, TIMEOUT_S)
+            records = stream.check(node)
+            assert metric(node, "downloaded_bytes_total") > 0
+        at = iterator(stream.kinesis, stream.name, kind="AT_TIMESTAMP", Timestamp=records[1]["ApproximateArrivalTimestamp"])
+        assert numbers(read(stream.kinesis, at, 1)[0]) == [1]
+
+
+def test_a_damaged_object_is_named_and_never_skipped(s3, cluster):
+    (node,) = cluster.nodes
+    stream = Stream(node)
+    _, key, _ = put_objects(cluster, stream, 2, 2, 1)
+    original = s3.get(key)
+    s3.delete(key)
+    response = stream.kinesis.get_records(ShardIterator=iterator(stream.kinesis, stream.name))
+    assert numbers(response["Records"]) == [0, 1]
+    for damaged, cause in [
+        (None, "does not exist"),
+        (b"", "is truncated"),
+        (bytes(len(original)), "is corrupt"),
+        (original[:-1], "is truncated"),
+        (original[:-1] + bytes([original[-1] ^ 1]), "is corrupt"),
+    ]:
+        if damaged is not None:
+            s3.put(key, damaged)
+        with pytest.raises(ClientError, match=f"s3://{BUCKET}/{key}: the object {cause}"):
+            stream.kinesis.get_records(ShardIterator=response["NextShardIterator"])
+    assert key in doctor(node)
+    assert metric(node, "damaged_reads_total") >= 5
+    s3.put(key, original)
+    stream.check(node)
+
+
+def test_queues_subscriptions_and_functions_wait_for_a_missing_object(s3, cluster, tmp_path):
+    (node,) = cluster.nodes
+    stream = Stream(node, StreamModeDetails={"StreamMode": "ON_DEMAND"})
+    kinesis, start = stream.kinesis, {"Type": "TRIM_HORIZON"}
+    (key,) = put_objects(cluster, stream, 1)
+    original = s3.get(key)
+    s3.delete(key)
+    queue = kinesis.create_queue(
+        QueueName="work",
+        StreamConfigurationList=[{"StreamARN": stream.arn, "StartingPosition": start}],
+        QueueAttributes={"DeadLetterConfiguration": {"TargetType": "BUILT_IN", "MaxReceiveCount": 1}},
+    )["QueueDescription"]["QueueARN"]
+    eventually(lambda: kinesis.describe_queue(QueueARN=queue)["QueueDescription"]["QueueStatus"] == "ACTIVE")
+    consumer = {"ConsumerARN": kinesis.register_stream_consumer(StreamARN=stream.arn, ConsumerName="c")["Consumer"]["ConsumerARN"]}
+    eventually(lambda: kinesis.describe_stream_consumer(**consumer)["ConsumerDescription"]["ConsumerStatus"] == "ACTIVE")
+    events = kinesis.subscribe_to_shard(**consumer, ShardId="shardId-000000000000", StartingPosition=start)
+    with pytest.raises(ClientError, match=key):
+        next(iter(events["EventStream"]))
+    for _ in range(2):
+        with pytest.raises(ClientError, match=key):
+            kinesis.receive_queue_records(QueueARN=queue, WaitTimeSeconds=20, VisibilityTimeoutSeconds=1)
+
+    functions = lambda_client(node.endpoint)
+    functions.create_function(**wanted("reader"))
+    with Running(tmp_path, node.endpoint, "reader") as function:
+        failures = metric(node, "damaged_reads_total")
+        functions.create_event_source_mapping(
+            FunctionName="reader", EventSourceArn=stream.arn, StartingPosition="TRIM_HORIZON", MaximumRetryAttempts=0
+        )
+        eventually(lambda: metric(node, "damaged_reads_total") > failures + 1, TIMEOUT_S)
+        s3.put(key, original)
+        assert base64.b64decode(function.records(1, TIMEOUT_S)[0]["kinesis"]["data"]) == payload(0)
+    assert numbers(kinesis.receive_queue_records(QueueARN=queue, WaitTimeSeconds=20)["QueueRecords"]) == [0]
+
+
+def test_video_is_read_from_objects(s3, cluster):
+    (node,) = cluster.nodes
+    streams, media, archive = video.clients(node.endpoint)
+    streams.create_stream(StreamName="door", DataRetentionInHours=24)
+    video.record(node.endpoint, "door", [video.cluster(n * 1_000, payload(n)) for n in range(3)])
+    cluster.wait_tiered(3)
+    key = min(cluster.objects())
+    original = s3.get(key)
+    s3.delete(key)
+    listed = [fragment["FragmentNumber"] for fragment in archive.list_fragments(StreamName="door")["Fragments"]]
+    with pytest.raises(ClientError, match=key):
+        media.get_media(StreamName="door", StartSelector={"StartSelectorType": "EARLIEST"})
+    s3.put(key, original)
+    body = archive.get_media_for_fragment_list(StreamName="door", Fragments=listed)["Payload"].read()
+    assert [fragment.frames for fragment in video.fragments(body)] == [[payload(n)] for n in range(3)]
+
+
+def test_age_moves_records_and_retention_deletes_them(s3, tmp_path):
+    cluster = TieredCluster(s3, LEVADA_TIERING_LOCAL_BYTES="", LEVADA_TIERING_LOCAL_SECS=str(5 * MINUTE_S))
+    (node,) = cluster.nodes
+    clock = shim.Shim(shim.build(tmp_path), node.directory / "control")
+    node.environment |= clock.environment()
+    # S3 rejects a clock that is 15 minutes off, so the test starts in the past.
+    clock.set(clock_offset_s=8 * MINUTE_S - DAY_S)
+    with cluster:
+        stream = Stream(node)
+        for minutes in (-10, 1):
+            stream.put(2)
+            clock.set(clock_offset_s=minutes * MINUTE_S)
+            cluster.wait_tiered(stream.count)
+        stream.put(1)
+        eventually(lambda: RECORD_BYTES < metric(node, "local_bytes") < 2 * RECORD_BYTES, TIMEOUT_S)
+        stream.check(node)
+        old, new = sorted(cluster.objects())
+        clock.set(clock_offset_s=10 * MINUTE_S)
+        eventually(lambda: old not in cluster.objects(), TIMEOUT_S)
+        assert new in cluster.objects()
+        stream.check(node, first=2)
+
+
+def test_writes_continue_while_the_store_hangs(s3, cluster):
+    (node,) = cluster.nodes
+    stream = Stream(node)
+    (key,) = put_objects(cluster, stream, 1)
+    s3.pause()
+    try:
+        latest = iterator(stream.kinesis, stream.name, kind="LATEST")
+        stream.put(3)
+        with pytest.raises(ClientError, match=f"{key}: .* timed out"):
+            stream.check(node)
+        restart(node)
+        assert numbers(read(stream.kinesis, latest, 3)[0]) == [1, 2, 3]
+    finally:
+        s3.resume()
+    cluster.wait_tiered(4)
+    stream.check(node)
+    assert (len(cluster.objects()), cluster.status()["pending_deletes"]) == (2, 0)
+
+
+@pytest.mark.slow
+def test_a_deletion_survives_an_outage_and_spares_another_cluster(s3, cluster):
+    (node,) = cluster.nodes
+    with TieredCluster(s3, prefix=cluster.prefix) as other:
+        retained, deleted = Stream(other.nodes[0]), Stream(node)
+        keys = put_objects(other, retained, 2)
+        put_objects(cluster, deleted, 2)
+        s3.stop()
+        try:
+            deleted.put(1)
+            eventually(lambda: "tiered storage is failing" in doctor(node), TIMEOUT_S)
+            deleted.kinesis.delete_stream(StreamName=deleted.name)
+            eventually(lambda: metric(node, "pending_deletes") > 0, TIMEOUT_S)
+            restart(node)
+            eventually(lambda: metric(node, "healthy") == 0, TIMEOUT_S)
+        finally:
+            s3.start()
+        eventually(lambda: list(cluster.objects()) == keys and metric(node, "healthy") == 1, TIMEOUT_S)
+        retained.check(other.nodes[0])
+
+
+@pytest.mark.slow
+def test_a_changed_location_is_rejected_until_the_objects_are_copied(s3, cluster):
+    (node,) = cluster.nodes
+    stream = Stream(node)
+    put_objects(cluster, stream, 2)
+    restart(node, **NO_TIERING)
+    with pytest.raises(ClientError, match="not configured on this node"):
+        stream.check(node)
+    assert "[tiering] settings" in doctor(node)
+    stream.put(1)
+    restart(node, LEVADA_TIERING_URL=f"s3://{BUCKET}/año 2/{cluster.prefix}", LEVADA_TIERING_LOCAL_BYTES="0")
+    eventually(lambda: "another bucket or prefix" in doctor(node), TIMEOUT_S)
+    eventually(lambda: metric(node, 'errors_total{operation="check"}') > 3, TIMEOUT_S)
+    assert not s3.objects("año 2/")
+    for key in s3.objects(cluster.prefix):
+        s3.put(f"año 2/{key}", s3.get(key))
+        s3.delete(key)
+    cluster.wait_tiered(3)
+    stream.check(node)
+
+
+@pytest.mark.slow
+def test_a_followers_limit_applies_and_an_unconfigured_follower_forwards_reads(s3):
+    cluster = TieredCluster(s3, 3, LEVADA_TIERING_LOCAL_BYTES="")
+    leader, limited, unconfigured = cluster.nodes
+    limited.environment["LEVADA_TIERING_LOCAL_BYTES"] = "1MiB"
+    unconfigured.environment |= NO_TIERING
+    with cluster:
+        for node in (limited, unconfigured):
+            levada("cluster", "drain", name(node), endpoint=leader.endpoint)
+        Stream(leader, "small").put(1)
+        large = Stream(leader, "large")
+        assert len(put_objects(cluster, large, 5)) == 1
+        eventually(lambda: RECORD_BYTES < metric(limited, "local_bytes") < 2 * RECORD_BYTES, TIMEOUT_S)
+        large.check(unconfigured)
+
+
+@pytest.mark.slow
+def test_the_next_leader_resumes_an_upload(s3):
+    with TieredCluster(s3, 3) as cluster:
+        eventually(lambda: all(leads(node) for node in cluster.nodes), TIMEOUT_S)
+        stream = Stream(cluster.nodes[0])
+        put_objects(cluster, stream, 1)
+        leader = eventually(lambda: next((node for node in cluster.nodes if metric(node, "objects")), None))
+        s3.pause()
+        try:
+            stream.put(3)
+            eventually(lambda: metric(leader, "healthy") == 0, TIMEOUT_S)
+            leader.pause()
+        finally:
+            s3.resume()
+        others = [node for node in cluster.nodes if node is not leader]
+        eventually(lambda: any(metric(node, "objects") == 2 for node in others), TIMEOUT_S)
+        leader.resume()
+        cluster.wait_whole()
+        assert len(put_objects(cluster, stream, 1)) == 3
+        for node in cluster.nodes:
+            stream.check(node)
+
+
+@pytest.mark.slow
+def test_a_stream_larger_than_the_limits_frees_the_disk_and_is_downloaded_once(s3):
+    with TieredCluster(s3, LEVADA_TIERING_LOCAL_BYTES="40MB", LEVADA_TIERING_CACHE_BYTES="16MiB") as cluster:
+        (node,) = cluster.nodes
+        stream = Stream(node)
+        stream.put(1_200)
+        cluster.wait_tiered(1_050)
+        blocks = node.data_dir / "blocks"
+        eventually(lambda: sum(path.stat().st_size for path in blocks.iterdir()) < 240e6, TIMEOUT_S)
+        restart(node)
+        stream.check(node)
+        assert metric(node, "cache_bytes") <= 16 << 20
+        assert metric(node, "downloaded_bytes_total") < 1.2 * metric(node, "object_bytes")

@@ -2,6 +2,7 @@
 
 import random
 import time
+from contextlib import nullcontext
 
 from support import panics
 from support.workload import Load
@@ -14,6 +15,7 @@ from chaos.faults.base import carry_through
 from chaos.functions import Functions
 from chaos.leases import Leases
 from chaos.probe import Probe
+from chaos.tiered import TieredStream
 
 DRAIN_TIMEOUT_S = 180
 # Load without a fault at the beginning, to compare with.
@@ -59,6 +61,7 @@ class Run:
             Leases(endpoints, "lease", self.history, seed=self.seed) as leases,
             Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed) as deliveries,
             Functions(endpoints, self.world.directory) as functions,
+            TieredStream(self.world, load) if self.world.s3 else nullcontext() as tiered,
             Probe(self.world.directory / "probe", self.history) as self.probe,
         ):
             time.sleep(CALM_S)
@@ -82,6 +85,8 @@ class Run:
                     self._deliver(deliveries)
                 if not self.wrong:
                     self._handle(functions)
+                if not self.wrong and tiered:
+                    self._verify_tiering(tiered)
             except (AssertionError, OSError) as error:  # a node that did not come back, a command that failed
                 self.wrong = [f"{type(error).__name__}: {error}", *load.violations()]
             self.summary = load.summary()
@@ -115,6 +120,12 @@ class Run:
         self.wrong, found = functions.count()
         self.history.mark("functions", kept=len(functions.acknowledged), found=found, wrong=self.wrong)
         self.say(f"{len(functions.acknowledged)} records acknowledged, {found} handled by the function, {len(self.wrong)} wrong")
+
+    def _verify_tiering(self, tiered):
+        self.say("replaying the tiered streams")
+        result = tiered.verify()
+        self.wrong = result["wrong"]
+        self.history.mark("tiering", **result)
 
     def _see_fifo_partition(self, load):
         deadline = time.monotonic() + DRAIN_TIMEOUT_S

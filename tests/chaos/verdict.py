@@ -12,7 +12,7 @@ STALL_S = 0.3
 # Of the many clients one always ends a call within this, be it in vain: else nothing ran here at all.
 SILENCE_S = 5.0
 # What is counted once, at the end.
-COUNTED = ("cellar", "deliveries", "functions")
+COUNTED = ("cellar", "deliveries", "functions", "tiering")
 
 
 class Verdict:
@@ -114,6 +114,8 @@ class Verdict:
             lines.append(f"delivery stream: {delivered['kept']} records acknowledged, {delivered['found']} in the bucket")
         if handled := self.counted.get("functions"):
             lines.append(f"function: {handled['kept']} records acknowledged, {handled['found']} handled")
+        if tiered := self.counted.get("tiering"):
+            lines.append("tiering: {kept} records acknowledged, {found} replayed; {objects} objects".format_map(tiered))
         failed = sum(self.errors.values())
         if self.stalls:
             longest = max(e - b for b, e in self.stalls)

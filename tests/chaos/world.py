@@ -14,6 +14,7 @@ from chaos import disks, network, shim
 
 # Longer than most faults, so that only some of them move replicas.
 REPAIR = {"LEVADA_PEERS_REPAIR_AFTER_SECS": "6"}
+TIERING = {"LEVADA_TIERING_LOCAL_BYTES": "0", "LEVADA_TIERING_CACHE_BYTES": "16MiB"}
 HTTP_PORT, PEER_PORT, BUCKET_PORT = 4566, 7100, 9000
 # Names can be used again at once, so that a name's history is that of one register. Operators are not on loopback.
 CONFIG = '\n[sqs]\ndeleted_name_wait_secs = 0\n\n[admin]\ncallers = "all"\n\n[log]\nlevel = "info"\n'
@@ -32,14 +33,14 @@ DIES_WITH_US = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv
 class World(Cluster):
     """A cluster to torment. Use as a context."""
 
-    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3):
+    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False):
         os.makedirs(directory, exist_ok=True)
         self.count = count
         self.lacking = {}
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at
         self.fifo_partition = None  # known once there is load
-        self.network = self.library = None
+        self.network = self.library = self.s3 = None
         self.disks, self.shims = {}, {}
         if why := network.why_not() if namespaces else "not asked for":
             self.lacking["network"] = why
@@ -54,10 +55,20 @@ class World(Cluster):
         try:
             if self.network:
                 self.network.__enter__()
+            self.tiering = self._start_tiering(directory) if tiering else {}
             super().__init__(self.count, directory)
         except BaseException:
             self.close_surroundings()
             raise
+
+    def _start_tiering(self, directory):
+        """Starts SeaweedFS, and returns the settings with which nodes upload every block at once."""
+        from support import s3_server  # only this option needs boto3
+
+        self.s3 = s3_server.S3Server(self.network.host(network.CLIENTS) if self.network else "127.0.0.1", parent=directory)
+        self.s3.start()
+        store = {name.replace("_S3_", "_TIERING_"): value for name, value in self.s3.node_environment.items()}
+        return store | TIERING | {"LEVADA_TIERING_URL": f"s3://{s3_server.BUCKET}/chaos"}
 
     def _nodes(self, count, _):
         self.ports = [] if self.network else free_ports(2 * (count + 1) + 1)
@@ -96,7 +107,7 @@ class World(Cluster):
         if self.library:
             self.shims[number] = shim.Shim(self.library, directory / "control")
         host, http_port, peer_port = self._address(number)
-        environment = SECURED | REPAIR | self._store() | self._certificates(number)
+        environment = SECURED | REPAIR | self.tiering | self._store() | self._certificates(number)
         return Node(
             directory,
             http_port,
@@ -126,7 +137,8 @@ class World(Cluster):
 
     def has(self, needs):
         """Whether faults that need these can be done."""
-        return not any(need in self.lacking or (need == "five nodes" and self.count < 5) for need in needs)
+        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None}
+        return all(need not in self.lacking and options.get(need, True) for need in needs)
 
     def missing(self):
         """Also waits until the replicas are spread evenly, as they move back to a node after a repair."""
@@ -173,7 +185,9 @@ class World(Cluster):
         self.close_surroundings()
 
     def close_surroundings(self):
-        """Takes the disks and the network away."""
+        """Removes the object store, the disks and the network."""
+        if self.s3:
+            (self.s3.stop if self.keep else self.s3.close)()
         for disk in self.disks.values():
             disk.close(self.keep)
         self.disks = {}

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from chaos import disks, network, shim
 from chaos.world import World
+from support import s3_server
 from support.sqs import Client, ServiceError
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -166,6 +167,14 @@ def test_the_loopback_form_needs_no_root(tmp_path):
     said = chaos(tmp_path, "--loopback", "--faults", "1", "--seed", "3", "--only", "pause-leader")
     assert "LEFT OUT, requires network" in said
     assert "1 faults, every promise kept" in said
+
+
+@pytest.mark.slow
+def test_tiered_streams_survive_failures_of_the_store_and_of_uploads(tmp_path):
+    s3_server.executable()
+    output = chaos(tmp_path, "--loopback", "--tiering", "--even", "--faults", "4", "--seed", "1", "--only", "tiering")
+    assert "had a PUT in flight" in output
+    assert "replayed" in output
 
 
 def test_a_shifted_clock_and_a_slow_sync_are_what_they_say(tmp_path):

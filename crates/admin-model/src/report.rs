@@ -12,6 +12,16 @@ pub struct Report {
     pub unfinished: Option<String>,
     pub members: Vec<MemberReport>,
     pub partitions: Vec<PartitionReport>,
+    pub backups: Vec<LastBackup>,
+}
+
+/// The last complete backup of one kind. Only a continuous backup has an interval.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LastBackup {
+    pub kind: String,
+    pub age_ms: u64,
+    pub interval_ms: Option<u64>,
 }
 
 /// A member's health, or the error of the request for it.

@@ -1,33 +1,36 @@
 //! `levada backup` and `levada restore`.
 
+mod incremental;
+mod restore;
+
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use levada_admin_model::backup::{Begin, DataKey, Session, Transfers};
 use levada_client::Client;
 use levada_server::BACKUP_TOKEN;
+use levada_server::backup::incremental::Hold;
 use levada_server::backup::{
-    BackupError, Captures, FileSummary, Manifest, Seal, Seen, WrappedKey, restore,
+    BackupError, Captures, Completion, FileSummary, Kind, Manifest, Seal, Seen, WrappedKey,
 };
 use levada_server::config::member_address;
 use levada_server::master::MasterKeys;
 use levada_types::Timestamp;
-use levada_types::calendar::BasicTime;
+use levada_types::calendar::{BasicTime, utc};
 use serde_json::{Value, json};
 
-use crate::connection::{ProfileArgs, variable};
+use crate::connection::{NodeArgs, variable};
 use crate::document::parse;
 use crate::error::Error;
-use crate::master_keys::{encryption, master_keys};
 use crate::place::{FileWriter, Place};
 use crate::words::print;
 
-/// How often partitions are copied again because messages were transferred between them meanwhile.
-const ROUNDS_MAX: usize = 10;
+pub(crate) use restore::{RestoreOptions, restore_backup};
+
 /// The token that allows backups from other machines. Nodes have the same setting.
 const TOKEN: &str = "LEVADA_ADMIN_BACKUP_TOKEN";
 /// The partition that is copied last, so that it has every queue of the others.
@@ -45,58 +48,61 @@ const CATALOG: u32 = 0;
   # Create a timestamped backup in /backups and retain the latest seven
   levada backup /backups --keep 7
 
+  # Upload only the changes since the last backup at this destination
+  levada backup s3://backups/site-a --incremental
+
+  # Do that every 15 seconds until stopped
+  levada backup s3://backups/site-a --continuous
+
 The backup contains all data that was acknowledged before it started. The cluster keeps serving requests.
 If the nodes encrypt their data, the backup is encrypted too, and `levada restore` needs their master key.
 Run this command on a node, or set LEVADA_ADMIN_BACKUP_TOKEN to the node's backup token to run it remotely.
 The command uploads to the object store itself, so the nodes need no S3 credentials.")]
+#[command(group(clap::ArgGroup::new("incremental_mode").multiple(true)))]
 pub(crate) struct BackupOptions {
-    /// Backup destination: a new or empty directory, or an empty s3://bucket/prefix.
-    #[arg(value_name = "LOCATION", required_unless_present = "to")]
+    /// Backup destination: a new or empty directory, or an empty s3://bucket/prefix. Incremental
+    /// and continuous backups reuse the same destination.
+    #[arg(value_name = "LOCATION", required_unless_present_any = ["to", "forget"])]
     place: Option<PathBuf>,
     /// Backup destination, as an alternative to the positional argument.
     #[arg(long, value_name = "LOCATION", conflicts_with = "place")]
     to: Option<PathBuf>,
-    /// Write the backup to a timestamped subdirectory of the destination, then delete backups older
-    /// than the latest N complete ones.
+    /// Retain the latest N complete backups and delete older ones. A full backup is then written to a
+    /// timestamped subdirectory. For incremental backups, the default is the value last used at the
+    /// destination, initially 240.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
+    /// Upload only the data that changed since the last incremental backup at the destination.
+    #[arg(long, group = "incremental_mode")]
+    incremental: bool,
+    /// Take an incremental backup at every interval until stopped, retrying after failures.
+    #[arg(long, group = "incremental_mode")]
+    continuous: bool,
+    /// Seconds between the starts of continuous backups.
+    #[arg(long, value_name = "SECS", default_value_t = 15, requires = "continuous", value_parser = clap::value_parser!(u32).range(1..=86_400))]
+    interval: u32,
+    /// Download and check the last incremental backup first, and upload any corrupt data again.
+    #[arg(long, requires = "incremental_mode")]
+    verify: bool,
+    /// Memory for caching the last incremental backup's tables and indexes, in MiB. Data that does
+    /// not fit is downloaded from the destination when needed.
+    #[arg(
+        long,
+        value_name = "MIB",
+        default_value_t = 256,
+        requires = "incremental_mode"
+    )]
+    cache_mib: u32,
+    /// Instead of taking a backup, clear the cluster's record of its last backups, so that a
+    /// discontinued backup is no longer reported as overdue. Deletes no backup.
+    #[arg(long, conflicts_with_all = ["place", "to", "keep", "incremental_mode"])]
+    forget: bool,
     #[command(flatten)]
     at: crate::cluster::At,
 }
 
-/// A directory made from a backup.
-#[derive(Args)]
-#[command(after_help = "Examples:
-  levada restore /backups/2026-11-24 --data ./levada-data
-  levada serve --data ./levada-data
-
-  # Restore from a bucket, with the same environment variables as `levada backup`
-  levada restore s3://backups/levada/2026-11-24 --data ./levada-data
-
-  # Restore an encrypted backup
-  LEVADA_ENCRYPTION_KEY_FILE=/safe/master.key levada restore /backups/2026-11-24 --data ./levada-data
-
-  # Restore the first node of a new cluster; add more nodes with `levada cluster add`
-  levada restore /backups/2026-11-24 --data /data --peers-address 10.0.0.1:7100")]
-pub(crate) struct RestoreOptions {
-    /// Backup to restore: a directory or s3://bucket/prefix.
-    #[arg(value_name = "LOCATION", required_unless_present = "from")]
-    place: Option<PathBuf>,
-    /// Backup to restore, as an alternative to the positional argument.
-    #[arg(long, value_name = "LOCATION", conflicts_with = "place")]
-    from: Option<PathBuf>,
-    /// Data directory to create; it must be new or empty.
-    #[arg(long, value_name = "NEWDIR")]
-    data: PathBuf,
-    /// Address at which other nodes will reach the restored node. Omit it for a standalone node.
-    #[arg(long, value_name = "HOST:PORT", value_parser = peers_address)]
-    peers_address: Option<String>,
-    #[command(flatten)]
-    aws: ProfileArgs,
-}
-
 /// Checks the address at which other nodes will reach this one. An empty one is as none.
-fn peers_address(text: &str) -> Result<String, String> {
+pub(crate) fn peers_address(text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Ok(String::new());
     }
@@ -111,7 +117,20 @@ impl From<BackupError> for Error {
 
 /// Makes a backup.
 pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
-    let named = options.place.or(options.to).unwrap_or_default();
+    if options.forget {
+        let client = connect(&options.at.node).await?;
+        client.admin::<Value>("backup/forget", &json!({})).await?;
+        let text = "cleared the cluster's record of its last backups\n";
+        return Ok(print(if options.at.json { "{}\n" } else { text })?);
+    }
+    let named = options
+        .place
+        .clone()
+        .or(options.to.clone())
+        .unwrap_or_default();
+    if options.incremental || options.continuous {
+        return incremental::run(&options, &named).await;
+    }
     let name = options
         .keep
         .map(|_| BasicTime::of(Timestamp::from_millis(now_ms())).to_string());
@@ -126,49 +145,25 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         )),
         other => other,
     })?;
-    let mut client = options.at.node.client().await?;
-    if let Some(token) = variable(TOKEN) {
-        client = client.with_admin_token(BACKUP_TOKEN, &token)?;
-    }
-    let began_ms = now_ms();
+    let client = connect(&options.at.node).await?;
+    let (began, began_ms) = (Instant::now(), now_ms());
     let begun: Begin = parse(&client.admin("backup/begin", &json!({})).await?)?;
     let (seal, wrapped) = begun.encryption.map(sealed_by).transpose()?.unzip();
     let before = begun.partitions.into_iter();
     let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
-    let mut numbers: Vec<u32> = before.keys().copied().collect();
     let mut captures = Captures::new(before);
-    let mut files = BTreeMap::new();
-    numbers.retain(|number| *number != CATALOG);
-    for round in 0.. {
-        for (done, number) in numbers.iter().enumerate() {
-            say(&format!(
-                "copying partition {number} ({} of {})",
-                done + 1,
-                numbers.len()
-            ))?;
-            let (summary, seen) = fetch(&client, &place, *number, seal.clone()).await?;
-            captures.take(*number, seen);
-            files.insert(*number, summary);
-        }
-        numbers = captures.to_take_again().into_iter().collect();
-        if numbers.is_empty() {
-            break;
-        }
-        if round == ROUNDS_MAX {
-            return Err(Error::Message(
-                "cannot take a consistent backup because messages keep moving between \
-                 partitions; cancel running message move tasks, or retry when the load is lower"
-                    .into(),
-            ));
-        }
-        say("messages moved between partitions during the backup; copying those partitions again")?;
+    let files = fetch_all(&client, &place, &mut captures, seal.as_ref()).await;
+    if captures.is_repeating() {
+        hold_acks(&client, false).await;
     }
-    say("copying the catalog (cluster metadata)")?;
+    let mut files = files?;
+    log("copying the catalog (cluster metadata)");
     let (summary, _) = fetch(&client, &place, CATALOG, seal).await?;
     files.insert(CATALOG, summary);
     let mut manifest = Manifest::new(begun.cluster, began_ms, wrapped);
     manifest.partitions = files.into_values().collect();
     place.write_manifest(&manifest).await?;
+    record(&client, Kind::Full, began, None).await;
     let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
     let words = format!(
         "{} partitions, {bytes} bytes: backup to {place} is complete\n",
@@ -193,11 +188,84 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     Ok(())
 }
 
+/// A client that sends the backup token, if one is set.
+async fn connect(node: &NodeArgs) -> Result<Client, Error> {
+    let client = node.client().await?;
+    match variable(TOKEN) {
+        Some(token) => Ok(client.with_admin_token(BACKUP_TOKEN, &token)?),
+        None => Ok(client),
+    }
+}
+
+/// Reports a complete backup to the cluster, for its metrics. The backup is valid even if this fails.
+async fn record(client: &Client, kind: Kind, began: Instant, interval: Option<Duration>) {
+    let completion = Completion {
+        kind,
+        age_ms: began.elapsed().as_millis() as u64,
+        interval_ms: interval.map(|interval| interval.as_millis() as u64),
+    };
+    let recorded = client.admin::<Value>("backup/complete", &completion).await;
+    // Older nodes do not have the operation.
+    if let Err(error) = recorded
+        && !matches!(error.status(), Some(400 | 404))
+    {
+        warn(&format!(
+            "the backup is complete, but the cluster's backup age was not updated: {error}"
+        ));
+    }
+}
+
+/// Copies all partitions except the catalog, until the copies are consistent.
+async fn fetch_all(
+    client: &Client,
+    place: &Place,
+    captures: &mut Captures,
+    seal: Option<&Arc<Seal>>,
+) -> Result<BTreeMap<u32, FileSummary>, Error> {
+    let mut files = BTreeMap::new();
+    while let Some(numbers) = captures.next_round()? {
+        if captures.is_repeating() {
+            log(
+                "messages moved between partitions during the backup; copying those partitions again",
+            );
+        }
+        for (done, number) in numbers.iter().enumerate() {
+            if captures.is_repeating() {
+                hold_acks(client, true).await;
+            }
+            log(&format!(
+                "copying partition {number} ({} of {})",
+                done + 1,
+                numbers.len()
+            ));
+            let (summary, seen) = fetch(client, place, *number, seal.cloned()).await?;
+            captures.take(*number, seen);
+            files.insert(*number, summary);
+        }
+    }
+    Ok(files)
+}
+
+/// Failures are ignored: a hold expires by itself, and older nodes do not support it.
+async fn hold_acks(client: &Client, hold: bool) {
+    let _ = client.admin::<Value>("backup/hold", &Hold { hold }).await;
+}
+
+/// Whether a name has the form that `--keep` gives to a full backup.
+fn is_time(name: &str) -> bool {
+    let is_fit = |(index, b): (usize, u8)| match index {
+        8 => b == b'T',
+        15 => b == b'Z',
+        _ => b.is_ascii_digit(),
+    };
+    name.len() == 16 && name.bytes().enumerate().all(is_fit)
+}
+
 /// Deletes what is older than the last `keep` complete backups. Names that are no time are not touched.
 async fn delete_old(all: &Place, keep: u32) -> Result<(), Error> {
     for name in too_old(&all.backups().await?, keep) {
         all.delete(name).await?;
-        say(&format!("deleted old backup {name}"))?;
+        log(&format!("deleted old backup {name}"));
     }
     Ok(())
 }
@@ -205,14 +273,6 @@ async fn delete_old(all: &Place, keep: u32) -> Result<(), Error> {
 /// The backups that are older than the last `keep` complete ones. Incomplete ones don't count, but are deleted like
 /// others of their age.
 fn too_old(backups: &BTreeMap<String, bool>, keep: u32) -> Vec<&str> {
-    let is_time = |name: &str| {
-        let is_fit = |(index, b): (usize, u8)| match index {
-            8 => b == b'T',
-            15 => b == b'Z',
-            _ => b.is_ascii_digit(),
-        };
-        name.len() == 16 && name.bytes().enumerate().all(is_fit)
-    };
     let mut whole = 0;
     let newest_first = backups.iter().rev().filter(|(name, _)| is_time(name));
     let old = newest_first.filter(|(_, is_whole)| {
@@ -234,43 +294,6 @@ fn sealed_by(key: DataKey) -> Result<(Arc<Seal>, WrappedKey), Error> {
         key: key.wrapped.key,
     };
     Ok((Arc::new(seal), wrapped))
-}
-
-/// Restores a backup.
-pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error> {
-    let data = options.data.clone();
-    let address = options.peers_address.unwrap_or_default();
-    let peers_address = address.clone();
-    let from = Place::new(
-        &options.place.or(options.from).unwrap_or_default(),
-        &options.aws,
-    )
-    .await?;
-    let keys = master_keys(encryption()?.as_ref())?;
-    let made = tokio::task::spawn_blocking(move || {
-        restore(from.source(), &options.data, &peers_address, keys.as_ref())
-    });
-    let restored = made
-        .await
-        .map_err(|e| Error::Io(std::io::Error::other(e)))??;
-    let next = if address.is_empty() {
-        format!("levada serve --data {}", data.display())
-    } else {
-        format!(
-            "start the node with peers.members = [\"{address}\"], then add more nodes with \
-             `levada cluster add`"
-        )
-    };
-    let words = format!(
-        "{}: restored as {} of the new cluster {:016x}, {} queues in {} partitions\nnext: {next}\n",
-        data.display(),
-        restored.node,
-        restored.cluster,
-        restored.queues,
-        restored.partitions,
-    );
-    print(&words)?;
-    Ok(())
 }
 
 /// Copies one partition into its file.
@@ -312,9 +335,18 @@ fn seen(transfers: Transfers) -> Seen {
     }
 }
 
-fn say(line: &str) -> Result<(), Error> {
-    writeln!(std::io::stderr(), "{line}")?;
-    Ok(())
+/// A closed standard error does not fail the command.
+fn log(line: &str) {
+    let _ = writeln!(std::io::stderr(), "{line}");
+}
+
+fn warn(message: &str) {
+    log(&format!("levada: {message}"));
+}
+
+/// A time in RFC 3339, to the second.
+fn time_of(ms: u64) -> String {
+    format!("{:?}", utc((ms - ms % 1_000) as i64))
 }
 
 fn now_ms() -> u64 {

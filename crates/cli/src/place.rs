@@ -7,8 +7,9 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use levada_server::backup::incremental::Store;
 use levada_server::backup::{
-    BackupError, FileSummary, MANIFEST_FILE, Manifest, PartitionWriter, Seal, Source,
+    BackupError, FileSummary, MANIFEST_FILE, Manifest, PartitionWriter, Seal,
 };
 
 use crate::connection::ProfileArgs;
@@ -114,8 +115,8 @@ impl Place {
         }
     }
 
-    /// The place as a source of files. Reading blocks: it needs a runtime's thread for blocking work.
-    pub(crate) fn source(&self) -> &dyn Source {
+    /// Blocking access to the files; use it within `block_in_place`.
+    pub(crate) fn store(&self) -> &dyn Store {
         match self {
             Self::Dir(dir) => dir,
             Self::Bucket(bucket) => bucket,
@@ -125,7 +126,7 @@ impl Place {
 
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.source().place().display().fmt(f)
+        self.store().place().display().fmt(f)
     }
 }
 

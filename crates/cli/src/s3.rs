@@ -5,6 +5,8 @@
 //! manifest is written last: without it there is no backup. Each backup has its own file names, so that two backups to
 //! one prefix at the same time can't mix.
 
+mod backup_set;
+
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -49,6 +51,8 @@ pub(crate) struct Bucket {
     prefix: Path,
     /// A part of the names of this backup's files: other backups have another one.
     tag: u32,
+    /// Runs the requests of blocking callers.
+    runtime: Handle,
     location: Location,
 }
 
@@ -107,6 +111,7 @@ impl Bucket {
             },
             prefix,
             tag: rand::random(),
+            runtime: Handle::current(),
         })
     }
 
@@ -204,7 +209,8 @@ impl Bucket {
     }
 
     fn key(&self, file: &str) -> Path {
-        self.prefix.clone().join(file)
+        let parts = file.split('/').filter(|part| !part.is_empty());
+        parts.fold(self.prefix.clone(), |key, part| key.join(part))
     }
 }
 
@@ -255,7 +261,7 @@ impl Source for Bucket {
         let mut reader = ObjectReader {
             store: self.store.clone(),
             key: self.key(file),
-            runtime: Handle::current(),
+            runtime: self.runtime.clone(),
             location: self.location.clone(),
             at: 0,
             length: 0,
@@ -287,19 +293,8 @@ impl ObjectReader {
                 Err(_) => self.store.get(&self.key).await.map(|found| found.meta),
             }
         });
-        self.length = meta.map_err(|e| self.failed(&e))?.size;
+        self.length = meta.map_err(|e| self.location.io_error(&e))?.size;
         Ok(())
-    }
-
-    fn failed(&self, error: &object_store::Error) -> io::Error {
-        match error {
-            object_store::Error::NotFound { .. }
-                if code(error).as_deref() != Some("NoSuchBucket") =>
-            {
-                io::ErrorKind::NotFound.into()
-            }
-            other => io::Error::other(self.location.why(other)),
-        }
     }
 }
 
@@ -308,7 +303,10 @@ impl Read for ObjectReader {
         if self.piece.is_empty() && self.at < self.length {
             let end = self.length.min(self.at + READ_BYTES);
             let read = self.store.get_range(&self.key, self.at..end);
-            self.piece = self.runtime.block_on(read).map_err(|e| self.failed(&e))?;
+            self.piece = self
+                .runtime
+                .block_on(read)
+                .map_err(|e| self.location.io_error(&e))?;
             self.at = end;
         }
         let count = buffer.len().min(self.piece.len());
@@ -326,6 +324,30 @@ impl Location {
 
     fn failed(&self, error: &(dyn std::error::Error + 'static)) -> Error {
         Error::Message(format!("{}: {}", self.url(), self.why(error)))
+    }
+
+    /// The kind distinguishes missing and existing objects, wrong settings and temporary failures.
+    fn io_error(&self, error: &object_store::Error) -> io::Error {
+        let kind = match (error, code(error).as_deref()) {
+            (
+                _,
+                Some(
+                    "NoSuchBucket"
+                    | "NotImplemented"
+                    | "PermanentRedirect"
+                    | "AuthorizationHeaderMalformed",
+                ),
+            ) => io::ErrorKind::InvalidInput,
+            (_, Some("AccessDenied" | "InvalidAccessKeyId" | "SignatureDoesNotMatch")) => {
+                io::ErrorKind::PermissionDenied
+            }
+            // Another write to the key is in flight, and may still fail.
+            (_, Some("ConditionalRequestConflict")) => io::ErrorKind::Other,
+            (object_store::Error::NotFound { .. }, _) => io::ErrorKind::NotFound,
+            (object_store::Error::AlreadyExists { .. }, _) => io::ErrorKind::AlreadyExists,
+            _ => io::ErrorKind::Other,
+        };
+        io::Error::new(kind, self.why(error))
     }
 
     /// Explains an error by the store's code, and says what to do.
@@ -349,7 +371,8 @@ impl Location {
             Some("AccessDenied" | "AllAccessDisabled") => format!(
                 "access to bucket {bucket} was denied (AccessDenied); a backup needs \
                  s3:ListBucket, s3:PutObject and s3:AbortMultipartUpload, a restore needs \
-                 s3:ListBucket and s3:GetObject, and --keep needs s3:DeleteObject"
+                 s3:ListBucket and s3:GetObject, --keep needs s3:DeleteObject, and an \
+                 incremental backup needs all of these"
             ),
             Some(
                 code @ ("PermanentRedirect"
@@ -396,8 +419,8 @@ mod tests {
         ("AWS_SECRET_ACCESS_KEY", "secret"),
     ];
 
-    #[test]
-    fn a_url_names_a_bucket_and_perhaps_a_prefix() {
+    #[tokio::test]
+    async fn a_url_names_a_bucket_and_perhaps_a_prefix() {
         for (url, shown) in [
             ("s3://backups/levada/1/", "s3://backups/levada/1"),
             ("s3://backups", "s3://backups"),
@@ -461,8 +484,8 @@ mod tests {
         assert!(asked.starts_with("PUT /b/1/"), "{asked}");
     }
 
-    #[test]
-    fn the_endpoint_for_s3_comes_before_the_one_for_all() {
+    #[tokio::test]
+    async fn the_endpoint_for_s3_comes_before_the_one_for_all() {
         let both = [
             KEYS[0],
             KEYS[1],

@@ -9,7 +9,7 @@ use levada_types::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::{self, Sessions};
+use crate::backup::{self, Sessions, incremental};
 use crate::{leader_transfer, local_copies, membership, removal, report};
 
 /// A node's handle on the cluster that it is part of; cheap to clone.
@@ -32,6 +32,8 @@ pub struct State {
     pub(crate) gone: CancellationToken,
     /// Partitions that are being backed up.
     pub(crate) backups: Sessions,
+    /// Incremental backups that use this node.
+    pub(crate) backup_runs: incremental::Runs,
     /// The node was started with its service workers paused.
     pub(crate) workers_paused: AtomicBool,
     /// The node's data directory.
@@ -49,6 +51,7 @@ impl State {
             removed: watch::Sender::new(None),
             gone: CancellationToken::new(),
             backups: Sessions::default(),
+            backup_runs: incremental::Runs::default(),
             workers_paused: AtomicBool::new(false),
             data_dir,
             space,
@@ -70,6 +73,13 @@ impl State {
         duties.answer(method::BACKUP, self, |router, state, question| async move {
             backup::answer(&Cluster { router, state }, question).await
         });
+        duties.answer(
+            method::INCREMENTAL_BACKUP,
+            self,
+            |router, state, question| async move {
+                incremental::answer(&Cluster { router, state }, question).await
+            },
+        );
         duties.watchers.push(self.clone());
         duties
     }

@@ -41,6 +41,8 @@ const REFUSALS_PER_SEC_MAX: u32 = 100;
 const EVENTS_MAX: usize = 4_096;
 /// The console's calls are audited unless their action has one of these prefixes.
 const READ_PREFIXES: [&str; 5] = ["Describe", "Get", "List", "Query", "Scan"];
+/// A continuous backup makes hundreds of these calls a minute. Each needs the ID from an audited `backup/start`.
+const BACKUP_FETCH: &str = "backup/fetch";
 /// The node's own operations that change something or export all data.
 const OPERATIONS: &[&str] = &["auth/", "backup/", "cluster/", "console/"];
 
@@ -215,7 +217,7 @@ impl Audit {
     ) {
         let request_id = random::uuid().text();
         let is_change = of_service.is_some_and(|operation| operation.is_change)
-            || OPERATIONS.iter().any(|begin| name.starts_with(begin));
+            || (name != BACKUP_FETCH && OPERATIONS.iter().any(|begin| name.starts_with(begin)));
         let called = (OPERATED, Cow::Owned(shortened(name)));
         let call = Call {
             address: Some(peer.to_canonical()),

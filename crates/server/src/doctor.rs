@@ -1,6 +1,7 @@
 //! What `levada doctor` finds: in a configuration, in a data directory, and in the documents of a running cluster. The console shows
 //! the last of them too.
 
+mod backups;
 mod cluster;
 mod document;
 mod dropped;

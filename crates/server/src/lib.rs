@@ -7,6 +7,7 @@
 #![recursion_limit = "256"]
 
 mod auth;
+mod backups;
 mod certs;
 pub mod config;
 pub use auth::OPERATOR_TOKEN_FILE;

@@ -11,7 +11,7 @@ use levada_types::PartitionId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{config, status};
+use crate::{backups, config, status};
 
 /// Times that an operation is tried whose members change under it.
 const TRIES_MAX: usize = 3;
@@ -42,6 +42,11 @@ pub(crate) fn operate(
         let Some((operator, status)) = node else {
             return AdminAnswer::no_cluster_yet();
         };
+        match backups::operate(&operator, master_keys.as_ref(), &name, &body).await {
+            Ok(Some(response)) => return response,
+            Ok(None) => {}
+            Err(e) => return AdminAnswer::failed(status_of(&e), &e.to_string()),
+        }
         let request = match serde_json::from_slice::<Request>(&body) {
             Ok(request) => request,
             Err(e) => {
@@ -185,7 +190,7 @@ async fn run(
                     .await;
                 json!({})
             }
-            "report" => json!(report(&operator.report().await)),
+            "report" => json!(report(operator, &operator.report().await)),
             _ => return Ok(None),
         }))
     };
@@ -217,7 +222,7 @@ fn transfers(seen: Seen) -> backup::Transfers {
 }
 
 /// The cluster by the word of each member.
-fn report(report: &ClusterReport) -> report::Report {
+fn report(operator: &Operator, report: &ClusterReport) -> report::Report {
     let members = report
         .members
         .iter()
@@ -232,6 +237,7 @@ fn report(report: &ClusterReport) -> report::Report {
         unfinished: report.unfinished(),
         members: members.collect(),
         partitions: partitions.collect(),
+        backups: backups::last(operator),
     }
 }
 

@@ -168,6 +168,7 @@ impl Admin for Pages {
         let node = self.with_node(|node| prometheus::NodeFigures {
             status: node.status(),
             stats: node.stats(),
+            backups: crate::backups::last(&node.operator()),
             broker: node.broker(),
             auth,
         });

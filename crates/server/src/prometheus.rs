@@ -5,6 +5,7 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use levada_admin_model::report::LastBackup;
 use levada_broker::Broker;
 use levada_gateway::{AuthMode, LATENCY_BOUNDS_MICROS, Outcome, RequestMetrics};
 use levada_node::{ClusterStatus, NodeStats};
@@ -17,6 +18,7 @@ use crate::process::Process;
 pub(crate) struct NodeFigures {
     pub(crate) status: ClusterStatus,
     pub(crate) stats: NodeStats,
+    pub(crate) backups: Vec<LastBackup>,
     pub(crate) broker: Broker,
     /// Whether callers must prove who they are.
     pub(crate) auth: AuthMode,
@@ -90,6 +92,7 @@ pub(crate) fn page(
         write_dropped(&mut page, node);
         crate::tiering::write_metrics(&mut page, &node.broker);
         write_partitions(&mut page, &node.status);
+        crate::backups::write_metrics(&mut page, &node.backups);
         write_clock(&mut page, &node.stats);
         write_disk(&mut page, &node.stats);
     }

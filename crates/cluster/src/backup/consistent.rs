@@ -6,8 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use levada_types::PartitionId;
+use serde::{Deserialize, Serialize};
+
+use super::files::BackupError;
+
+/// The first round of captures, and ten repetitions.
+const ROUNDS_MAX: usize = 11;
+
 /// The transfers that a capture has seen, by partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     /// By destination: the number through which transfers have left the outbox.
     pub acknowledged: BTreeMap<u32, u64>,
@@ -23,6 +31,7 @@ pub struct Captures {
     /// For each partition the turn in which it was last captured, and what it has seen.
     taken: BTreeMap<u32, (u64, Seen)>,
     turn: u64,
+    round: usize,
 }
 
 impl Captures {
@@ -32,6 +41,32 @@ impl Captures {
             before,
             ..Self::default()
         }
+    }
+
+    /// The partitions to capture next; `None` once the captures are consistent and only the catalog remains.
+    pub fn next_round(&mut self) -> Result<Option<BTreeSet<u32>>, BackupError> {
+        let mut numbers = match self.round {
+            0 => self.before.keys().copied().collect(),
+            _ => self.to_take_again(),
+        };
+        numbers.remove(&PartitionId::CATALOG.0);
+        if numbers.is_empty() {
+            return Ok(None);
+        }
+        if self.round == ROUNDS_MAX {
+            return Err(BackupError::Failed(
+                "cannot take a consistent backup because messages keep moving between \
+                 partitions; cancel running message move tasks, or retry when the load is lower"
+                    .into(),
+            ));
+        }
+        self.round += 1;
+        Ok(Some(numbers))
+    }
+
+    /// Whether some partitions had to be captured again.
+    pub fn is_repeating(&self) -> bool {
+        self.round > 1
     }
 
     /// Adds a capture of a partition, perhaps a repeated one.

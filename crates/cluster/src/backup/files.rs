@@ -54,6 +54,9 @@ pub enum BackupError {
     /// It would overwrite something.
     #[error("{0} is not empty and will not be overwritten; specify a new directory")]
     Occupied(PathBuf),
+    /// The location, the node or the request is wrong, so a retry will not help.
+    #[error("{0}")]
+    Incompatible(String),
     /// The backup could not be made or restored.
     #[error("{0}")]
     Failed(String),

@@ -9,7 +9,11 @@ mod answers;
 mod capture;
 mod consistent;
 mod files;
+mod history;
+pub mod incremental;
 mod new_cluster;
+mod partition_restore;
+mod payloads;
 mod recover;
 mod recovery_report;
 mod remote;
@@ -22,8 +26,10 @@ pub use consistent::{Captures, Seen};
 pub use files::{
     BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,
 };
+pub use history::{Completion, Kind};
 pub use levada_storage::{Seal, WrappedKey};
+pub use partition_restore::{Restored, Target};
 pub use recover::recover;
 pub use recovery_report::{Origin, Recovered, RecoveredPartition};
-pub use restore::{Restored, restore};
+pub use restore::restore;
 pub(crate) use session::Sessions;

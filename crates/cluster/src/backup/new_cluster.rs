@@ -253,6 +253,7 @@ fn make_only_member(state: &mut Partition, new: &NewCluster) {
             })),
         }));
     }
+    changes.extend(super::history::deletions(catalog));
     let commands = changes.into_iter().map(|kind| Command {
         kind: Some(command::Kind::Catalog(Box::new(Catalog {
             kind: Some(kind),

@@ -45,7 +45,7 @@ async fn ask(
     }
 }
 
-fn leader(route: &Route) -> Result<NodeId, OperationError> {
+pub(super) fn leader(route: &Route) -> Result<NodeId, OperationError> {
     route.leader().ok_or_else(|| {
         OperationError::Refused(format!(
             "{} currently has no leader; try again in a moment",

@@ -1,107 +1,71 @@
-//! Makes a new data directory from a backup, for the only node of a new cluster.
+//! Restores a full backup.
 
-use std::path::Path;
-use std::sync::Arc;
+use levada_storage::MasterKeys;
+use levada_types::PartitionId;
 
-use bytes::Bytes;
-use levada_engine::Partition;
-use levada_storage::blocks::BlockId;
-use levada_storage::{MasterKeys, Seal};
-use levada_types::{NodeId, PartitionId};
+use super::files::{BackupError, Manifest, PartitionReader, Source};
+use super::partition_restore::{PartitionRestore, Restored, Target};
 
-use super::files::{BackupError, FileSummary, Manifest, PartitionReader, Source};
-use super::new_cluster::{NewCluster, create_cluster};
-
-/// The result of a restore.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Restored {
-    /// The new node.
-    pub node: NodeId,
-    /// The new cluster.
-    pub cluster: u64,
-    /// Number of partitions.
-    pub partitions: usize,
-    /// Number of users' queues in the catalog.
-    pub queues: usize,
-    /// When the backup began, in milliseconds since the epoch.
-    pub began_ms: u64,
-}
-
-/// Restores the backup in `from` to the directory `to`, which must be absent or empty. `peers_address` is where other
-/// nodes will reach the node; empty for one that stays alone. `keys` open an encrypted backup, and encrypt the new directory.
-/// Blocks the thread.
-pub fn restore(
-    from: &dyn Source,
-    to: &Path,
-    peers_address: &str,
-    keys: Option<&MasterKeys>,
-) -> Result<Restored, BackupError> {
+/// Restores the backup in `from`. Blocks the thread.
+pub fn restore(from: &dyn Source, target: &Target<'_>) -> Result<Restored, BackupError> {
     let manifest = Manifest::read(from)?;
-    let seal = MasterKeys::seal(keys, manifest.encryption.as_ref())
+    let seal = MasterKeys::seal(target.keys, manifest.encryption.as_ref())
         .map_err(|e| BackupError::Failed(format!("{}: {e}", from.place().display())))?;
-    let created = create_cluster(to, peers_address, keys, &mut |new| {
-        let mut summaries = manifest.partitions.iter();
-        summaries.try_for_each(|summary| restore_partition(from, summary, seal.clone(), new))
-    })?;
-    Ok(Restored {
-        node: created.node,
-        cluster: created.cluster,
-        partitions: manifest.partitions.len(),
-        queues: created.queues,
-        began_ms: manifest.began_ms,
-    })
-}
-
-fn restore_partition(
-    from: &dyn Source,
-    summary: &FileSummary,
-    seal: Option<Arc<Seal>>,
-    new: &mut NewCluster,
-) -> Result<(), BackupError> {
-    let path = from.place().join(&summary.file);
-    let partition = PartitionId(summary.partition);
-    let mut reader = PartitionReader::open(from, summary, seal)?;
-    let mut rows: Vec<(Bytes, Bytes)> = Vec::new();
-    while let Some(part) = reader.next()? {
-        rows.extend(part.rows.into_iter().map(|row| (row.key, row.value)));
-        for block in part.blocks {
-            let name = block
-                .name
-                .ok_or_else(|| BackupError::damaged(&path, "a data block has no ID"))?;
-            let id = BlockId {
-                partition,
-                log: name.queue,
-                first: name.first,
-            };
-            let records = block.records.into_iter().map(|r| (r.position, r.record));
-            new.put_block(id, records.collect())?;
-        }
-    }
-    let state = Partition::restore(partition, rows)
-        .map_err(|e| BackupError::damaged(&path, e.to_string()))?;
-    if !new.missing_blocks(&state).is_empty() {
-        return Err(BackupError::damaged(
-            &path,
-            "a referenced data block is missing",
-        ));
-    }
-    new.add_partition(state, summary.applied_index);
-    Ok(())
+    target.create(
+        manifest.partitions.len(),
+        manifest.began_ms,
+        |number, new| {
+            let summary = &manifest.partitions[number];
+            let mut reader = PartitionReader::open(from, summary, seal.clone())?;
+            // All rows precede the first block.
+            let (mut rows, mut blocks) = (Vec::new(), Vec::new());
+            while blocks.is_empty()
+                && let Some(part) = reader.next()?
+            {
+                rows.extend(part.rows.into_iter().map(|row| (row.key, row.value)));
+                blocks = part.blocks;
+            }
+            let path = from.place().join(&summary.file);
+            let mut partition =
+                PartitionRestore::new(new, target, path, PartitionId(summary.partition), rows)?;
+            loop {
+                blocks
+                    .into_iter()
+                    .try_for_each(|block| partition.add(block))?;
+                match reader.next()? {
+                    Some(part) => blocks = part.blocks,
+                    None => return partition.finish(summary.applied_index),
+                }
+            }
+        },
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use levada_storage::DataDir;
 
+    use super::super::files::FileSummary;
     use super::super::new_cluster::WORK_DIR;
     use super::*;
+
+    fn restore(from: &dyn Source, dir: &std::path::Path) -> Result<Restored, BackupError> {
+        let target = Target {
+            dir,
+            peers_address: "",
+            keys: None,
+            tier: None,
+            progress: &|_| {},
+        };
+        super::restore(from, &target)
+    }
 
     #[test]
     fn nothing_is_restored_over_anything_or_from_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("backup"), dir.path().join("data"));
         std::fs::create_dir(&from).unwrap();
-        let error = restore(&from, &to, "", None).unwrap_err();
+        let error = restore(&from, &to).unwrap_err();
         assert!(matches!(error, BackupError::Damaged { .. }), "{error}");
         let mut manifest = Manifest::new("1".into(), 1, None);
         manifest.partitions = vec![FileSummary {
@@ -110,19 +74,16 @@ mod tests {
         }];
         manifest.write(&from).unwrap();
         drop(DataDir::open(&to).unwrap());
-        let error = restore(&from, &to, "", None).unwrap_err();
+        let error = restore(&from, &to).unwrap_err();
         assert!(matches!(error, BackupError::Occupied(_)), "{error}");
         let elsewhere = dir.path().join("other");
-        assert!(
-            restore(&from, &elsewhere, "", None).is_err(),
-            "a file is missing"
-        );
+        assert!(restore(&from, &elsewhere).is_err(), "a file is missing");
         assert!(!elsewhere.exists());
         // A volume, with what its file system has in its root and what an interrupted restore has left.
         let volume = tempfile::tempdir().unwrap();
         std::fs::create_dir(volume.path().join("lost+found")).unwrap();
         std::fs::create_dir(volume.path().join(WORK_DIR)).unwrap();
-        let error = restore(&from, volume.path(), "", None).unwrap_err();
+        let error = restore(&from, volume.path()).unwrap_err();
         assert!(!matches!(error, BackupError::Occupied(_)), "{error}");
         assert!(!volume.path().join(WORK_DIR).exists());
         let left: Vec<_> = std::fs::read_dir(dir.path())

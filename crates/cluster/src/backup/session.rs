@@ -10,6 +10,7 @@ use levada_types::{NodeId, PartitionId, boxed};
 use prost::Message as _;
 
 use super::capture::{Chunk, Opened};
+use super::payloads::Payloads;
 use super::{Seen, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
@@ -40,7 +41,7 @@ struct Session {
 /// Where the frozen partition is.
 #[derive(Clone)]
 enum Held {
-    Here(Arc<Frozen>),
+    Here(Arc<Frozen>, Arc<Payloads>),
     /// At another member, with that member's session number.
     At(NodeId, u32),
 }
@@ -88,7 +89,7 @@ impl Operator {
     pub async fn backup_begin(&self) -> Result<BTreeMap<u32, Seen>, OperationError> {
         let mut all = BTreeMap::new();
         for route in self.cluster.router.routes() {
-            let seen = match route.group() {
+            let seen = match route.serving_group() {
                 Some(group) => seen_here(&self.cluster.router, &group).await?,
                 None => remote::seen(&self.cluster.router, &route).await?,
             };
@@ -103,7 +104,7 @@ impl Operator {
         let router = &self.cluster.router;
         let unknown = || OperationError::Unknown(format!("{partition} does not exist"));
         let route = router.route(partition).ok_or_else(unknown)?;
-        if let Some(group) = route.group() {
+        if let Some(group) = route.serving_group() {
             return open_here(&self.cluster, group).await;
         }
         let (node, mut opened) = remote::open(router, &route).await?;
@@ -142,7 +143,7 @@ fn too_many() -> OperationError {
 }
 
 /// Waits until this node's copy has all that was acknowledged before the call.
-async fn catch_up(router: &Router, group: &Group) -> Result<(), OperationError> {
+pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), OperationError> {
     let caught_up = router.catch_up(group).await;
     caught_up.map_err(|e| {
         let partition = group.id();
@@ -187,13 +188,10 @@ pub(super) async fn open_here(
             "the snapshot of {partition} failed verification: {e}; this is a bug in Levada"
         ))
     })?;
-    let seen = Seen {
-        acknowledged: by_number(state.outbox_acknowledged()),
-        applied: by_number(state.inbox_applied()),
-    };
+    let (seen, payloads) = (seen_in(&state), Payloads::of(&state));
     let (applied_index, rows, blocks) =
-        (frozen.applied_index, frozen.rows.len(), frozen.blocks.len());
-    let held = Held::Here(Arc::new(frozen));
+        (frozen.applied_index, frozen.rows.len(), payloads.ids.len());
+    let held = Held::Here(Arc::new(frozen), Arc::new(payloads));
     let session = cluster
         .state
         .backups
@@ -228,60 +226,53 @@ pub(super) async fn read_session(
                 .into(),
         )
     })?;
-    let frozen = match held {
-        Held::Here(frozen) => frozen,
+    let (frozen, payloads) = match held {
+        Held::Here(frozen, payloads) => (frozen, payloads),
         Held::At(node, number) => {
             let from = (rows_from, blocks_from);
             return remote::read(&cluster.router, node, partition, number, from).await;
         }
     };
-    let blocks = cluster.router.records().blocks.clone();
-    let read = tokio::task::spawn_blocking(move || {
-        let mut part = proto::SnapshotPart::default();
-        let mut bytes = 0;
-        for (key, value) in frozen.rows.iter().skip(rows_from) {
-            if bytes >= CHUNK_BYTES {
-                break;
-            }
-            bytes += key.len() + value.len();
-            part.rows.push(proto::Row {
-                key: key.clone(),
-                value: value.clone(),
-            });
-        }
-        for id in frozen.blocks.iter().skip(blocks_from) {
-            if bytes >= CHUNK_BYTES {
-                break;
-            }
-            let records = blocks.read_block(*id).map_err(|e| e.to_string())?;
-            bytes += records
-                .iter()
-                .map(|(_, record)| record.len())
-                .sum::<usize>();
-            part.blocks.push(proto::Block {
-                name: Some(proto::BlockName {
-                    queue: id.log,
-                    first: id.first,
-                }),
-                records: records
-                    .iter()
-                    .map(|(position, record)| proto::BlockRecord {
-                        position: *position,
-                        record: record.clone(),
-                    })
-                    .collect(),
-            });
-        }
-        Ok::<_, String>(part.encode_to_vec())
-    });
-    let read = read
-        .await
-        .map_err(|e| OperationError::Refused(e.to_string()))?;
-    read.map(|bytes| Chunk(bytes.into())).map_err(|error| {
+    let router = &cluster.router;
+    let group = router.route(partition).and_then(|route| route.group());
+    let group = group.ok_or_else(|| {
         OperationError::Refused(format!(
-            "failed to read {partition}: {error}; use --endpoint to back up from another node"
+            "{} no longer has a replica of {partition}; try again",
+            router.node()
         ))
-    })
+    })?;
+    let mut part = proto::SnapshotPart::default();
+    let mut bytes = 0;
+    for (key, value) in frozen.rows.iter().skip(rows_from) {
+        if bytes >= CHUNK_BYTES {
+            break;
+        }
+        bytes += key.len() + value.len();
+        part.rows.push(proto::Row {
+            key: key.clone(),
+            value: value.clone(),
+        });
+    }
+    for id in payloads.ids.iter().skip(blocks_from) {
+        if bytes >= CHUNK_BYTES {
+            break;
+        }
+        let block = payloads.read(router, &group, *id).await?;
+        bytes += block.encoded_len();
+        part.blocks.push(block);
+        if id.piece > 0 {
+            // One download for each request, which has a timeout.
+            break;
+        }
+    }
+    Ok(Chunk(part.encode_to_vec().into()))
+}
+
+pub(super) fn seen_in(state: &levada_engine::Partition) -> Seen {
+    Seen {
+        acknowledged: by_number(state.outbox_acknowledged()),
+        applied: by_number(state.inbox_applied()),
+    }
 }
 
 fn by_number(numbers: BTreeMap<PartitionId, u64>) -> BTreeMap<u32, u64> {

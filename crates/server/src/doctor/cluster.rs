@@ -34,6 +34,7 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
                 .flat_map(|member| check_member(member, status)),
         );
         findings.extend(versions(report));
+        findings.extend(report.backups.iter().map(super::backups::check));
         findings.extend(partitions(report));
     }
     findings.extend(change(status, report));

@@ -1,0 +1,200 @@
+//! `levada backup --incremental` and `--continuous`.
+
+use std::cell::Cell;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use levada_client::Client;
+use levada_server::backup::incremental::{Context, Node, Options, Summary, Writer};
+use levada_server::backup::{BackupError, Kind};
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::block_in_place;
+
+use super::{BackupOptions, connect, log, now_ms, record, time_of, warn};
+use crate::error::Error;
+use crate::place::Place;
+use crate::words::{bytes_in_words, in_words, print};
+
+/// The delay after a failed backup. It doubles up to the maximum.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
+/// The time between progress messages.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Blocking access to a node.
+struct AdminApi(Client);
+
+impl Node for AdminApi {
+    fn call(&self, operation: &str, request: &Value) -> Result<Bytes, BackupError> {
+        let error = match Handle::current().block_on(self.0.admin_response(operation, request)) {
+            Ok(response) => return Ok(response.body),
+            Err(error) => error,
+        };
+        let message = error.with_node_hint();
+        Err(match error.status() {
+            Some(401 | 403) => BackupError::Incompatible(message),
+            Some(400 | 404) => BackupError::Incompatible(format!(
+                "{message}; upgrade the nodes to this command's version for incremental backups"
+            )),
+            _ => BackupError::Failed(message),
+        })
+    }
+}
+
+struct Job<'a> {
+    options: &'a BackupOptions,
+    place: Place,
+    writer: Writer,
+}
+
+/// Takes one backup, or with `--continuous` one in each interval.
+pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(), Error> {
+    let aws = &options.at.node.aws;
+    let mut job = Job {
+        options,
+        place: Place::new(destination, aws).await?,
+        writer: Writer::new(Options {
+            keep: options.keep,
+            cache_bytes: (options.cache_mib as usize) << 20,
+            verify: options.verify,
+        }),
+    };
+    if !options.continuous {
+        job.back_up(Kind::Incremental, None).await?;
+        while job.collect_garbage()? {}
+        return Ok(());
+    }
+    exit_on_signal()?;
+    let interval = Duration::from_secs(options.interval.into());
+    log(&format!(
+        "backing up to {} every {} s; press Ctrl-C to stop",
+        job.place, options.interval
+    ));
+    let (mut has_succeeded, mut delay) = (false, RETRY_DELAY);
+    loop {
+        let next = Instant::now() + interval;
+        match job.back_up(Kind::Continuous, Some(interval)).await {
+            Ok(()) => {
+                (has_succeeded, delay) = (true, RETRY_DELAY);
+                while job
+                    .collect_garbage()
+                    .inspect_err(|error| warn(&error.to_string()))
+                    .unwrap_or(false)
+                    && Instant::now() < next
+                {}
+                tokio::time::sleep_until(next.into()).await;
+            }
+            Err(error) if !has_succeeded && is_misconfiguration(&error) => return Err(error.into()),
+            Err(error) => {
+                warn(&format!(
+                    "backup failed, retrying in {} s: {error}",
+                    delay.as_secs()
+                ));
+                tokio::time::sleep(delay).await;
+                delay = RETRY_DELAY_MAX.min(delay * 2);
+                // The store's credentials may have expired.
+                match Place::new(destination, aws).await {
+                    Ok(place) => job.place = place,
+                    Err(error) => warn(&error.to_string()),
+                }
+            }
+        }
+    }
+}
+
+impl Job<'_> {
+    async fn back_up(&mut self, kind: Kind, interval: Option<Duration>) -> Result<(), BackupError> {
+        let node = AdminApi(
+            connect(&self.options.at.node)
+                .await
+                .map_err(|error| match error {
+                    Error::Client(levada_client::Error::Invalid(message)) => {
+                        BackupError::Incompatible(message)
+                    }
+                    other => BackupError::Failed(other.to_string()),
+                })?,
+        );
+        let (began, began_ms) = (Instant::now(), now_ms());
+        let reported = Cell::new(began);
+        let context = Context {
+            node: &node,
+            store: self.place.store(),
+            progress: &|message| {
+                if reported.get().elapsed() >= PROGRESS_INTERVAL {
+                    reported.set(Instant::now());
+                    log(message);
+                }
+            },
+            warn: &warn,
+        };
+        let summary = block_in_place(|| self.writer.back_up(&context, began_ms))?;
+        record(&node.0, kind, began, interval).await;
+        let line = self.describe(summary, began_ms, began.elapsed().as_millis() as u64);
+        if let Err(error) = print(&line) {
+            warn(&format!("failed to write to standard output: {error}"));
+        }
+        Ok(())
+    }
+
+    fn describe(&self, summary: Summary, began_ms: u64, duration_ms: u64) -> String {
+        if self.options.at.json {
+            let document = json!({
+                "id": summary.id.to_string(),
+                "partitions": summary.partitions,
+                "bytes": summary.bytes,
+                "uploaded_bytes": summary.uploaded_bytes,
+                "began_ms": began_ms,
+                "duration_ms": duration_ms,
+            });
+            return format!("{document}\n");
+        }
+        format!(
+            "{}: backup {} to {} is complete: uploaded {} in {}, total size {}\n",
+            time_of(began_ms),
+            summary.id,
+            self.place,
+            bytes_in_words(summary.uploaded_bytes),
+            in_words(duration_ms),
+            bytes_in_words(summary.bytes),
+        )
+    }
+
+    /// Returns whether more garbage remains.
+    fn collect_garbage(&mut self) -> Result<bool, Error> {
+        block_in_place(|| self.writer.collect_garbage(self.place.store())).map_err(|error| {
+            Error::Message(format!(
+                "the backup succeeded, but older backups could not be deleted: {error}"
+            ))
+        })
+    }
+}
+
+/// Whether waiting is unlikely to help.
+fn is_misconfiguration(error: &BackupError) -> bool {
+    match error {
+        BackupError::Io { source, .. } => matches!(
+            source.kind(),
+            ErrorKind::PermissionDenied
+                | ErrorKind::InvalidInput
+                | ErrorKind::NotADirectory
+                | ErrorKind::ReadOnlyFilesystem
+        ),
+        other => matches!(other, BackupError::Incompatible(_)),
+    }
+}
+
+/// A backup may be abandoned at any point, so there is nothing to wait for.
+fn exit_on_signal() -> io::Result<()> {
+    for kind in [SignalKind::terminate(), SignalKind::interrupt()] {
+        let mut signal = signal(kind)?;
+        tokio::spawn(async move {
+            signal.recv().await;
+            std::process::exit(0)
+        });
+    }
+    Ok(())
+}

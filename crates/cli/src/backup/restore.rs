@@ -1,0 +1,240 @@
+//! `levada restore`.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use levada_server::backup::incremental::{self, Listed, is_backup_set};
+use levada_server::backup::{MANIFEST_FILE, Manifest, Restored, Target, restore};
+use levada_server::config::Config;
+use serde_json::json;
+use tokio::task::block_in_place;
+
+use super::{is_time, log, peers_address, time_of};
+use crate::connection::{ProfileArgs, variable};
+use crate::error::Error;
+use crate::master_keys::{encryption, master_keys};
+use crate::place::Place;
+use crate::words::{bytes_in_words, print};
+
+/// A directory made from a backup.
+#[derive(Args)]
+#[command(after_help = "Examples:
+  levada restore /backups/2026-11-24 --data ./levada-data
+  levada serve --data ./levada-data
+
+  # Restore from a bucket, with the same environment variables as `levada backup`
+  levada restore s3://backups/levada/2026-11-24 --data ./levada-data
+
+  # List the backups of an incremental or continuous backup, and restore an older one
+  levada restore s3://backups/site-a --list
+  levada restore s3://backups/site-a --backup 41 --data ./levada-data
+
+  # Restore an encrypted backup
+  LEVADA_ENCRYPTION_KEY_FILE=/safe/master.key levada restore /backups/2026-11-24 --data ./levada-data
+
+  # Restore the first node of a new cluster; add more nodes with `levada cluster add`
+  levada restore /backups/2026-11-24 --data /data --peers-address 10.0.0.1:7100
+
+If the location holds several backups, the newest complete one is restored.
+Tiered stream data is restored to the bucket in LEVADA_TIERING_URL, or to the data directory if that is not set.")]
+pub(crate) struct RestoreOptions {
+    /// Backup to restore: a directory or s3://bucket/prefix.
+    #[arg(value_name = "LOCATION", required_unless_present = "from")]
+    place: Option<PathBuf>,
+    /// Backup to restore, as an alternative to the positional argument.
+    #[arg(long, value_name = "LOCATION", conflicts_with = "place")]
+    from: Option<PathBuf>,
+    /// Data directory to create; it must be new or empty.
+    #[arg(long, value_name = "NEWDIR", required_unless_present = "list")]
+    data: Option<PathBuf>,
+    /// ID of the backup to restore, as shown by --list [default: the newest complete backup]
+    #[arg(long, value_name = "ID")]
+    backup: Option<String>,
+    /// List the backups at the location instead of restoring one.
+    #[arg(long, conflicts_with_all = ["data", "backup", "peers_address"])]
+    list: bool,
+    /// Print the output as JSON.
+    #[arg(long)]
+    json: bool,
+    /// Address at which other nodes will reach the restored node. Omit it for a standalone node.
+    #[arg(long, value_name = "HOST:PORT", value_parser = peers_address)]
+    peers_address: Option<String>,
+    #[command(flatten)]
+    aws: ProfileArgs,
+}
+
+/// The contents of a location.
+enum Layout {
+    /// One full backup, which may be incomplete.
+    Single,
+    /// The names of the complete backups that `--keep` wrote, oldest first. Never empty.
+    Timestamped(Vec<String>),
+    /// An incremental backup set.
+    Set,
+}
+
+/// Restores or lists backups.
+pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error> {
+    let location = options.place.or(options.from).unwrap_or_default();
+    let mut from = Place::new(&location, &options.aws).await?;
+    let layout = layout(&from).await?;
+    let Some(data) = options.data else {
+        return print_list(&list(&from, layout, &options.aws).await?, options.json);
+    };
+    let mut id = options.backup;
+    let unknown = |id: &str| {
+        Error::Message(format!(
+            "{} has no backup {id:?}; --list shows the available backups",
+            location.display()
+        ))
+    };
+    if let Layout::Timestamped(names) = &layout {
+        let name = id.or_else(|| names.last().cloned()).unwrap_or_default();
+        if !names.contains(&name) {
+            return Err(unknown(&name));
+        }
+        from = Place::new(&location.join(&name), &options.aws).await?;
+        id = Some(name);
+    } else if let (Layout::Single, Some(id)) = (&layout, &id) {
+        return Err(unknown(id));
+    }
+    let config = tiering_config()?;
+    let tier = config
+        .tiering
+        .as_ref()
+        .map(|tiering| tiering.open(&config.s3));
+    let keys = master_keys(encryption()?.as_ref())?;
+    let target = Target {
+        dir: &data,
+        peers_address: options.peers_address.as_deref().unwrap_or_default(),
+        keys: keys.as_ref(),
+        tier: tier
+            .transpose()
+            .map_err(Error::Message)?
+            .map(|tier| tier.store),
+        progress: &log,
+    };
+    let (id, restored) = block_in_place(|| match layout {
+        Layout::Set => incremental::restore(from.store(), id.as_deref(), &target)
+            .map(|(id, restored)| (Some(id.to_string()), restored)),
+        _ => restore(from.store(), &target).map(|restored| (id, restored)),
+    })?;
+    if options.json {
+        let document = json!({
+            "id": id,
+            "began_ms": restored.began_ms,
+            "node": restored.node.to_string(),
+            "cluster": format!("{:016x}", restored.cluster),
+            "partitions": restored.partitions,
+            "queues": restored.queues,
+        });
+        return Ok(print(&format!("{document:#}\n"))?);
+    }
+    let name = id.map_or_else(|| "the backup".to_owned(), |id| format!("backup {id}"));
+    log(&format!(
+        "{name} contains all data that was acknowledged before {}",
+        time_of(restored.began_ms)
+    ));
+    print_restored(&data, target.peers_address, &restored)
+}
+
+/// The node settings that select the bucket for tiered data.
+fn tiering_config() -> Result<Config, Error> {
+    let is_tiered = variable("LEVADA_TIERING_URL").is_some();
+    let config = Config::load(None, |name| {
+        variable(name).filter(|_| {
+            is_tiered && (name.starts_with("LEVADA_TIERING_") || name.starts_with("LEVADA_S3_"))
+        })
+    });
+    config.map_err(|error| Error::Message(error.to_string()))
+}
+
+async fn layout(place: &Place) -> Result<Layout, Error> {
+    match block_in_place(|| place.store().open(MANIFEST_FILE)) {
+        Ok(_) => return Ok(Layout::Single),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Err(error) => return Err(Error::Message(format!("{place}: {error}"))),
+    }
+    if block_in_place(|| is_backup_set(place.store()))? {
+        return Ok(Layout::Set);
+    }
+    let mut backups = match place.backups().await {
+        Err(Error::Io(error)) if error.kind() == std::io::ErrorKind::NotFound => {
+            return Ok(Layout::Single);
+        }
+        other => other?,
+    };
+    backups.retain(|name, is_complete| *is_complete && is_time(name));
+    Ok(match backups.is_empty() {
+        true => Layout::Single,
+        false => Layout::Timestamped(backups.into_keys().collect()),
+    })
+}
+
+async fn list(place: &Place, layout: Layout, aws: &ProfileArgs) -> Result<Vec<Listed>, Error> {
+    let describe = |place: &Place, id: &str| {
+        block_in_place(|| Manifest::read(place.store())).map(|manifest| Listed {
+            id: id.to_owned(),
+            began_ms: Some(manifest.began_ms),
+            bytes: Some(manifest.partitions.iter().map(|file| file.bytes).sum()),
+            error: None,
+        })
+    };
+    let names = match layout {
+        Layout::Single => return Ok(vec![describe(place, "-")?]),
+        Layout::Set => return Ok(block_in_place(|| incremental::list(place.store()))?),
+        Layout::Timestamped(names) => names,
+    };
+    let mut backups = Vec::new();
+    for id in names {
+        let place = Place::new(&place.store().place().join(&id), aws).await?;
+        backups.push(describe(&place, &id).unwrap_or_else(|error| Listed {
+            id,
+            error: Some(error.to_string()),
+            ..Listed::default()
+        }));
+    }
+    Ok(backups)
+}
+
+fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
+    if as_json {
+        return Ok(print(&format!("{:#}\n", json!({ "backups": backups })))?);
+    }
+    let row = |id: &str, started: &str, size: &str, status: &str| {
+        print(&format!("{id:<16}  {started:<20}  {size:>9}  {status}\n"))
+    };
+    row("ID", "STARTED", "SIZE", "STATUS")?;
+    for backup in backups {
+        let started = backup.began_ms.map(time_of).unwrap_or_default();
+        let size = backup.bytes.map(bytes_in_words).unwrap_or_default();
+        row(
+            &backup.id,
+            &started,
+            &size,
+            backup.error.as_deref().unwrap_or("complete"),
+        )?;
+    }
+    Ok(())
+}
+
+fn print_restored(data: &Path, address: &str, restored: &Restored) -> Result<(), Error> {
+    let next = if address.is_empty() {
+        format!("levada serve --data {}", data.display())
+    } else {
+        format!(
+            "start the node with peers.members = [\"{address}\"], then add more nodes with \
+             `levada cluster add`"
+        )
+    };
+    let words = format!(
+        "{}: restored as {} of the new cluster {:016x}, {} queues in {} partitions\nnext: {next}\n",
+        data.display(),
+        restored.node,
+        restored.cluster,
+        restored.queues,
+        restored.partitions,
+    );
+    print(&words)?;
+    Ok(())
+}

@@ -1,0 +1,168 @@
+//! Backup metadata in the catalog: the last complete backup of each kind, and the key of incremental backups.
+
+use bytes::Bytes;
+use levada_engine::Catalog;
+use levada_engine::proto::{CatalogRefusal, SetValues, ValueWrite, catalog};
+use levada_storage::WrappedKey;
+use levada_types::boxed;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::operations::{OperationError, Operator};
+
+const VALUE_KIND: &str = "backup";
+/// The first format in which the catalog has values.
+const VALUES_FORMAT: u32 = 3;
+const KINDS: [Kind; 3] = [Kind::Full, Kind::Incremental, Kind::Continuous];
+
+/// The mode of `levada backup`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// A self-contained backup.
+    Full,
+    /// `--incremental`.
+    Incremental,
+    /// `--continuous`.
+    Continuous,
+}
+
+impl Kind {
+    /// The name in metrics and in the catalog.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Full => "full",
+            Self::Incremental => "incremental",
+            Self::Continuous => "continuous",
+        }
+    }
+}
+
+/// A complete backup. It has an age instead of a time, so the clock of the command's machine does not matter.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Completion {
+    /// The mode that created it.
+    pub kind: Kind,
+    /// The time since it started.
+    pub age_ms: u64,
+    /// The interval of a continuous backup.
+    pub interval_ms: Option<u64>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stored {
+    /// In cluster time.
+    began_ms: u64,
+    interval_ms: Option<u64>,
+}
+
+impl Operator {
+    /// The last complete backup of each kind, from the local catalog.
+    pub fn last_backups(&self) -> Vec<Completion> {
+        let last = |kind: Kind| {
+            let stored: Stored = self.backup_value(kind.name())?;
+            Some(Completion {
+                kind,
+                age_ms: self.backup_clock_ms().saturating_sub(stored.began_ms),
+                interval_ms: stored.interval_ms,
+            })
+        };
+        KINDS.into_iter().filter_map(last).collect()
+    }
+
+    /// Records a complete backup.
+    #[boxed]
+    pub async fn record_backup(&self, completion: Completion) -> Result<(), OperationError> {
+        let stored = Stored {
+            began_ms: self.backup_clock_ms().saturating_sub(completion.age_ms),
+            interval_ms: completion.interval_ms,
+        };
+        self.set_backup_values(vec![write(completion.kind.name(), encode(&stored))])
+            .await
+    }
+
+    /// Deletes the records of complete backups.
+    #[boxed]
+    pub async fn forget_backups(&self) -> Result<(), OperationError> {
+        self.set_backup_values(KINDS.map(|kind| write(kind.name(), None)).into())
+            .await
+    }
+
+    /// The key of incremental backups under a master key. It is stored here, and never accepted from a caller, so
+    /// that a backup token cannot be used to unwrap other keys.
+    pub fn backup_key(&self, master: &str) -> Option<WrappedKey> {
+        self.backup_value(&key_name(master))
+    }
+
+    /// Stores that key unless there is one already, and returns the stored key.
+    #[boxed]
+    pub async fn init_backup_key(&self, key: WrappedKey) -> Result<WrappedKey, OperationError> {
+        let create = ValueWrite {
+            if_version: Some(0),
+            ..write(&key_name(&key.master), encode(&key))
+        };
+        self.set_backup_values(vec![create]).await?;
+        self.backup_key(&key.master).ok_or_else(|| {
+            OperationError::Refused("this node's catalog replica is behind; try again".into())
+        })
+    }
+
+    fn backup_clock_ms(&self) -> u64 {
+        self.cluster
+            .router
+            .replicas()
+            .clock()
+            .now_or_wall()
+            .as_millis()
+    }
+
+    fn backup_value<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
+        let catalog = self.cluster.router.catalog();
+        catalog.read(|catalog| serde_json::from_slice(&catalog.value(VALUE_KIND, name)?.bytes).ok())
+    }
+
+    async fn set_backup_values(&self, writes: Vec<ValueWrite>) -> Result<(), OperationError> {
+        let router = &self.cluster.router;
+        if router.catalog().group().read(|state| state.format()) < VALUES_FORMAT {
+            return Err(OperationError::Refused(
+                "the cluster cannot store backup metadata until its data format has been upgraded"
+                    .into(),
+            ));
+        }
+        match router
+            .plain_change(catalog::Kind::SetValues(SetValues { writes }))
+            .await?
+        {
+            Ok(()) | Err(CatalogRefusal::Changed) => Ok(()),
+            Err(_) => Err(OperationError::Refused(
+                "the catalog has no space for backup metadata".into(),
+            )),
+        }
+    }
+}
+
+/// The changes that delete all backup metadata: a restored cluster has never been backed up.
+pub(super) fn deletions(catalog: &Catalog) -> impl Iterator<Item = catalog::Kind> {
+    let values = catalog.values(VALUE_KIND, "", None, usize::MAX);
+    values.into_iter().map(|(name, _)| {
+        let writes = vec![write(name, None)];
+        catalog::Kind::SetValues(SetValues { writes })
+    })
+}
+
+fn key_name(master: &str) -> String {
+    format!("key/{master}")
+}
+
+fn encode(value: &impl Serialize) -> Option<Bytes> {
+    serde_json::to_vec(value).ok().map(Bytes::from)
+}
+
+fn write(name: &str, value: Option<Bytes>) -> ValueWrite {
+    ValueWrite {
+        kind: VALUE_KIND.to_owned(),
+        name: name.to_owned(),
+        value,
+        if_version: None,
+    }
+}

@@ -1,0 +1,144 @@
+//! A partition's stored state, as a chain of deltas of bounded length.
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::delta::Delta;
+use super::image::Image;
+use super::manifest::{Blob, Link};
+use super::packs::{Packs, Usage};
+use super::set::Set;
+use crate::backup::BackupError;
+
+/// The newest links of a chain are merged at this length.
+const LINKS_MAX: usize = 16;
+/// A delta is split into blobs of this size.
+const BLOB_BYTES: usize = 4 << 20;
+
+/// The result of applying a chain.
+#[derive(Message)]
+pub(super) struct State {
+    /// An encoded [`Image`].
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(super) image: Bytes,
+    /// The location of each of the image's payloads.
+    #[prost(message, repeated, tag = "2")]
+    pub(super) payloads: Vec<Blob>,
+}
+
+impl State {
+    pub(super) fn parse(bytes: Bytes) -> Result<(Self, Image), BackupError> {
+        let invalid = |error| {
+            BackupError::Failed(format!(
+                "failed to decode a partition in the backup: {error}"
+            ))
+        };
+        let state = Self::decode(bytes).map_err(invalid)?;
+        let image = Image::decode(state.image.clone()).map_err(invalid)?;
+        Ok((state, image))
+    }
+
+    /// The packs that this state and its chain reference.
+    pub(super) fn usage(&self, links: &[Link]) -> Usage {
+        let mut usage = Usage::new();
+        for blob in links
+            .iter()
+            .flat_map(|link| &link.blobs)
+            .chain(&self.payloads)
+        {
+            *usage.entry(blob.pack).or_default() += u64::from(blob.length);
+        }
+        usage
+    }
+}
+
+/// Downloads and applies a chain. Returns the encoded [`State`].
+pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes, BackupError> {
+    let blobs: Vec<_> = links
+        .iter()
+        .flat_map(|link| link.blobs.iter().copied())
+        .collect();
+    let mut contents = packs.read(set, &blobs)?.into_iter();
+    let mut state = Bytes::new();
+    for link in links {
+        let encoded = contents
+            .by_ref()
+            .take(link.blobs.len())
+            .collect::<Vec<_>>()
+            .concat();
+        let applied = Delta::decode(Bytes::from(encoded))
+            .ok()
+            .and_then(|delta| delta.apply(&state));
+        let pack = link.blobs.first().map_or(0, |blob| blob.pack);
+        state =
+            applied.ok_or_else(|| packs.damage(set, pack, "the object holds an invalid delta"))?;
+    }
+    Ok(state)
+}
+
+/// Returns a chain that produces `state`, given one that produces `previous`.
+pub(super) fn extend(
+    set: Set<'_>,
+    packs: &mut Packs,
+    links: &[Link],
+    mut previous: Bytes,
+    state: &[u8],
+) -> Result<Vec<Link>, BackupError> {
+    let sizes = links
+        .iter()
+        .map(|link| link.blobs.iter().map(|blob| blob.length as usize).sum());
+    let retained = &links[..links_to_retain(&sizes.collect::<Vec<_>>(), state.len())];
+    if retained.len() < links.len() {
+        drop(previous);
+        previous = load(set, packs, retained)?;
+    }
+    let delta = Delta::between(&previous, state).encode_to_vec();
+    let blobs = delta
+        .chunks(BLOB_BYTES)
+        .map(|bytes| packs.append(set, bytes));
+    let blobs = blobs.collect::<Result<_, _>>()?;
+    Ok([retained, &[Link { blobs }]].concat())
+}
+
+/// A link is replaced only when the later ones outweigh it, so merging costs a small multiple of the changes.
+fn links_to_retain(sizes: &[usize], state_bytes: usize) -> usize {
+    let mut rest: usize = sizes.iter().sum();
+    if rest > 2 * state_bytes {
+        return 0;
+    }
+    if sizes.len() < LINKS_MAX {
+        return sizes.len();
+    }
+    let outweighs_rest = |size: &&usize| {
+        rest -= **size;
+        **size > rest
+    };
+    sizes
+        .iter()
+        .take(LINKS_MAX / 2)
+        .take_while(outweighs_rest)
+        .count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_stays_short_without_uploading_its_base_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = dir.path().to_owned();
+        let (set, mut packs) = (Set(&store), Packs::default());
+        let mut state: Vec<u8> = (0..25_000_u32).flat_map(u32::to_le_bytes).collect();
+        let mut links = Vec::new();
+        for round in 0..60 {
+            let previous = load(set, &packs, &links).unwrap();
+            state.insert(round * 1_500, 0xff);
+            links = extend(set, &mut packs, &links, previous, &state).unwrap();
+            packs.flush(set).unwrap();
+            assert!(links.len() <= LINKS_MAX);
+        }
+        assert_eq!(load(set, &packs, &links).unwrap(), state);
+        assert!(packs.uploaded_bytes < 105_000, "{}", packs.uploaded_bytes);
+    }
+}

@@ -1,0 +1,168 @@
+//! The command's requests to a node.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use levada_replica::proto::{Block, SnapshotPart};
+use prost::Message as _;
+use serde_json::{Value, json};
+
+use super::image::{chunk_length, chunks};
+use super::protocol::{Fetch, Hold, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
+use crate::backup::BackupError;
+
+/// Ranges or payloads in one request.
+const BATCH_MAX: usize = 1_024;
+/// How often a hold is renewed at most.
+const HOLD_RENEWAL: Duration = Duration::from_secs(5);
+
+/// A node's admin API.
+pub trait Node {
+    /// Calls an operation, and returns the response's body. Blocks the thread.
+    fn call(&self, operation: &str, request: &Value) -> Result<Bytes, BackupError>;
+}
+
+pub(super) fn invalid_response(reason: impl std::fmt::Display) -> BackupError {
+    BackupError::Failed(format!(
+        "invalid response from the node: {reason}; use the same version of levada as the node"
+    ))
+}
+
+pub(super) fn start(node: &dyn Node) -> Result<Started, BackupError> {
+    serde_json::from_slice(&node.call("backup/start", &json!({}))?).map_err(invalid_response)
+}
+
+/// Makes partitions retain delivered transfers, so that repeated captures become consistent under steady traffic.
+/// Failures are ignored: a hold expires by itself.
+pub(super) struct AckHold<'a> {
+    node: &'a dyn Node,
+    renewed: Option<Instant>,
+}
+
+impl<'a> AckHold<'a> {
+    /// A hold that has not started.
+    pub(super) fn new(node: &'a dyn Node) -> Self {
+        Self {
+            node,
+            renewed: None,
+        }
+    }
+
+    /// Starts or extends the hold. Dropping it ends it.
+    pub(super) fn renew(&mut self) {
+        if self.renewed.is_none_or(|at| at.elapsed() > HOLD_RENEWAL) {
+            let _ = self.node.call("backup/hold", &json!(Hold { hold: true }));
+            self.renewed = Some(Instant::now());
+        }
+    }
+}
+
+impl Drop for AckHold<'_> {
+    fn drop(&mut self) {
+        if self.renewed.is_some() {
+            let _ = self.node.call("backup/hold", &json!(Hold { hold: false }));
+        }
+    }
+}
+
+/// A partition's snapshot on a node, released when this is dropped.
+pub(super) struct Snapshot<'a> {
+    node: &'a dyn Node,
+    run: u64,
+    partition: u32,
+    holder: Option<u64>,
+}
+
+impl<'a> Snapshot<'a> {
+    pub(super) fn open(
+        node: &'a dyn Node,
+        run: u64,
+        partition: u32,
+        unless_index: Option<u64>,
+    ) -> Result<(Self, Opened), BackupError> {
+        let mut snapshot = Self {
+            node,
+            run,
+            partition,
+            holder: None,
+        };
+        let response = snapshot.fetch(Step::Open { unless_index })?;
+        let opened: Opened = serde_json::from_slice(&response).map_err(invalid_response)?;
+        snapshot.holder = opened.image.map(|_| opened.node);
+        Ok((snapshot, opened))
+    }
+
+    fn fetch(&self, step: Step) -> Result<Bytes, BackupError> {
+        let request = Fetch {
+            run: self.run,
+            partition: self.partition,
+            node: self.holder,
+            step,
+        };
+        self.node.call("backup/fetch", &json!(request))
+    }
+
+    /// The encoded image. Only chunks that are not in `previous` are fetched.
+    pub(super) fn image(&self, info: ImageInfo, previous: &[u8]) -> Result<Bytes, BackupError> {
+        let mut list = Vec::new();
+        for offset in (0..info.chunk_list_bytes).step_by(READ_BYTES_MAX) {
+            let length = READ_BYTES_MAX.min(info.chunk_list_bytes - offset);
+            list.extend_from_slice(&self.fetch(Step::Ranges(vec![(info.bytes + offset, length)]))?);
+        }
+        let known: HashMap<_, _> = chunks(previous).collect();
+        let mut image = Vec::with_capacity(info.bytes);
+        let (mut missing, mut missing_bytes) = (Vec::new(), 0);
+        for id in list.as_chunks().0 {
+            if let Some(chunk) = known.get(id) {
+                image.extend_from_slice(chunk);
+                continue;
+            }
+            let length = chunk_length(id);
+            if missing.len() == BATCH_MAX || missing_bytes + length > READ_BYTES_MAX {
+                self.fill(&mut image, &std::mem::take(&mut missing))?;
+                missing_bytes = 0;
+            }
+            missing.push((image.len(), length));
+            missing_bytes += length;
+            image.resize(image.len() + length, 0);
+        }
+        self.fill(&mut image, &missing)?;
+        if (image.len(), crc32c::crc32c(&image)) != (info.bytes, info.crc32c) {
+            return Err(invalid_response("the snapshot's checksum does not match"));
+        }
+        Ok(image.into())
+    }
+
+    fn fill(&self, image: &mut [u8], ranges: &[(usize, usize)]) -> Result<(), BackupError> {
+        let response = self.fetch(Step::Ranges(ranges.to_vec()))?;
+        let mut rest = &response[..];
+        for &(offset, length) in ranges {
+            let bytes = rest
+                .split_off(..length)
+                .ok_or_else(|| invalid_response("it is truncated"))?;
+            image[offset..offset + length].copy_from_slice(bytes);
+        }
+        Ok(())
+    }
+
+    /// The payloads of a non-empty prefix of `indexes`.
+    pub(super) fn payloads(&self, indexes: &[usize]) -> Result<Vec<Block>, BackupError> {
+        let batch = &indexes[..indexes.len().min(BATCH_MAX)];
+        let part = SnapshotPart::decode(self.fetch(Step::Payloads(batch.to_vec()))?)
+            .map_err(invalid_response)?;
+        if !(1..=batch.len()).contains(&part.blocks.len()) {
+            return Err(invalid_response("unexpected number of blocks"));
+        }
+        Ok(part.blocks)
+    }
+}
+
+impl Drop for Snapshot<'_> {
+    fn drop(&mut self) {
+        if self.holder.is_some() {
+            // After a failure the snapshot expires by itself.
+            let _ = self.fetch(Step::Close);
+        }
+    }
+}

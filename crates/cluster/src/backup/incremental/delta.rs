@@ -1,0 +1,165 @@
+//! Byte-level differences between two versions of a partition's state.
+//!
+//! Table items and queue indexes change in scattered places of a few bytes, so storing changed chunks would store most
+//! of the state again. Matches are compared byte by byte: no input can cause a false match.
+
+use bytes::Bytes;
+
+/// The base is indexed in windows of this length.
+const WINDOW: usize = 32;
+/// A shorter copy saves too little.
+const COPY_BYTES_MIN: usize = 16;
+/// After this many bytes without a match, the search advances by [`FAST_STEP`].
+const FAST_AFTER_BYTES: usize = 1024;
+/// Coprime with [`WINDOW`], so the search still visits every alignment.
+const FAST_STEP: usize = 13;
+
+#[derive(prost::Message)]
+pub(super) struct Delta {
+    /// Triples: the number of literal bytes to append, then the offset and length of a range of the base.
+    #[prost(uint64, repeated, tag = "1")]
+    steps: Vec<u64>,
+    #[prost(bytes = "bytes", tag = "2")]
+    literals: Bytes,
+    /// The length and checksum of the result.
+    #[prost(uint64, tag = "3")]
+    length: u64,
+    #[prost(fixed32, tag = "4")]
+    crc32c: u32,
+}
+
+impl Delta {
+    /// Computes the delta in time that is linear in both lengths.
+    pub(super) fn between(base: &[u8], target: &[u8]) -> Self {
+        let windows = base.as_chunks::<WINDOW>().0;
+        let mut index = vec![0_u32; windows.len() * 2];
+        // The first occurrence wins, because it has the longest match within a run of equal bytes.
+        for (number, window) in windows.iter().enumerate().rev() {
+            index[hash(window) % (windows.len() * 2)] = number as u32;
+        }
+        let (mut steps, mut literals) = (Vec::new(), Vec::new());
+        let (mut at, mut done) = (0, 0);
+        while !index.is_empty()
+            && let Some(window) = target.get(at..).and_then(<[u8]>::first_chunk)
+        {
+            let number = index[hash(window) % index.len()] as usize;
+            if windows[number] == *window {
+                let from = number * WINDOW;
+                let end = at + common_prefix(&base[from..], &target[at..]);
+                if end >= done + COPY_BYTES_MIN {
+                    let before = target[done.min(at)..at]
+                        .iter()
+                        .rev()
+                        .zip(base[..from].iter().rev());
+                    let start = done.max(at - before.take_while(|(a, b)| a == b).count());
+                    literals.extend_from_slice(&target[done..start]);
+                    steps.extend([start - done, from + start - at, end - start].map(|n| n as u64));
+                    done = end;
+                    // Among similar items, only the windows that span the mismatch identify the right one.
+                    at = end - WINDOW;
+                }
+            }
+            at += if at > done + FAST_AFTER_BYTES {
+                FAST_STEP
+            } else {
+                1
+            };
+        }
+        literals.extend_from_slice(&target[done..]);
+        steps.extend([(target.len() - done) as u64, 0, 0]);
+        Self {
+            steps,
+            literals: literals.into(),
+            length: target.len() as u64,
+            crc32c: crc32c::crc32c(target),
+        }
+    }
+
+    /// The target; `None` if the delta is malformed or has another base.
+    pub(super) fn apply(&self, base: &[u8]) -> Option<Bytes> {
+        let length = usize::try_from(self.length).ok()?;
+        let mut target = Vec::new();
+        target.try_reserve_exact(length).ok()?;
+        let mut literals = &self.literals[..];
+        for step in self.steps.as_chunks::<3>().0 {
+            let [literal, offset, copied] = step.map(|n| usize::try_from(n).ok());
+            target.extend_from_slice(literals.split_off(..literal?)?);
+            target.extend_from_slice(base.get(offset?..)?.get(..copied?)?);
+            if target.len() > length {
+                return None;
+            }
+        }
+        (target.len() == length && crc32c::crc32c(&target) == self.crc32c).then(|| target.into())
+    }
+}
+
+fn hash(window: &[u8; WINDOW]) -> usize {
+    crc32c::crc32c(window) as usize
+}
+
+fn common_prefix(a: &[u8], b: &[u8]) -> usize {
+    const STRIDE: usize = 128;
+    let strides = a.chunks_exact(STRIDE).zip(b.chunks_exact(STRIDE));
+    let equal = strides.take_while(|(a, b)| a == b).count() * STRIDE;
+    equal
+        + a[equal..]
+            .iter()
+            .zip(&b[equal..])
+            .take_while(|(a, b)| a == b)
+            .count()
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn random_edits_round_trip_and_corruption_is_detected() {
+        for seed in 0..500 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let alphabet: u8 = [1, 2, 255][seed as usize % 3];
+            let bytes = |rng: &mut StdRng| -> Vec<u8> {
+                let length_max = 1_usize << rng.random_range(0..13);
+                (0..rng.random_range(0..length_max))
+                    .map(|_| rng.random_range(0..alphabet))
+                    .collect()
+            };
+            let base = bytes(&mut rng);
+            let mut target = base.clone();
+            for _ in 0..seed % 5 {
+                let start = rng.random_range(0..=target.len());
+                let end = target.len().min(start + rng.random_range(0..100));
+                target.splice(start..end, bytes(&mut rng));
+            }
+            let delta = Delta::between(&base, &target);
+            assert_eq!(delta.apply(&base).unwrap(), target, "seed {seed}");
+            let mut encoded = delta.encode_to_vec();
+            let at = rng.random_range(0..encoded.len());
+            encoded[at] = rng.random();
+            let result = Delta::decode(&encoded[..])
+                .ok()
+                .and_then(|delta| delta.apply(&base));
+            assert!(result.is_none_or(|result| result == target), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn scattered_insertions_among_similar_items_are_small() {
+        for filler in [10, 54, 200, 1000] {
+            let item = |key: u32| format!("id{key:08}{}", "x".repeat(filler));
+            let base: String = (0..5000).filter(|key| key % 100 != 7).map(item).collect();
+            let target: String = (0..5000).map(item).collect();
+            let delta = Delta::between(base.as_bytes(), target.as_bytes());
+            assert_eq!(delta.apply(base.as_bytes()).unwrap(), target);
+            assert!(
+                delta.encoded_len() * 40 < target.len(),
+                "{filler}: {}",
+                delta.encoded_len()
+            );
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! A backup set in a directory. A file is synced under a temporary name and then hard-linked, which never overwrites.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
+use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use levada_storage::disk::sync_dir;
+use levada_storage::private;
+
+use super::set::{Store, TEMPORARY};
+
+impl Store for PathBuf {
+    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>> {
+        let mut found = BTreeMap::new();
+        for entry in if_exists(fs::read_dir(self.join(folder)))?
+            .into_iter()
+            .flatten()
+        {
+            let entry = entry?;
+            if let Some(metadata) = if_exists(entry.metadata())? {
+                found.insert(
+                    entry.file_name().to_string_lossy().into_owned(),
+                    metadata.len(),
+                );
+            }
+        }
+        Ok(found)
+    }
+
+    fn read_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes> {
+        let mut file = File::open(self.join(name))?;
+        file.seek(SeekFrom::Start(range.start))?;
+        let mut bytes = Vec::new();
+        file.take(range.end - range.start).read_to_end(&mut bytes)?;
+        Ok(bytes.into())
+    }
+
+    fn create(&self, name: &str, bytes: Bytes) -> io::Result<()> {
+        let path = self.join(name);
+        let folder = path.parent().unwrap_or(self);
+        if !folder.exists() {
+            private::create_dir_all(self)?;
+            // Inherits the set's mode, from which `new_file` decides whether a group has access.
+            let mode = fs::metadata(self)?.mode();
+            DirBuilder::new()
+                .recursive(true)
+                .mode(mode)
+                .create(folder)?;
+            sync_dir(&folder.join(".."))?;
+        }
+        let temporary = self.join(format!("{name}.{:016x}{TEMPORARY}", rand::random::<u64>()));
+        let mut file = private::new_file(&temporary)
+            .create_new(true)
+            .open(&temporary)?;
+        let linked = file
+            .write_all(&bytes)
+            .and_then(|()| file.sync_all())
+            .and_then(|()| fs::hard_link(&temporary, &path));
+        if_exists(fs::remove_file(&temporary))?;
+        sync_dir(folder)?;
+        linked
+    }
+
+    fn delete_object(&self, name: &str) -> io::Result<()> {
+        fs::remove_file(self.join(name))
+    }
+}
+
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
+    }
+}

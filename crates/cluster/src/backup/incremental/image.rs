@@ -1,0 +1,66 @@
+//! A partition's rows and payload IDs as one byte string, and its content-defined chunks.
+
+use bytes::Bytes;
+use fastcdc::v2020::FastCDC;
+use sha2::{Digest as _, Sha256};
+
+use crate::backup::payloads::PayloadId;
+
+/// With chunks of this average size, the chunk list is 1 % of an image.
+const CHUNK_BYTES: u32 = 2048;
+
+/// A chunk's length (4 bytes, little endian) and the first 16 bytes of its SHA-256.
+pub(super) type ChunkId = [u8; 20];
+
+/// Values are stored apart from keys. The engine splits long lists into rows of a fixed size, so one insertion moves
+/// every later row boundary, but leaves the concatenated values otherwise unchanged.
+#[derive(prost::Message)]
+pub(super) struct Image {
+    #[prost(bytes = "bytes", tag = "1")]
+    values: Bytes,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    keys: Vec<Bytes>,
+    #[prost(uint64, repeated, tag = "3")]
+    value_lengths: Vec<u64>,
+    #[prost(message, repeated, tag = "4")]
+    pub(super) payloads: Vec<PayloadId>,
+}
+
+impl Image {
+    pub(super) fn new(rows: Vec<(Bytes, Bytes)>, payloads: Vec<PayloadId>) -> Self {
+        let (keys, values): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
+        Self {
+            value_lengths: values.iter().map(|value| value.len() as u64).collect(),
+            values: values.concat().into(),
+            keys,
+            payloads,
+        }
+    }
+
+    /// The rows; `None` if the lengths are inconsistent.
+    pub(super) fn rows(&self) -> Option<Vec<(Bytes, Bytes)>> {
+        let mut rest = &self.values[..];
+        let mut rows = Vec::new();
+        for (key, length) in self.keys.iter().zip(&self.value_lengths) {
+            // A copy, so that one retained row does not retain the whole image.
+            let value = rest.split_off(..usize::try_from(*length).ok()?)?;
+            rows.push((key.clone(), Bytes::copy_from_slice(value)));
+        }
+        (rest.is_empty() && rows.len() == self.keys.len()).then_some(rows)
+    }
+}
+
+/// Splits an encoded image into chunks.
+pub(super) fn chunks(image: &[u8]) -> impl Iterator<Item = (ChunkId, &[u8])> {
+    FastCDC::new(image, CHUNK_BYTES / 4, CHUNK_BYTES, CHUNK_BYTES * 4).map(|chunk| {
+        let bytes = &image[chunk.offset..chunk.offset + chunk.length];
+        let mut id = ChunkId::default();
+        id[..4].copy_from_slice(&(chunk.length as u32).to_le_bytes());
+        id[4..].copy_from_slice(&Sha256::digest(bytes)[..16]);
+        (id, bytes)
+    })
+}
+
+pub(super) fn chunk_length(id: &ChunkId) -> usize {
+    u32::from_le_bytes([id[0], id[1], id[2], id[3]]) as usize
+}

@@ -1,0 +1,27 @@
+//! Incremental backups (ADR 24).
+//!
+//! A *backup set* is a directory or bucket prefix with the numbered backups of one cluster (`set`). Payloads are
+//! immutable and are copied once. A partition's rows are serialized as an `image`, of which the command fetches only
+//! the changed chunks (`client`) and stores a `delta` (`chain`). Both are stored in `packs`.
+//!
+//! `node` runs on the nodes. The `writer` and `restore` run in the command, and block their thread.
+
+mod chain;
+mod client;
+mod delta;
+mod directory;
+mod image;
+mod manifest;
+mod node;
+mod packs;
+mod protocol;
+mod restore;
+mod set;
+mod writer;
+
+pub use client::Node;
+pub(crate) use node::{Runs, answer};
+pub use protocol::{Fetch, Hold, Started};
+pub use restore::{Listed, list, restore};
+pub use set::{Store, is_backup_set};
+pub use writer::{Context, Options, Summary, Writer};

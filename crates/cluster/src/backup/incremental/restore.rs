@@ -1,0 +1,132 @@
+//! Lists and restores the backups of a set.
+
+use levada_replica::proto::Block;
+use levada_storage::MasterKeys;
+use levada_types::PartitionId;
+use prost::Message as _;
+use serde::Serialize;
+
+use super::chain::{self, State};
+use super::packs::{PACK_BYTES, Packs};
+use super::set::{Set, Store, concurrently, manifest_name};
+use crate::backup::partition_restore::PartitionRestore;
+use crate::backup::{BackupError, Restored, Target};
+
+/// The payload bytes that are downloaded together.
+const BATCH_BYTES: usize = 2 * PACK_BYTES;
+
+/// A complete backup.
+#[derive(Debug, Default, Serialize)]
+pub struct Listed {
+    /// The value for `levada restore --backup`.
+    pub id: String,
+    /// When it started, in milliseconds since the epoch; absent if its manifest is unreadable.
+    pub began_ms: Option<u64>,
+    /// The size of the objects that it needs.
+    pub bytes: Option<u64>,
+    /// The damage that prevents a restore, as far as it is known without reading the data.
+    pub error: Option<String>,
+}
+
+/// The IDs of the backups that have not expired, oldest first.
+fn retained(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
+    let ids = set.backups()?;
+    let oldest = match ids.last().map(|newest| set.manifest(*newest)) {
+        None | Some(Err(BackupError::Damaged { .. })) => 0,
+        Some(newest) => newest?.oldest,
+    };
+    Ok(ids.range(oldest..).copied().collect())
+}
+
+/// The backups of a set, oldest first.
+pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
+    let set = Set(store);
+    let ids = retained(set)?;
+    let listing = set.packs()?;
+    concurrently(&ids, |id| {
+        let mut listed = Listed {
+            id: id.to_string(),
+            ..Listed::default()
+        };
+        let error = match set.manifest(*id) {
+            Ok(manifest) => {
+                listed.began_ms = Some(manifest.began_ms);
+                listed.bytes = Some(manifest.stored_bytes());
+                Packs::new(manifest.packs, None)
+                    .check_listing(set, &listing)
+                    .pop()
+            }
+            Err(error @ BackupError::Damaged { .. }) => Some(error),
+            Err(error) => return Err(error),
+        };
+        listed.error = error.map(|error| error.to_string());
+        Ok(listed)
+    })
+}
+
+/// Restores the backup `id`, or the newest. Damage is an error; only the operator may choose older data.
+pub fn restore(
+    store: &dyn Store,
+    id: Option<&str>,
+    target: &Target<'_>,
+) -> Result<(u64, Restored), BackupError> {
+    let set = Set(store);
+    let ids = retained(set)?;
+    let (oldest, newest) = ids
+        .first()
+        .zip(ids.last())
+        .ok_or_else(|| set.incompatible("has no complete backup yet"))?;
+    let id = match id {
+        None => *newest,
+        Some(text) => text
+            .parse()
+            .ok()
+            .filter(|id| (oldest..=newest).contains(&id))
+            .ok_or_else(|| {
+                set.incompatible(&format!(
+                    "has no backup {text:?}; it has the backups {oldest} to {newest}"
+                ))
+            })?,
+    };
+    let (manifest, name) = (set.manifest(id)?, manifest_name(id));
+    let seal = MasterKeys::seal(target.keys, manifest.key().as_ref())
+        .map_err(|error| BackupError::Failed(format!("{}: {error}", store.place().display())))?;
+    let packs = Packs::new(manifest.packs, seal);
+    if let Some(error) = packs.check_listing(set, &set.packs()?).pop() {
+        return Err(error);
+    }
+    let restored = target.create(
+        manifest.partitions.len(),
+        manifest.began_ms,
+        |number, new| {
+            let stored = &manifest.partitions[number];
+            let (state, image) = State::parse(chain::load(set, &packs, &stored.links)?)?;
+            let rows = image
+                .rows()
+                .ok_or_else(|| set.damaged(&name, "a partition's rows are invalid"))?;
+            let mut partition = PartitionRestore::new(
+                new,
+                target,
+                set.path(&name),
+                PartitionId(number as u32),
+                rows,
+            )?;
+            let mut bytes = 0;
+            let batches = state.payloads.split_inclusive(|blob| {
+                bytes += blob.length as usize;
+                let is_full = bytes >= BATCH_BYTES;
+                bytes %= BATCH_BYTES;
+                is_full
+            });
+            for batch in batches {
+                for payload in packs.read(set, batch)? {
+                    let block = Block::decode(payload);
+                    partition
+                        .add(block.map_err(|_| set.damaged(&name, "a data block is invalid"))?)?;
+                }
+            }
+            partition.finish(stored.applied_index)
+        },
+    )?;
+    Ok((id, restored))
+}

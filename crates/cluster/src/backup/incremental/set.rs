@@ -1,0 +1,351 @@
+//! The objects of a backup set, and the rules that make it safe without locks or clocks.
+//!
+//! ```text
+//! backup-set.json            the cluster that owns the set
+//! manifests/<backup>         completes a backup
+//! packs/<backup>-<random>    data that this backup uploaded
+//! ```
+//!
+//! No object is ever overwritten, so only one writer can complete backup n. That backup may reference only its own
+//! packs and those of backup n - 1. A pack of backup n or earlier that n does not reference is therefore never
+//! referenced again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, ErrorKind, Read as _};
+use std::ops::Range;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::manifest::{FORMAT, Manifest, Pack};
+use crate::backup::new_cluster::failed;
+use crate::backup::{BackupError, Source};
+
+const MARKER: &str = "backup-set.json";
+const MANIFESTS: &str = "manifests";
+const PACKS: &str = "packs";
+/// The suffix of a file that is still being written to a directory.
+pub(super) const TEMPORARY: &str = ".tmp";
+/// Enough for two million packs.
+const MANIFEST_BYTES_MAX: u64 = 64 << 20;
+/// Deletions after one backup, so that a backlog of garbage does not delay the next one.
+const DELETIONS_MAX: usize = 1_000;
+/// Concurrent requests to the store.
+const REQUESTS_MAX: usize = 8;
+
+/// A directory or bucket prefix. All methods block the thread.
+pub trait Store: Source {
+    /// The names and sizes of the entries directly in a folder; none if the folder does not exist.
+    fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>>;
+    /// Reads a range, or the part of it that exists.
+    fn read_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes>;
+    /// Creates an object atomically and durably, or fails with [`ErrorKind::AlreadyExists`].
+    fn create(&self, name: &str, bytes: Bytes) -> io::Result<()>;
+    /// Deletes an object.
+    fn delete_object(&self, name: &str) -> io::Result<()>;
+}
+
+#[derive(Serialize, Deserialize)]
+struct Marker {
+    cluster: String,
+}
+
+/// Whether a store holds a backup set.
+pub fn is_backup_set(store: &dyn Store) -> Result<bool, BackupError> {
+    let entries = Set(store).list("")?;
+    Ok(entries.contains_key(MARKER) || entries.contains_key(MANIFESTS))
+}
+
+pub(super) fn manifest_name(id: u64) -> String {
+    format!("{MANIFESTS}/{id:012}")
+}
+
+pub(super) fn pack_name(id: u64, pack: &Pack) -> String {
+    format!("{PACKS}/{:012}-{id:016x}", pack.backup)
+}
+
+/// The backup that wrote a manifest, a pack or a temporary file.
+fn backup_of(name: &str) -> Option<u64> {
+    name.split_once('/')?.1.get(..12)?.parse().ok()
+}
+
+/// Applies `request` to several items at a time. Stops after the first batch with an error.
+pub(super) fn concurrently<T: Sync, R: Send>(
+    items: &[T],
+    request: impl Fn(&T) -> Result<R, BackupError> + Sync,
+) -> Result<Vec<R>, BackupError> {
+    let batches = items.chunks(REQUESTS_MAX).flat_map(|batch| {
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = batch
+                .iter()
+                .map(|item| scope.spawn(|| request(item)))
+                .collect();
+            let results = threads.into_iter().map(|thread| thread.join());
+            results
+                .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .collect::<Vec<_>>()
+        })
+    });
+    batches.collect()
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Set<'a>(pub(super) &'a dyn Store);
+
+impl Set<'_> {
+    pub(super) fn path(self, name: &str) -> PathBuf {
+        self.0.place().join(name)
+    }
+
+    pub(super) fn damaged(self, name: &str, reason: &str) -> BackupError {
+        BackupError::damaged(&self.path(name), reason)
+    }
+
+    pub(super) fn incompatible(self, reason: &str) -> BackupError {
+        BackupError::Incompatible(format!("{} {reason}", self.0.place().display()))
+    }
+
+    pub(super) fn read_error(self, name: &str, error: io::Error) -> BackupError {
+        match error.kind() {
+            ErrorKind::NotFound => self.damaged(name, "the object is missing"),
+            _ => BackupError::io(&self.path(name))(error),
+        }
+    }
+
+    fn list(self, folder: &str) -> Result<BTreeMap<String, u64>, BackupError> {
+        self.0
+            .list(folder)
+            .map_err(BackupError::io(&self.0.place()))
+    }
+
+    fn read(self, name: &str) -> Result<Vec<u8>, BackupError> {
+        let mut bytes = Vec::new();
+        let read = self
+            .0
+            .open(name)
+            .and_then(|file| file.take(MANIFEST_BYTES_MAX).read_to_end(&mut bytes));
+        read.map_err(|error| self.read_error(name, error))?;
+        Ok(bytes)
+    }
+
+    /// Creates an object; returns false if it exists.
+    pub(super) fn create(self, name: &str, bytes: Bytes) -> Result<bool, BackupError> {
+        match self.0.create(name, bytes) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
+            Err(error) => Err(BackupError::io(&self.path(name))(error)),
+        }
+    }
+
+    /// Creates the set, or checks that it belongs to `cluster`. Also checks that the store never overwrites.
+    pub(super) fn claim(self, cluster: u64) -> Result<(), BackupError> {
+        let marker = Marker {
+            cluster: format!("{cluster:016x}"),
+        };
+        let encoded = Bytes::from(serde_json::to_vec(&marker).map_err(failed)?);
+        let entries = self.list("")?;
+        if !entries.contains_key(MARKER) {
+            let is_known = |name: &str| {
+                [MANIFESTS, PACKS, "lost+found"].contains(&name) || name.ends_with(TEMPORARY)
+            };
+            if let Some(name) = entries.keys().find(|name| !is_known(name)) {
+                return Err(self.incompatible(&format!(
+                    "contains {name} and is not an incremental backup set; specify a new or empty destination"
+                )));
+            }
+            // Without a marker, only a readable manifest proves ownership.
+            if let Some(newest) = self.backups()?.last() {
+                self.check_owner(self.manifest(*newest)?.cluster, cluster)?;
+            }
+            self.create(MARKER, encoded.clone())?;
+        }
+        let owner = serde_json::from_slice::<Marker>(&self.read(MARKER)?).ok();
+        let owner = owner.and_then(|marker| u64::from_str_radix(&marker.cluster, 16).ok());
+        let corrupt = || {
+            self.incompatible(&format!(
+                "has a corrupt {MARKER}; delete that object and try again"
+            ))
+        };
+        self.check_owner(owner.ok_or_else(corrupt)?, cluster)?;
+        if self.create(MARKER, encoded)? {
+            return Err(self.incompatible(
+                "is in a store that ignores If-None-Match, which incremental backups need; upgrade the store, or take full backups",
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_owner(self, owner: u64, cluster: u64) -> Result<(), BackupError> {
+        if owner == cluster {
+            return Ok(());
+        }
+        Err(self.incompatible(&format!(
+            "holds the backups of cluster {owner:016x}, but the node belongs to cluster {cluster:016x}; \
+             specify a new destination (a restored cluster has a new ID)"
+        )))
+    }
+
+    fn objects(self, folder: &str) -> Result<BTreeMap<String, u64>, BackupError> {
+        let entries = self.list(folder)?.into_iter();
+        Ok(entries
+            .map(|(name, size)| (format!("{folder}/{name}"), size))
+            .collect())
+    }
+
+    /// The sizes of the packs in the store, by name.
+    pub(super) fn packs(self) -> Result<BTreeMap<String, u64>, BackupError> {
+        self.objects(PACKS)
+    }
+
+    /// The IDs of all manifests, including expired ones that have not been deleted yet.
+    pub(super) fn backups(self) -> Result<BTreeSet<u64>, BackupError> {
+        Ok(manifest_ids(&self.objects(MANIFESTS)?))
+    }
+
+    pub(super) fn manifest(self, id: u64) -> Result<Manifest, BackupError> {
+        let name = manifest_name(id);
+        match Manifest::from_bytes(&self.read(&name)?) {
+            Some(manifest) if manifest.format > FORMAT => {
+                Err(self
+                    .incompatible("was written by a newer version of levada; upgrade this command"))
+            }
+            Some(manifest) if manifest.id == id => Ok(manifest),
+            _ => Err(self.damaged(&name, "the object is truncated or corrupt")),
+        }
+    }
+
+    /// Completes a backup. Returns false if another writer used its ID first.
+    pub(super) fn commit(self, manifest: &Manifest) -> Result<bool, BackupError> {
+        let (name, bytes) = (manifest_name(manifest.id), manifest.to_bytes());
+        if bytes.len() as u64 > MANIFEST_BYTES_MAX {
+            return Err(self.incompatible("cannot hold a backup with this many packs"));
+        }
+        // A retried request may find the object that its first attempt created.
+        if !self.create(&name, bytes.clone())? && self.read(&name)? != bytes {
+            return Ok(false);
+        }
+        // A writer that was suspended may have reused the ID of a backup that has expired since.
+        match self.backups()?.last() {
+            Some(newest) if *newest > manifest.id => {
+                Ok(self.manifest(*newest)?.oldest <= manifest.id)
+            }
+            _ => Ok(true),
+        }
+    }
+
+    /// Deletes expired backups and those of `packs` that no backup needs. Returns whether more garbage remains.
+    pub(super) fn collect_garbage(
+        self,
+        newest: &Manifest,
+        packs: &mut BTreeMap<String, u64>,
+    ) -> Result<bool, BackupError> {
+        let oldest = self.manifest(newest.oldest)?;
+        let manifests = self.objects(MANIFESTS)?;
+        // Checked after the read: once `oldest` has expired, a suspended writer can create another with its ID.
+        if manifest_ids(&manifests).last() != Some(&newest.id) {
+            return Ok(false);
+        }
+        let needed: BTreeSet<_> = oldest
+            .packs
+            .iter()
+            .chain(&newest.packs)
+            .map(|(id, pack)| pack_name(*id, pack))
+            .collect();
+        let expired = manifests
+            .keys()
+            .filter(|name| backup_of(name).is_some_and(|id| id < oldest.id));
+        let unused = packs.keys().filter(|name| {
+            backup_of(name).is_some_and(|id| id <= oldest.id || id == newest.id)
+                && !needed.contains(*name)
+        });
+        let garbage: Vec<_> = expired.chain(unused).take(DELETIONS_MAX).cloned().collect();
+        concurrently(&garbage, |name| match self.0.delete_object(name) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(BackupError::io(&self.path(name))(error))
+            }
+            _ => Ok(()),
+        })?;
+        for name in &garbage {
+            packs.remove(name);
+        }
+        Ok(garbage.len() == DELETIONS_MAX)
+    }
+}
+
+fn manifest_ids(objects: &BTreeMap<String, u64>) -> BTreeSet<u64> {
+    objects
+        .keys()
+        .filter_map(|name| backup_of(name).filter(|id| manifest_name(*id) == *name))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A manifest whose packs are given as (uploading backup, ID). Uploads its own.
+    fn prepare(set: Set<'_>, id: u64, oldest: u64, packs: &[(u64, u64)]) -> Manifest {
+        let mut manifest = Manifest {
+            id,
+            oldest,
+            ..Manifest::default()
+        };
+        for &(backup, pack_id) in packs {
+            let pack = Pack {
+                backup,
+                ..Pack::default()
+            };
+            if backup == id {
+                assert!(
+                    set.create(&pack_name(pack_id, &pack), Bytes::new())
+                        .unwrap()
+                );
+            }
+            manifest.packs.insert(pack_id, pack);
+        }
+        manifest
+    }
+
+    /// Returns the last digits of the remaining packs.
+    fn collect(set: Set<'_>, newest: &Manifest) -> String {
+        set.collect_garbage(newest, &mut set.packs().unwrap())
+            .unwrap();
+        set.packs()
+            .unwrap()
+            .into_keys()
+            .filter_map(|mut name| name.pop())
+            .collect()
+    }
+
+    #[test]
+    fn garbage_collection_spares_retained_backups_and_uploads_in_flight() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = dir.path().to_owned();
+        let set = Set(&store);
+        assert!(set.commit(&prepare(set, 1, 1, &[(1, 1), (1, 2)])).unwrap());
+        assert!(set.commit(&prepare(set, 2, 1, &[(1, 2)])).unwrap());
+        assert!(set.commit(&prepare(set, 3, 1, &[(3, 3)])).unwrap());
+        let winner = prepare(set, 4, 2, &[(4, 4)]);
+        assert!(set.commit(&winner).unwrap());
+        assert!(set.commit(&winner).unwrap(), "a retry succeeds");
+        assert!(!set.commit(&prepare(set, 4, 2, &[(4, 5)])).unwrap());
+        prepare(set, 5, 3, &[(5, 6)]);
+        assert_eq!(collect(set, &winner), "2346");
+        assert_eq!(set.backups().unwrap(), BTreeSet::from([2, 3, 4]));
+    }
+
+    #[test]
+    fn a_suspended_writer_neither_succeeds_nor_deletes() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = dir.path().to_owned();
+        let set = Set(&store);
+        let suspended = prepare(set, 1, 1, &[(1, 9)]);
+        assert!(set.commit(&prepare(set, 1, 1, &[(1, 1)])).unwrap());
+        let newest = prepare(set, 2, 2, &[(1, 1), (2, 2)]);
+        assert!(set.commit(&newest).unwrap());
+        assert_eq!(collect(set, &newest), "12");
+        assert!(!set.commit(&suspended).unwrap());
+        assert_eq!(collect(set, &suspended), "12");
+    }
+}

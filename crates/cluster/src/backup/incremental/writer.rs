@@ -1,0 +1,491 @@
+//! Adds backups to a set.
+//!
+//! The writer's state is only a cache of the newest manifest, plus the progress of the backup that follows it. That
+//! progress survives an error, so a retry does not upload the same payloads again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use levada_storage::{MasterKeys, Seal};
+use levada_types::PartitionId;
+use prost::Message as _;
+
+use super::chain::{self, State};
+use super::client::{self, AckHold, Node, Snapshot, invalid_response};
+use super::image::Image;
+use super::manifest::{Blob, Chain, FORMAT, Link, Manifest};
+use super::packs::{Packs, Usage};
+use super::protocol::{ImageInfo, Opened, Started};
+use super::set::{Set, Store, pack_name};
+use crate::backup::payloads::PayloadId;
+use crate::backup::{BackupError, Captures};
+
+/// One hour of backups at the default interval.
+const KEEP_DEFAULT: u32 = 240;
+/// Attempts of one backup that starts over because of another writer, damage or a change of the cluster.
+const ATTEMPTS_MAX: usize = 5;
+
+/// A writer's settings.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Options {
+    /// The number of backups to retain; by default the set's previous setting.
+    pub keep: Option<u32>,
+    /// Memory for the previous state of partitions. A state that does not fit is downloaded when it changes.
+    pub cache_bytes: usize,
+    /// Download and check every pack before the first backup.
+    pub verify: bool,
+}
+
+/// The source, destination and output of a backup.
+pub struct Context<'a> {
+    /// The node to back up from.
+    pub node: &'a dyn Node,
+    /// The destination.
+    pub store: &'a dyn Store,
+    /// Receives frequent progress messages.
+    pub progress: &'a dyn Fn(&str),
+    /// Receives problems that do not fail the backup.
+    pub warn: &'a dyn Fn(&str),
+}
+
+impl Context<'_> {
+    fn set(&self) -> Set<'_> {
+        Set(self.store)
+    }
+
+    /// Reports damage, which the backup repairs. Returns any other error.
+    fn tolerate(&self, error: BackupError) -> Result<(), BackupError> {
+        let BackupError::Damaged { path, reason } = error else {
+            return Err(error);
+        };
+        (self.warn)(&format!(
+            "{}: {reason}; backups that need it cannot be restored, and the next backup will not use it",
+            path.display()
+        ));
+        Ok(())
+    }
+}
+
+/// A backup that was completed.
+#[derive(Clone, Copy, Debug)]
+pub struct Summary {
+    /// Its number in the set.
+    pub id: u64,
+    /// The number of partitions.
+    pub partitions: usize,
+    /// The size of the packs that it references.
+    pub bytes: u64,
+    /// The size of the objects that it uploaded.
+    pub uploaded_bytes: u64,
+}
+
+/// Writes the backups of one set.
+#[derive(Default)]
+pub struct Writer {
+    options: Options,
+    /// The backup that the next one builds on. It has no partitions if there is no usable one.
+    base: Manifest,
+    packs: Packs,
+    partitions: BTreeMap<u32, Tracked>,
+    /// The packs in the store at the last listing.
+    listing: BTreeMap<String, u64>,
+    /// The packs that this backup rewrites.
+    compacting: BTreeSet<u64>,
+}
+
+#[derive(Default)]
+struct Tracked {
+    chain: Chain,
+    /// Whether the chain lost links to damage, and is older than its applied index.
+    is_truncated: bool,
+    /// The chain's result, if it fits in the cache.
+    cached: Option<Bytes>,
+    /// Absent until the chain has been read.
+    usage: Option<Usage>,
+    /// Payloads that an unfinished capture has copied.
+    copied: BTreeMap<PayloadId, Blob>,
+}
+
+impl Writer {
+    /// A writer that has not read the set yet.
+    pub fn new(options: Options) -> Self {
+        Self {
+            options,
+            ..Self::default()
+        }
+    }
+
+    /// Adds a backup with everything that was acknowledged before the call, which is at `began_ms`.
+    pub fn back_up(&mut self, cx: &Context<'_>, began_ms: u64) -> Result<Summary, BackupError> {
+        let mut reason = "";
+        for _ in 0..ATTEMPTS_MAX {
+            reason = "another command keeps completing its backups first; stop one of them";
+            match self.attempt(cx, began_ms) {
+                Ok(Some(summary)) => return Ok(summary),
+                Ok(None) => {}
+                Err(error) if !self.packs.drop_damaged() => return Err(error),
+                // The other writer has deleted packs that this attempt was using.
+                Err(_) if self.is_superseded(cx) => {}
+                Err(error) => {
+                    reason = "too many objects are damaged; check the store, then run the backup with --verify";
+                    cx.tolerate(error)?;
+                }
+            }
+        }
+        let place = cx.store.place();
+        Err(BackupError::Failed(format!(
+            "failed to back up to {}: {reason}",
+            place.display()
+        )))
+    }
+
+    /// Deletes a batch of expired objects after a backup. Returns whether more remain.
+    pub fn collect_garbage(&mut self, store: &dyn Store) -> Result<bool, BackupError> {
+        match Set(store).collect_garbage(&self.base, &mut self.listing) {
+            // The oldest manifest is unreadable. Collection resumes when it has expired.
+            Err(BackupError::Damaged { .. }) => Ok(false),
+            other => other,
+        }
+    }
+
+    fn is_superseded(&self, cx: &Context<'_>) -> bool {
+        cx.set()
+            .backups()
+            .is_ok_and(|ids| ids.last() > Some(&self.base.id))
+    }
+
+    /// Returns `None` if the backup must start over.
+    fn attempt(&mut self, cx: &Context<'_>, began_ms: u64) -> Result<Option<Summary>, BackupError> {
+        let mut started = client::start(cx.node)?;
+        self.read_base(cx, &started)?;
+        self.listing = cx.set().packs()?;
+        let damage = self.packs.check_listing(cx.set(), &self.listing);
+        if !damage.is_empty() && self.is_superseded(cx) {
+            return Ok(None);
+        }
+        damage
+            .into_iter()
+            .try_for_each(|error| cx.tolerate(error))?;
+        self.packs.drop_damaged();
+        if self.options.verify {
+            // This takes long, so the backup then starts over from the newest manifest.
+            self.verify(cx)?;
+            self.options.verify = false;
+            return Ok(None);
+        }
+        if self.read_chains(cx)? {
+            // The downloads may have outlasted the session.
+            started = client::start(cx.node)?;
+            cx.set().check_owner(self.base.cluster, started.cluster)?;
+        }
+        self.compacting = self.packs.to_compact(&self.usage());
+        if !self.capture_all(cx, started)? {
+            return Ok(None);
+        }
+        self.commit(cx, began_ms)
+    }
+
+    /// Makes the set's newest backup the base.
+    fn read_base(&mut self, cx: &Context<'_>, started: &Started) -> Result<(), BackupError> {
+        let set = cx.set();
+        let ids = set.backups()?;
+        let mut base = Manifest {
+            cluster: started.cluster,
+            oldest: 1,
+            ..Manifest::default()
+        };
+        for id in ids.iter().rev() {
+            match set.manifest(*id) {
+                Ok(manifest) => {
+                    base = manifest;
+                    break;
+                }
+                Err(error) => cx.tolerate(error)?,
+            }
+        }
+        set.check_owner(base.cluster, started.cluster)?;
+        if self.base.cluster != started.cluster || base.id == 0 {
+            set.claim(started.cluster)?;
+        }
+        let (key, wrapped) = started.encryption.clone().unzip();
+        if wrapped.is_none() && base.key().is_some() {
+            return Err(set.incompatible(
+                "is encrypted, but the node has no master key; back up through a node that has one",
+            ));
+        }
+        let newest = ids.last().copied().unwrap_or(0);
+        if base.id != newest || base.key() != wrapped {
+            // Only the newest backup's packs may be reused, and only under the same key.
+            base.id = newest;
+            base.packs.clear();
+            base.partitions.clear();
+            (base.master_key, base.wrapped_key) =
+                wrapped.map(|w| (w.master, w.key)).unwrap_or_default();
+        }
+        if base != self.base {
+            let key = key.map(|hex| {
+                MasterKeys::data_key(&hex).ok_or_else(|| invalid_response("malformed key"))
+            });
+            self.packs.reset(
+                base.packs.clone(),
+                key.transpose()?.map(|key| Arc::new(Seal::new(&key))),
+            );
+            let mut previous = std::mem::take(&mut self.partitions);
+            for (number, chain) in (0..).zip(base.partitions.iter().cloned()) {
+                let unchanged = previous
+                    .remove(&number)
+                    .filter(|tracked| tracked.chain == chain);
+                self.partitions.insert(
+                    number,
+                    unchanged.unwrap_or(Tracked {
+                        chain,
+                        ..Tracked::default()
+                    }),
+                );
+            }
+            self.base = base;
+        }
+        self.packs.backup = newest + 1;
+        Ok(())
+    }
+
+    fn verify(&mut self, cx: &Context<'_>) -> Result<(), BackupError> {
+        for (done, (id, pack)) in self.packs.stored.iter().enumerate() {
+            (cx.progress)(&format!(
+                "verifying object {} of {}",
+                done + 1,
+                self.packs.stored.len()
+            ));
+            if let Err(error) = self.packs.verify(cx.set(), *id, pack) {
+                // Another writer may have deleted the pack as garbage.
+                let was_collected = self.is_superseded(cx)
+                    && !cx.set().packs()?.contains_key(&pack_name(*id, pack));
+                if !was_collected {
+                    cx.tolerate(error)?;
+                }
+            }
+        }
+        self.packs.drop_damaged();
+        Ok(())
+    }
+
+    /// Truncates chains at their first lost link, and reads those whose usage is unknown. Returns whether there were any.
+    fn read_chains(&mut self, cx: &Context<'_>) -> Result<bool, BackupError> {
+        let mut unread = Vec::new();
+        for (number, tracked) in &mut self.partitions {
+            let is_lost = |link: &Link| {
+                link.blobs
+                    .iter()
+                    .any(|blob| !self.packs.contains(blob.pack))
+            };
+            if let Some(intact) = tracked.chain.links.iter().position(is_lost) {
+                tracked.chain.links.truncate(intact);
+                (tracked.is_truncated, tracked.cached, tracked.usage) = (true, None, None);
+            }
+            if tracked.usage.is_none() {
+                unread.push((*number, tracked.chain.links.clone()));
+            }
+        }
+        for (number, links) in &unread {
+            (cx.progress)(&format!(
+                "reading partition {number} of the previous backup"
+            ));
+            let bytes = chain::load(cx.set(), &self.packs, links)?;
+            let usage = State::parse(bytes.clone())?.0.usage(links);
+            self.cache(*number, bytes).usage = Some(usage);
+        }
+        Ok(!unread.is_empty())
+    }
+
+    fn cache(&mut self, partition: u32, state: Bytes) -> &mut Tracked {
+        let others = self
+            .partitions
+            .iter()
+            .filter(|(number, _)| **number != partition);
+        let used: usize = others
+            .filter_map(|(_, tracked)| tracked.cached.as_ref())
+            .map(Bytes::len)
+            .sum();
+        let tracked = self.partitions.entry(partition).or_default();
+        tracked.cached = (used + state.len() <= self.options.cache_bytes).then_some(state);
+        tracked
+    }
+
+    fn usage(&self) -> Usage {
+        let mut total = Usage::new();
+        for (pack, bytes) in self
+            .partitions
+            .values()
+            .flat_map(|tracked| tracked.usage.iter().flatten())
+        {
+            *total.entry(*pack).or_default() += bytes;
+        }
+        total
+    }
+
+    /// Captures the partitions until they are consistent, then the catalog. Returns false to start over.
+    fn capture_all(&mut self, cx: &Context<'_>, started: Started) -> Result<bool, BackupError> {
+        let count = started.partitions.len();
+        let mut captures = Captures::new(started.partitions);
+        let mut hold = AckHold::new(cx.node);
+        while let Some(numbers) = captures.next_round()? {
+            for number in numbers {
+                if captures.is_repeating() {
+                    hold.renew();
+                }
+                let Some(opened) = self.capture(cx, started.run, number)? else {
+                    return Ok(false);
+                };
+                captures.take(number, opened.seen);
+            }
+        }
+        drop(hold);
+        let catalog = self.capture(cx, started.run, PartitionId::CATALOG.0)?;
+        Ok(
+            catalog.is_some_and(|opened| opened.partition_count == count)
+                && self.partitions.keys().copied().eq(0..count as u32),
+        )
+    }
+
+    /// Brings a partition up to date. Returns `None` to start over.
+    fn capture(
+        &mut self,
+        cx: &Context<'_>,
+        run: u64,
+        number: u32,
+    ) -> Result<Option<Opened>, BackupError> {
+        (cx.progress)(&format!("copying partition {number}"));
+        let tracked = self.partitions.entry(number).or_default();
+        let is_usable = |pack: &u64| self.packs.contains(*pack) && !self.compacting.contains(pack);
+        let is_reusable = !tracked.is_truncated
+            && !tracked.chain.links.is_empty()
+            && tracked
+                .usage
+                .as_ref()
+                .is_some_and(|usage| usage.keys().all(is_usable));
+        let index = tracked.chain.applied_index;
+        let (snapshot, opened) =
+            Snapshot::open(cx.node, run, number, is_reusable.then_some(index))?;
+        if opened.applied_index < index {
+            // The cluster may have reused payload IDs for other content.
+            (cx.warn)(
+                "the cluster's data is older than the last backup, as after a disk rollback; copying all data again",
+            );
+            self.partitions.clear();
+            return Ok(None);
+        }
+        if let Some(info) = opened.image {
+            self.copy(cx, number, snapshot, info)?.chain.applied_index = opened.applied_index;
+        }
+        Ok(Some(opened))
+    }
+
+    fn copy(
+        &mut self,
+        cx: &Context<'_>,
+        number: u32,
+        snapshot: Snapshot<'_>,
+        info: ImageInfo,
+    ) -> Result<&mut Tracked, BackupError> {
+        let (set, packs) = (cx.set(), &mut self.packs);
+        let tracked = self.partitions.entry(number).or_default();
+        let previous = match &tracked.cached {
+            Some(bytes) => bytes.clone(),
+            None => chain::load(set, packs, &tracked.chain.links)?,
+        };
+        let known = &mut tracked.copied;
+        let image = {
+            let (state, image) = State::parse(previous.clone())?;
+            let stored = image.payloads.into_iter().zip(state.payloads);
+            known.retain(|_, blob| packs.contains(blob.pack));
+            known.extend(stored.filter(|(_, blob)| packs.contains(blob.pack)));
+            snapshot.image(info, &state.image)?
+        };
+        let ids = Image::decode(image.clone())
+            .map_err(invalid_response)?
+            .payloads;
+        let missing: Vec<_> = (0..ids.len())
+            .filter(|index| !known.contains_key(&ids[*index]))
+            .collect();
+        let mut done = 0;
+        while done < missing.len() {
+            (cx.progress)(&format!(
+                "copying partition {number}: {done} of {} new blocks",
+                missing.len()
+            ));
+            for block in snapshot.payloads(&missing[done..])? {
+                known.insert(
+                    ids[missing[done]],
+                    packs.append(set, &block.encode_to_vec())?,
+                );
+                done += 1;
+            }
+        }
+        drop(snapshot);
+        let mut state = State {
+            image,
+            payloads: ids.iter().map(|id| known[id]).collect(),
+        };
+        packs.relocate(set, &mut state.payloads, &self.compacting)?;
+        let encoded = Bytes::from(state.encode_to_vec());
+        state.image = Bytes::new();
+        let mut links = chain::extend(set, packs, &tracked.chain.links, previous, &encoded)?;
+        for link in &mut links {
+            packs.relocate(set, &mut link.blobs, &self.compacting)?;
+        }
+        *tracked = Tracked {
+            usage: Some(state.usage(&links)),
+            ..Tracked::default()
+        };
+        tracked.chain.links = links;
+        Ok(self.cache(number, encoded))
+    }
+
+    fn commit(&mut self, cx: &Context<'_>, began_ms: u64) -> Result<Option<Summary>, BackupError> {
+        self.packs.flush(cx.set())?;
+        let usage = self.usage();
+        self.packs.stored.retain(|id, _| usage.contains_key(id));
+        let inherited = Some(self.base.keep).filter(|keep| *keep > 0);
+        let keep = self
+            .options
+            .keep
+            .or(inherited)
+            .unwrap_or(KEEP_DEFAULT)
+            .max(1);
+        let id = self.base.id + 1;
+        let manifest = Manifest {
+            format: FORMAT,
+            cluster: self.base.cluster,
+            id,
+            oldest: self.base.oldest.max((id + 1).saturating_sub(keep.into())),
+            keep,
+            began_ms,
+            master_key: self.base.master_key.clone(),
+            wrapped_key: self.base.wrapped_key.clone(),
+            partitions: self
+                .partitions
+                .values()
+                .map(|tracked| tracked.chain.clone())
+                .collect(),
+            packs: self.packs.stored.clone(),
+        };
+        // Older backups must not expire in favor of one whose objects vanished while it was taken.
+        self.listing = cx.set().packs()?;
+        if let Some(error) = self.packs.check_listing(cx.set(), &self.listing).pop() {
+            return Err(error);
+        }
+        if !cx.set().commit(&manifest)? {
+            return Ok(None);
+        }
+        let summary = Summary {
+            id,
+            partitions: manifest.partitions.len(),
+            bytes: manifest.stored_bytes(),
+            uploaded_bytes: std::mem::take(&mut self.packs.uploaded_bytes)
+                + manifest.to_bytes().len() as u64,
+        };
+        self.base = manifest;
+        Ok(Some(summary))
+    }
+}

@@ -1,0 +1,215 @@
+//! Restores one partition from its rows and payloads, for both kinds of backup.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use levada_engine::Partition;
+use levada_engine::proto::TieredObject;
+use levada_replica::proto;
+use levada_router::tier::{self, TierStore};
+use levada_storage::MasterKeys;
+use levada_storage::blocks::BlockId;
+use levada_types::{NodeId, PartitionId, QueueId};
+use tokio::runtime::Handle;
+
+use super::files::BackupError;
+use super::new_cluster::{NewCluster, create_cluster, failed};
+use super::payloads::PIECE_POSITION;
+
+/// The node that a restore creates.
+pub struct Target<'a> {
+    /// The data directory, which must be absent or empty.
+    pub dir: &'a Path,
+    /// The node's address for its peers; empty for a standalone node.
+    pub peers_address: &'a str,
+    /// Decrypt the backup, and encrypt the new directory.
+    pub keys: Option<&'a MasterKeys>,
+    /// Receives tiered data, which is otherwise restored to the directory. Needs a Tokio runtime.
+    pub tier: Option<Arc<dyn TierStore>>,
+    /// Receives progress messages.
+    pub progress: &'a dyn Fn(&str),
+}
+
+/// The result of a restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restored {
+    /// The new node.
+    pub node: NodeId,
+    /// The new cluster.
+    pub cluster: u64,
+    /// Number of partitions.
+    pub partitions: usize,
+    /// Number of users' queues in the catalog.
+    pub queues: usize,
+    /// When the backup began, in milliseconds since the epoch.
+    pub began_ms: u64,
+}
+
+impl Target<'_> {
+    /// Creates the directory, calling `restore` with the number of each partition.
+    pub(super) fn create(
+        &self,
+        partitions: usize,
+        began_ms: u64,
+        restore: impl Fn(usize, &mut NewCluster) -> Result<(), BackupError>,
+    ) -> Result<Restored, BackupError> {
+        let created = create_cluster(self.dir, self.peers_address, self.keys, &mut |new| {
+            (0..partitions).try_for_each(|number| {
+                (self.progress)(&format!(
+                    "restoring partition {number} ({} of {partitions})",
+                    number + 1
+                ));
+                restore(number, new)
+            })
+        })?;
+        Ok(Restored {
+            node: created.node,
+            cluster: created.cluster,
+            partitions,
+            queues: created.queues,
+            began_ms,
+        })
+    }
+}
+
+/// A partition whose payloads are being restored.
+pub(super) struct PartitionRestore<'a> {
+    new: &'a mut NewCluster,
+    tier: Option<Arc<dyn TierStore>>,
+    /// The source, for errors.
+    path: PathBuf,
+    state: Partition,
+    /// The pieces of the current tiered object.
+    pieces: BytesMut,
+    /// Restored objects, with the extents of the local blocks that replace them.
+    objects: Vec<(TieredObject, Vec<(u64, u64)>)>,
+}
+
+impl<'a> PartitionRestore<'a> {
+    pub(super) fn new(
+        new: &'a mut NewCluster,
+        target: &Target<'_>,
+        path: PathBuf,
+        partition: PartitionId,
+        rows: Vec<(Bytes, Bytes)>,
+    ) -> Result<Self, BackupError> {
+        let mut state = Partition::restore(partition, rows)
+            .map_err(|error| BackupError::damaged(&path, error.to_string()))?;
+        state.adopt_objects(new.cluster);
+        Ok(Self {
+            new,
+            tier: target.tier.clone(),
+            path,
+            state,
+            pieces: BytesMut::new(),
+            objects: Vec::new(),
+        })
+    }
+
+    /// Adds the next payload, in the order of the capture.
+    pub(super) fn add(&mut self, block: proto::Block) -> Result<(), BackupError> {
+        let name = block
+            .name
+            .ok_or_else(|| self.damaged("a data block has no ID"))?;
+        if let [piece] = block.records.as_slice()
+            && piece.position == PIECE_POSITION
+        {
+            return self.add_piece(name, &piece.record);
+        }
+        let records = block.records.into_iter().map(|r| (r.position, r.record));
+        self.put_block(name.queue, name.first, records.collect())
+    }
+
+    fn put_block(
+        &self,
+        log: u64,
+        first: u64,
+        records: Vec<(u64, Bytes)>,
+    ) -> Result<(), BackupError> {
+        let partition = self.state.id();
+        self.new.put_block(
+            BlockId {
+                partition,
+                log,
+                first,
+            },
+            records,
+        )
+    }
+
+    fn add_piece(&mut self, name: proto::BlockName, piece: &[u8]) -> Result<(), BackupError> {
+        let log = QueueId(name.queue);
+        let Some(object) = self.state.tiered_object(log, name.first) else {
+            // An earlier piece marked the object as expired.
+            return Ok(());
+        };
+        if piece.is_empty() {
+            self.pieces.clear();
+            self.state.expire_object(&object);
+            return Ok(());
+        }
+        self.pieces.extend_from_slice(piece);
+        if self.pieces.len() < object.bytes as usize {
+            return Ok(());
+        }
+        let bytes = std::mem::take(&mut self.pieces).freeze();
+        let damaged = |reason| self.damaged(format!("tiered object {}: {reason}", object.name()));
+        let mut extents = Vec::new();
+        if let Some(store) = &self.tier {
+            tier::verify(&object, &bytes).map_err(damaged)?;
+            Handle::current()
+                .block_on(tier::upload(&**store, &object, bytes))
+                .map_err(failed)?;
+        } else {
+            for records in
+                tier::unpack(&object, self.state.object_key(log), &bytes).map_err(damaged)?
+            {
+                if let Some(((first, _), (last, _))) = records.first().zip(records.last()) {
+                    extents.push((*first, *last));
+                    self.put_block(object.log, *first, records.to_vec())?;
+                }
+            }
+        }
+        self.objects.push((object, extents));
+        Ok(())
+    }
+
+    /// Checks that no payload is missing, and adds the partition to the new cluster.
+    pub(super) fn finish(mut self, applied_index: u64) -> Result<(), BackupError> {
+        let (live, expired): (Vec<_>, Vec<_>) = std::mem::take(&mut self.objects)
+            .into_iter()
+            .partition(|(object, _)| {
+                self.state
+                    .tiered_object(QueueId(object.log), object.first)
+                    .is_some()
+            });
+        if !self
+            .state
+            .tiered_objects()
+            .eq(live.iter().map(|(object, _)| *object))
+        {
+            return Err(self.damaged("a referenced tiered object is missing"));
+        }
+        if let Some(store) = &self.tier {
+            for (object, _) in expired {
+                Handle::current()
+                    .block_on(store.delete(&object.key()))
+                    .map_err(failed)?;
+            }
+        } else {
+            for (object, extents) in live {
+                self.state.localize_object(&object, &extents);
+            }
+        }
+        if !self.new.missing_blocks(&self.state).is_empty() {
+            return Err(self.damaged("a referenced data block is missing"));
+        }
+        self.new.add_partition(self.state, applied_index);
+        Ok(())
+    }
+
+    fn damaged(&self, reason: impl Into<String>) -> BackupError {
+        BackupError::damaged(&self.path, reason)
+    }
+}

@@ -1,0 +1,159 @@
+//! Reads the message payloads of a captured partition: its local blocks and its tiered objects.
+//!
+//! A tiered object is copied verbatim, in pieces. Each piece is encoded as a block with the object's log and first
+//! position, and one record at [`PIECE_POSITION`]. An empty record means that the object expired during the backup.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use levada_engine::Partition;
+use levada_engine::proto::TieredObject;
+use levada_replica::{Group, proto};
+use levada_router::Router;
+use levada_storage::blocks::BlockId;
+use levada_types::QueueId;
+use tokio::sync::Mutex;
+
+use crate::operations::OperationError;
+
+/// Real positions start at 1.
+pub(super) const PIECE_POSITION: u64 = 0;
+/// Small enough for one response between nodes.
+const PIECE_BYTES: u32 = 2 << 20;
+
+/// Identifies immutable content within a partition, on every replica.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub(super) struct PayloadId {
+    #[prost(uint64, tag = "1")]
+    pub(super) log: u64,
+    #[prost(uint64, tag = "2")]
+    pub(super) first: u64,
+    /// 0 for a block, otherwise the number of a tiered object's piece.
+    #[prost(uint32, tag = "3")]
+    pub(super) piece: u32,
+}
+
+/// The payloads that a captured state references. The caller pins the blocks.
+pub(super) struct Payloads {
+    pub(super) ids: Vec<PayloadId>,
+    /// Sorted by log and first position.
+    objects: Vec<TieredObject>,
+    /// The object that was downloaded last; empty if it has expired.
+    downloaded: Mutex<Option<(TieredObject, Bytes)>>,
+}
+
+impl Payloads {
+    pub(super) fn of(state: &Partition) -> Self {
+        let objects: Vec<_> = state.tiered_objects().collect();
+        let blocks = state.blocks().into_iter().map(|block| PayloadId {
+            log: block.queue.0,
+            first: block.first,
+            piece: 0,
+        });
+        let pieces = objects.iter().flat_map(|object| {
+            (1..=object.bytes.div_ceil(PIECE_BYTES)).map(|piece| PayloadId {
+                log: object.log,
+                first: object.first,
+                piece,
+            })
+        });
+        Self {
+            ids: blocks.chain(pieces).collect(),
+            objects,
+            downloaded: Mutex::default(),
+        }
+    }
+
+    /// Reads one of `self.ids`.
+    pub(super) async fn read(
+        &self,
+        router: &Router,
+        group: &Group,
+        id: PayloadId,
+    ) -> Result<proto::Block, OperationError> {
+        let records = match id.piece {
+            0 => read_block(router, group, id).await,
+            _ => self
+                .read_piece(router, group, id)
+                .await
+                .map(|piece| Arc::from([(PIECE_POSITION, piece)])),
+        };
+        let records = records.map_err(|error| {
+            OperationError::Refused(format!("failed to read {}: {error}", group.id()))
+        })?;
+        let records = records.iter().cloned();
+        Ok(proto::Block {
+            name: Some(proto::BlockName {
+                queue: id.log,
+                first: id.first,
+            }),
+            records: records
+                .map(|(position, record)| proto::BlockRecord { position, record })
+                .collect(),
+        })
+    }
+
+    async fn read_piece(
+        &self,
+        router: &Router,
+        group: &Group,
+        id: PayloadId,
+    ) -> Result<Bytes, String> {
+        let found = self
+            .objects
+            .binary_search_by_key(&(id.log, id.first), |o| (o.log, o.first));
+        let object = self.objects[found.map_err(|_| "unknown tiered object")?];
+        let mut downloaded = self.downloaded.lock().await;
+        let bytes = match downloaded.take() {
+            Some((cached, bytes)) if cached == object => bytes,
+            _ => download(router, group, &object).await?,
+        };
+        let end = |piece: u32| bytes.len().min(piece as usize * PIECE_BYTES as usize);
+        let piece = bytes.slice(end(id.piece - 1)..end(id.piece));
+        *downloaded = Some((object, bytes));
+        Ok(piece)
+    }
+}
+
+/// Objects are not pinned. Returns no bytes if retention has deleted this one since the capture.
+async fn download(router: &Router, group: &Group, object: &TieredObject) -> Result<Bytes, String> {
+    let error = match router.records().tier.download(object).await {
+        Ok(bytes) => return Ok(bytes),
+        Err(error) => error.to_string(),
+    };
+    let has_expired = router.catch_up(group).await.is_ok()
+        && group.read(|state| {
+            state
+                .tiered_object(QueueId(object.log), object.first)
+                .is_none()
+        });
+    if has_expired {
+        Ok(Bytes::new())
+    } else {
+        Err(error)
+    }
+}
+
+async fn read_block(
+    router: &Router,
+    group: &Group,
+    id: PayloadId,
+) -> Result<Arc<[(u64, Bytes)]>, String> {
+    let records = router.records();
+    let id = BlockId {
+        partition: group.id(),
+        log: id.log,
+        first: id.first,
+    };
+    let read = || {
+        let blocks = records.blocks.clone();
+        tokio::task::spawn_blocking(move || blocks.read_block(id))
+    };
+    if let Ok(Ok(block)) = read().await {
+        return Ok(block);
+    }
+    // A regular read replaces a damaged block with a peer's.
+    let _ = records.block_from(group, records.begin(id), 0).await;
+    let block = read().await.map_err(|error| error.to_string())?;
+    block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))
+}

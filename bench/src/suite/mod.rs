@@ -5,6 +5,7 @@
 //! a Ctrl-C. One that cannot be run is reported and the others go on.
 
 mod backlog;
+mod backup;
 mod builds;
 mod console;
 mod delivery;
@@ -87,6 +88,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "fifo-backlog",
         "one node: a FIFO queue of 1,000,000 waiting messages in 1,000 groups",
+    ),
+    (
+        "backup",
+        "one node: an incremental backup after 1 % new data, against a full backup",
     ),
     (
         "idle",
@@ -368,6 +373,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "consume" => throughput::consume(bench).await,
         "backlog" => backlog::standard(bench).await,
         "fifo-backlog" => backlog::fifo(bench).await,
+        "backup" => backup::backup(bench).await,
         "idle" => idle::idle(bench).await,
         "start" => idle::start(bench).await,
         "failover" => failover::failover(bench).await,

@@ -78,7 +78,7 @@ COMMANDS = {
 }
 # Each of these has a test named after it.
 WITH_OWN_TEST = {"agent", "functions run", "kubernetes members", "outbox follow", "restore", "video put"}
-OFFLINE = {"agent check", "certs create", "completions", "serve", "version"}
+OFFLINE = {"agent check", "certs create", "completions", "recover", "serve", "version"}
 
 
 def aws(node, service):

@@ -19,6 +19,7 @@ mod lease;
 mod manual;
 mod master_keys;
 mod place;
+mod recover;
 mod s3;
 mod serve;
 mod sql;
@@ -124,6 +125,8 @@ enum Command {
     Backup(backup::BackupOptions),
     /// Restore a backup into a new data directory.
     Restore(backup::RestoreOptions),
+    /// Create a new cluster from the data directory of a survivor, after a majority was lost.
+    Recover(recover::Options),
     /// Tail log files and send their records to a stream or a queue.
     #[command(after_help = "Examples:
   levada agent --config agent.toml
@@ -170,6 +173,7 @@ fn main() -> ExitCode {
         Command::Kubernetes(command) => run(kubernetes::run(command)),
         Command::Backup(options) => run(backup::back_up(options)),
         Command::Restore(options) => run(backup::restore_backup(options)),
+        Command::Recover(options) => run(recover::run(options)),
         Command::Agent(options) => return run(agent::run(options)).map_or_else(failed, done),
         Command::Bench(options) => run(bench::run(options)),
         Command::Completions(options) => manual::complete(&options),

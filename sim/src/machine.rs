@@ -126,6 +126,7 @@ pub(crate) struct Machine {
     /// By how much the wall clock is wrong.
     skew_ms: Arc<AtomicI64>,
     free_bytes: Arc<AtomicU64>,
+    pub(crate) repair: levada_node::RepairOptions,
     pace: DiskPace,
     log_file_bytes: u64,
     next_write_ms: u64,
@@ -166,6 +167,7 @@ impl Machine {
             checkpoints: Arc::default(),
             skew_ms: Arc::default(),
             free_bytes: Arc::new(AtomicU64::new(DISK_BYTES)),
+            repair: levada_node::RepairOptions::default(),
             pace: DiskPace::default(),
             log_file_bytes: LOG_FILE_BYTES,
             next_write_ms: 0,
@@ -243,6 +245,7 @@ impl Machine {
             zone: String::new(),
             partitions: self.partitions,
             on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
+            repair: self.repair,
         }
     }
 

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct Report {
     pub partition_count: usize,
     pub unfinished: Option<String>,
+    /// The number of partitions that cannot be repaired, by reason.
+    pub blocked_repairs: BTreeMap<String, usize>,
     pub members: Vec<MemberReport>,
     pub partitions: Vec<PartitionReport>,
     pub backups: Vec<LastBackup>,

@@ -26,6 +26,7 @@ pub struct Status {
     pub members: Vec<Member>,
     pub members_version: u64,
     pub change: Option<Change>,
+    pub repair_after_secs: u64,
     pub partitions: Vec<Partition>,
 }
 
@@ -43,6 +44,8 @@ pub struct Member {
     pub replicas: u32,
     pub draining: bool,
     pub leaving: bool,
+    pub dead: bool,
+    pub disk_full: bool,
 }
 
 /// A membership change in progress: `add`, `remove` or `replace`.
@@ -67,12 +70,39 @@ pub struct Partition {
     #[serde(rename = "set")]
     pub replica_set: Vec<String>,
     pub placed: bool,
+    pub under_replicated: bool,
     pub term: Option<u64>,
     pub last_log_index: Option<u64>,
     pub applied_index: Option<u64>,
     pub voters: Option<Vec<String>>,
     pub raft: Option<String>,
     pub lag: BTreeMap<String, u64>,
+}
+
+impl Status {
+    /// The number of under-replicated partitions and the state of their repair; `None` if there are none.
+    pub fn repair_summary(&self) -> Option<String> {
+        let count = self
+            .partitions
+            .iter()
+            .filter(|p| p.under_replicated)
+            .count();
+        let live = self.members.iter().filter(|m| m.is_up()).count();
+        let state = if live == self.members.len() {
+            "replicas are catching up".to_owned()
+        } else if self.repair_after_secs == 0 {
+            "automatic repair is disabled (peers.repair_after_secs = 0)".to_owned()
+        } else if live < 3 || 2 * live <= self.members.len() {
+            "automatic repair needs three live nodes and a majority of the members".to_owned()
+        } else if self.members.iter().all(|m| m.is_up() || m.dead) {
+            "automatic repair is active".to_owned()
+        } else {
+            let secs = self.repair_after_secs;
+            format!("automatic repair starts when a node has been unreachable for {secs} s")
+        };
+        let total = self.partitions.len();
+        (count > 0).then(|| format!("{count} of {total} partitions are under-replicated; {state}"))
+    }
 }
 
 impl Member {

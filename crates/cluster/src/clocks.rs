@@ -1,6 +1,7 @@
 //! Samples the other members' clocks, to adjust this node's cluster time and to learn whose clock is skewed.
+//! The same probes feed the failure detector in [`crate::health`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -12,6 +13,9 @@ use levada_types::{NodeId, Timestamp};
 use prost::Message as _;
 use tokio::time::Instant;
 
+use crate::Cluster;
+use crate::health::Health;
+
 /// Interval between two rounds of samples.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest interval, used while this node has no verified time.
@@ -22,11 +26,12 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const JUMP_MAX: Duration = Duration::from_secs(1);
 
 /// Runs as long as the node.
-pub async fn compare_clocks(router: Router) {
+pub async fn compare_clocks(cluster: Cluster) {
+    let Cluster { router, state } = cluster;
     let clock = router.replicas().clock();
     loop {
         let was_skewed = clock.is_skewed();
-        sample_members(&router).await;
+        sample_members(&router, &state.health).await;
         match (was_skewed, clock.is_skewed()) {
             (false, true) => tracing::error!(
                 offset_ms = clock.offset_ms(),
@@ -45,7 +50,7 @@ pub async fn compare_clocks(router: Router) {
 }
 
 /// Adjusts the clock after each response, so that an unresponsive member delays nothing.
-async fn sample_members(router: &Router) {
+async fn sample_members(router: &Router, health: &Health) {
     let clock = router.replicas().clock();
     let mut others = router.members().all();
     others.remove(&router.node());
@@ -57,6 +62,7 @@ async fn sample_members(router: &Router) {
     let (wall_at_start, started) = (clock.wall() - Timestamp::ZERO, Instant::now());
     let mut requests: FuturesUnordered<_> = others.keys().map(|n| sample(router, *n)).collect();
     let (mut samples, mut skewed) = (Vec::new(), BTreeSet::new());
+    let mut gossip = BTreeMap::new();
     // After a replacement, one node may respond for two entries of an outdated member list.
     let mut responders = BTreeSet::from([router.node()]);
     clock.adjust(members, &samples);
@@ -69,12 +75,17 @@ async fn sample_members(router: &Router) {
             && responders.insert(NodeId(reply.node))
         {
             skewed.extend(reply.clock_skewed.then_some(NodeId(reply.node)));
+            // A member whose disk hangs stores nothing, so it counts as unreachable.
+            if !reply.disk_stalled {
+                gossip.insert(NodeId(reply.node), reply.health.unwrap_or_default());
+            }
             samples.push(sample);
             clock.adjust(members, &samples);
         }
     }
     skewed.extend(clock.is_skewed().then_some(router.node()));
     router.members().set_skewed(skewed);
+    health.record_round(router, &gossip);
 }
 
 /// Uses the report request, which every released version answers with its wall clock.

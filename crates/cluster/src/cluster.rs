@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use levada_router::{AskSpace, CatalogChange, Duties, Router, Watcher, method};
 use levada_types::NodeId;
@@ -10,6 +11,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::{self, Sessions, incremental};
+use crate::health::Health;
 use crate::{leader_transfer, local_copies, membership, removal, report};
 
 /// A node's handle on the cluster that it is part of; cheap to clone.
@@ -40,11 +42,13 @@ pub struct State {
     pub(crate) data_dir: PathBuf,
     /// Asks how much free space the directory's file system has.
     pub(crate) space: Arc<AskSpace>,
+    /// The health of the members.
+    pub(crate) health: Health,
 }
 
 impl State {
     /// The state of a node with this data directory.
-    pub fn new(data_dir: PathBuf, space: Arc<AskSpace>) -> Self {
+    pub fn new(data_dir: PathBuf, space: Arc<AskSpace>, repair_after: Option<Duration>) -> Self {
         Self {
             members_changed: Notify::new(),
             placement_changed: Notify::new(),
@@ -55,6 +59,7 @@ impl State {
             workers_paused: AtomicBool::new(false),
             data_dir,
             space,
+            health: Health::new(repair_after),
         }
     }
 

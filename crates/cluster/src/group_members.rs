@@ -71,7 +71,7 @@ async fn change_members(router: &Router, group: &Group) -> bool {
         }
         return false;
     }
-    match carry_out(group, &status, &members, &step).await {
+    match carry_out(router, group, &status, &members, &step).await {
         Ok(()) => tracing::info!(%partition, ?step, "changed the partition's membership"),
         Err(error) => {
             tracing::warn!(%partition, %error, "failed to change the partition's membership; will retry")
@@ -176,18 +176,21 @@ fn step_to_set(
         return Step::default();
     }
     let goes = status.voters.difference(nodes).copied();
-    // This node is removed last, as it can't lead the change after that.
-    let goes = goes.min_by_key(|node| *node == router.node());
+    // An unreachable voter is removed first. This node is removed last, as it can't lead the change after that.
+    let goes = goes.min_by_key(|node| (router.is_healthy(Some(*node)), *node == router.node()));
     let comes = nodes.difference(&status.voters).next().copied();
     let goes = goes.filter(|_| comes.is_some() || status.voters.len() > copies);
     let is_catalog = status.partition == PartitionId::CATALOG;
     let may_learn =
         |node: &NodeId| nodes.contains(node) || (is_catalog && members.contains_key(node));
     let is_forgotten = status.learners.iter().find(|node| !may_learn(node));
+    // Waiting for an unreachable learner must not block a change of the voters.
+    let can_wait_for = |node: &NodeId| comes.is_none() || router.is_healthy(Some(*node));
     Step {
         goes,
         comes,
-        learns: learner(status, members, status.partition).filter(|n| Some(*n) != comes),
+        learns: learner(status, members, status.partition)
+            .filter(|n| Some(*n) != comes && can_wait_for(n)),
         is_forgotten: is_forgotten.copied(),
     }
 }
@@ -203,21 +206,39 @@ fn learner(
     without.filter(|_| partition == PartitionId::CATALOG)
 }
 
+/// Resolves when the catalog no longer assigns the partition to the node, because the move was cancelled.
+async fn move_cancelled(router: &Router, partition: PartitionId, node: NodeId) {
+    while partition == PartitionId::CATALOG
+        || router
+            .catalog()
+            .nodes_of(partition)
+            .is_none_or(|set| set.contains(&node))
+    {
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
 async fn carry_out(
+    router: &Router,
     group: &Group,
     status: &GroupStatus,
     members: &BTreeMap<NodeId, String>,
     step: &Step,
 ) -> Result<(), ProposeError> {
     let partition = group.id();
+    // First, so that the target of a cancelled move stops receiving data.
+    if let Some(node) = step.is_forgotten {
+        group.forget_learner(node).await?;
+    }
     for new in step.learns.iter().chain(&step.comes) {
         if let Some(address) = members.get(new) {
             tracing::info!(%partition, node = %new, "adding a replica of the partition on a member");
-            group.learn(*new, address).await?;
+            tokio::select! {
+                biased;
+                learned = group.learn(*new, address) => learned?,
+                () = move_cancelled(router, partition, *new) => return Ok(()),
+            }
         }
-    }
-    if let Some(node) = step.is_forgotten {
-        group.forget_learner(node).await?;
     }
     let mut voters = status.voters.clone();
     voters.extend(step.comes);
@@ -226,6 +247,10 @@ async fn carry_out(
     }
     if voters == status.voters && !status.changing {
         return Ok(());
+    }
+    // Copying may have taken hours, in which another voter can have failed.
+    if !leaves_majority(router, &status.voters, step) {
+        return Err(ProposeError::Stalled);
     }
     // A member that loses its vote on the catalog stays a learner, as every member needs a copy.
     let is_member = step.goes.is_some_and(|node| members.contains_key(&node));

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use levada_placement::COPIES;
 use levada_replica::Group;
 use levada_router::{Question, Route, Router, drive, method, proto, ship, watch_health};
 use levada_rpc::{Class, RemoteError};
@@ -28,6 +29,9 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Starts the tasks of a copy that was opened.
 pub fn begin_copy(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
     let stop = router.stop().child_token();
+    // With replica sets, this replica may be the target of a move, or may have been replaced while the node was down.
+    let may_be_stale = group.id() != PartitionId::CATALOG && router.members().count() > COPIES;
+    route.set_catching_up(may_be_stale);
     route.begin_copy(group.clone(), stop.clone());
     let (router, route, group) = (|| router.clone(), || route.clone(), || group.clone());
     let spawn = |task: BoxFuture<'static, ()>| router().spawn_until(&stop, task);
@@ -37,6 +41,20 @@ pub fn begin_copy(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
     for task in router().copy_tasks() {
         spawn(task(router(), group()));
     }
+    if may_be_stale {
+        spawn(serve_when_current(router(), route(), group()).boxed());
+    }
+}
+
+/// Lets a replica serve reads once it has caught up with its leader.
+async fn serve_when_current(router: Router, route: Arc<Route>, group: Arc<Group>) {
+    while !group.status().voters.contains(&router.node()) || router.catch_up(&group).await.is_err()
+    {
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+    route.set_catching_up(false);
+    // Long polls that waited at the leader must check the local replica once.
+    router.waiters().wake_all();
 }
 
 /// Runs until the node goes down.

@@ -23,11 +23,15 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// The members' loads are compared every so many rounds, which is every ten seconds.
 const ROUNDS_PER_LOAD_CHECK: u32 = 40;
+/// Blocked moves are planned again after this many rounds, as free space may have changed.
+const ROUNDS_PER_RETRY: u32 = 8;
 
 /// Runs until the process ends.
 pub async fn see_changes_through(cluster: Cluster) {
     let router = cluster.router.clone();
-    let (mut done, mut rounds, mut loads) = (None, 0_u32, Watch::default());
+    let (mut idle_with, mut rounds, mut loads) = (None, 0_u32, Watch::default());
+    // While idle: some replicas should move, but cannot for now.
+    let mut is_blocked = false;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if router.catalog().group().leader() != Some(router.node()) {
@@ -38,26 +42,36 @@ pub async fn see_changes_through(cluster: Cluster) {
                 .cloned()
                 .map(|change| (change, c.members_version()))
         });
-        // A plan that was found finished is not made again until the rows change.
+        // A finished plan is not computed again until its inputs change.
         let rows = router
             .catalog()
             .read(|c| (c.members_version(), c.placement_version()));
-        let plan = if done == Some(rows) {
-            None
-        } else {
-            replica_placement::plan_of(&router).filter(|plan| plan.unfinished().is_some())
-        };
-        done = plan.is_none().then_some(rows);
-        if found.is_none() && plan.is_none() {
+        let inputs = Some((
+            rows,
+            cluster.state.health.unhealthy(),
+            router.full_members(),
+        ));
+        if found.is_none() && idle_with == inputs {
             rounds = rounds.wrapping_add(1);
             if rounds.is_multiple_of(ROUNDS_PER_LOAD_CHECK) {
                 replica_placement::balance_load(&router, &mut loads).await;
             }
+            if !(is_blocked && rounds.is_multiple_of(ROUNDS_PER_RETRY)) {
+                continue;
+            }
+        }
+        let plan = replica_placement::plan_of(&cluster);
+        is_blocked = plan
+            .as_ref()
+            .is_some_and(|plan| plan.uses_unhealthy_member() || plan.unfinished().is_some());
+        if found.is_none() && plan.is_none() {
+            idle_with = inputs;
             continue;
         }
         let report = report::gather(&cluster).await;
-        if let Some(plan) = plan {
-            replica_placement::step(&router, &plan, &report).await;
+        idle_with = inputs.filter(|_| report.unfinished().is_none());
+        if let Some(plan) = plan.filter(|_| idle_with.is_none()) {
+            replica_placement::step(&router, plan, &report).await;
         }
         let Some((change, version)) = found else {
             continue;
@@ -152,6 +166,7 @@ mod tests {
             settled: true,
             lag: BTreeMap::new(),
             bytes_per_s: 0,
+            stored_bytes: 0,
         };
         ClusterReport {
             members: nodes(members)

@@ -222,7 +222,7 @@ impl Operator {
         }
         expect_majority_without(&report, node)?;
         if !self.is_joining(node) {
-            self.expect_no_change(&report)?;
+            self.expect_removable(&report, node)?;
         }
         self.change(version, change_members::Kind::TakeOut(node.0))
             .await?;
@@ -242,7 +242,7 @@ impl Operator {
             ));
         }
         expect_majority_without(&report, node)?;
-        self.expect_no_change(&report)?;
+        self.expect_removable(&report, node)?;
         self.change(version, change_members::Kind::Replace(node.0))
             .await?;
         Ok(node)
@@ -323,6 +323,20 @@ impl Operator {
 
     /// Refuses while a change of members or an upgrade is under way, or a partition is not settled.
     fn expect_no_change(&self, report: &ClusterReport) -> Outcome<()> {
+        self.expect_no_operation(report)?;
+        Self::expect_settled(report)
+    }
+
+    /// As [`Self::expect_no_change`], but a dead member can be removed or replaced while its partitions are being repaired.
+    fn expect_removable(&self, report: &ClusterReport, node: NodeId) -> Outcome<()> {
+        let all_led = report.partitions.len() == report.partition_count;
+        if all_led && self.cluster.state.health.dead().contains(&node) {
+            return self.expect_no_operation(report);
+        }
+        self.expect_no_change(report)
+    }
+
+    fn expect_no_operation(&self, report: &ClusterReport) -> Outcome<()> {
         if let Some(change) = self.current_change() {
             return refused(under_way(&change));
         }
@@ -337,6 +351,10 @@ impl Operator {
                 other.version
             ));
         }
+        Ok(())
+    }
+
+    fn expect_settled(report: &ClusterReport) -> Outcome<()> {
         match report.unfinished() {
             None => Ok(()),
             Some(what) => refused(format!(

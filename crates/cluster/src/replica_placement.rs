@@ -12,14 +12,17 @@ use levada_placement::{
 use levada_router::Router;
 use levada_types::{NodeId, PartitionId};
 
+use crate::Cluster;
 use crate::report::{ClusterReport, NodeReport, own_version};
 
 /// Where copies should be; `None` while every member has a copy of everything, so that no rows are needed.
-pub(crate) fn plan_of(router: &Router) -> Option<Plan> {
+pub(crate) fn plan_of(cluster: &Cluster) -> Option<Plan> {
+    let router = &cluster.router;
     let partitions: Vec<PartitionId> = router.routes().iter().map(|r| r.partition()).collect();
     let plan = router
         .catalog()
-        .read(|catalog| Plan::of(catalog, &partitions))?;
+        .read(|catalog| Plan::of(catalog, &partitions))?
+        .with_unhealthy(cluster.state.health.unhealthy());
     Some(plan.with_leaders(|partition| router.leader_in_turn(partition)))
 }
 
@@ -65,10 +68,12 @@ pub(crate) async fn balance_load(router: &Router, watch: &mut Watch) {
 /// that have least.
 pub(crate) fn place_more(router: &Router, count: u32) -> change_members::Kind {
     let (mut now, mut candidates) = (Sets::new(), BTreeMap::new());
+    let (mut usable, full) = (router.members().all(), router.full_members());
+    usable.retain(|node, _| router.is_healthy(Some(*node)) && !full.contains(node));
     let read = router.catalog().read(|catalog| {
         for member in catalog.members().filter(|m| !m.leaving) {
             let zone = member.zone.clone();
-            let takes = !member.draining;
+            let takes = !member.draining && usable.contains_key(&NodeId(member.node));
             candidates.insert(NodeId(member.node), Candidate { zone, takes });
         }
         RowVersions::of(catalog)
@@ -107,14 +112,17 @@ pub(crate) fn place_more(router: &Router, count: u32) -> change_members::Kind {
 }
 
 /// Writes the plan's next rows. Returns whether anything was written.
-pub(crate) async fn step(router: &Router, plan: &Plan, report: &ClusterReport) -> bool {
+pub(crate) async fn step(router: &Router, plan: Plan, report: &ClusterReport) -> bool {
+    let reported = report.votes();
+    let plan = plan.with_report(&reported);
     // A member of another version may apply these commands differently.
     let own = own_version();
     let alike = |r: &Result<NodeReport, String>| r.as_ref().is_ok_and(|r| r.version == own);
-    if plan.lacks_rows() && !report.members.values().all(alike) {
+    let mut members = report.members.iter();
+    if plan.lacks_rows() && !members.all(|(node, r)| alike(r) || plan.is_dead(*node, &reported)) {
         return false;
     }
-    let rows = plan.next_rows(&report.votes());
+    let rows = plan.next_rows(&reported);
     if rows.is_empty() {
         return false;
     }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::proto::PartitionRow;
-use levada_placement::{Reported, Votes};
-use levada_router::{DiskHealth, Router, method, proto};
+use levada_placement::{Blocked, Reported, Votes};
+use levada_router::{DiskHealth, FREE_SPACE_RESERVE_BYTES, Router, method, proto};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -35,6 +35,8 @@ pub struct ClusterReport {
     pub sets: BTreeMap<PartitionId, BTreeSet<NodeId>>,
     /// What is left to do until all copies are where they should be, in words.
     pub unplaced: Option<String>,
+    /// The partitions whose replica set includes a dead member, and whether it can be replaced.
+    pub repairs: BTreeMap<PartitionId, Result<(), Blocked>>,
 }
 
 /// One member.
@@ -79,12 +81,19 @@ pub struct PartitionReport {
     pub lag: BTreeMap<NodeId, u64>,
     /// Bytes of proposals a second, as a moving average.
     pub bytes_per_s: u64,
+    /// The approximate size of its blocks.
+    pub stored_bytes: u64,
 }
 
 impl ClusterReport {
     /// What is unfinished, in words; None if every partition has a leader, exactly the voters that it should have, and
     /// no change of them under way.
     pub fn unfinished(&self) -> Option<String> {
+        // A blocked repair does not count, or it would prevent adding the node that unblocks it.
+        let repairs = self.repairs.values().filter(|r| r.is_ok()).count();
+        if repairs > 0 {
+            return Some(format!("{repairs} partitions are waiting for repair"));
+        }
         let members: BTreeSet<NodeId> = self.members.keys().copied().collect();
         for number in 0..self.partition_count {
             let partition = PartitionId(u32::try_from(number).unwrap_or(u32::MAX));
@@ -123,9 +132,26 @@ impl ClusterReport {
             };
             (*partition, votes)
         });
+        let usable = self.members.iter().filter_map(|(node, report)| {
+            let report = report.as_ref().ok().filter(|r| r.disk_total_bytes > 0)?;
+            Some((
+                *node,
+                report
+                    .disk_free_bytes
+                    .saturating_sub(FREE_SPACE_RESERVE_BYTES),
+            ))
+        });
+        let stored = self.partitions.iter().map(|(id, p)| (*id, p.stored_bytes));
         Reported {
+            usable_bytes: usable.collect(),
+            stored_bytes: stored.collect(),
             votes: votes.collect(),
-            up: self.up(),
+            up: self
+                .members
+                .iter()
+                .filter(|(_, report)| report.as_ref().is_ok_and(|r| !r.disk_stalled))
+                .map(|(node, _)| *node)
+                .collect(),
         }
     }
 
@@ -168,6 +194,10 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
             settled: status.settled,
             last_log_index: status.last_log_index,
             bytes_per_s: router.loads().of(status.partition),
+            stored_bytes: router
+                .records()
+                .blocks
+                .log_bytes(status.partition, 0..=u64::MAX),
             matched: status.matched.iter().map(|(n, m)| (n.0, *m)).collect(),
         }
     });
@@ -215,7 +245,10 @@ fn clocks_of_this_node(router: &Router) -> proto::ReportReply {
 pub(crate) fn answer(cluster: &Cluster, body: Bytes) -> Result<Bytes, RemoteError> {
     let request = proto::ReportRequest::decode(body).map_err(method::malformed)?;
     let reply = if request.clock_only {
-        clocks_of_this_node(&cluster.router)
+        proto::ReportReply {
+            health: Some(cluster.state.health.gossip(&cluster.router)),
+            ..clocks_of_this_node(&cluster.router)
+        }
     } else {
         of_this_node(cluster)
     };
@@ -225,6 +258,7 @@ pub(crate) fn answer(cluster: &Cluster, body: Bytes) -> Result<Bytes, RemoteErro
 /// Asks every member for its report.
 pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
     let router = &cluster.router;
+    let dead = &cluster.state.health.dead();
     let asked = router.members().all().into_keys().map(|node| async move {
         let reply = if node == router.node() {
             Ok((
@@ -232,6 +266,9 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
                 router.replicas().clock().offset_ms(),
                 0,
             ))
+        } else if dead.contains(&node) && !router.is_healthy(Some(node)) {
+            // Waiting for the timeout would delay every step of a repair.
+            Err("unreachable for longer than peers.repair_after_secs".to_owned())
         } else {
             ask(router, node).await
         };
@@ -245,13 +282,18 @@ pub(crate) async fn gather(cluster: &Cluster) -> ClusterReport {
             rows.map(|row| (PartitionId(row.partition), set(row)))
                 .collect()
         }),
-        unplaced: plan_of(router).and_then(|plan| plan.unfinished()),
         ..ClusterReport::default()
     };
+    let plan = plan_of(cluster);
     for (node, reply) in futures::future::join_all(asked).await {
         let reply = reply
             .map(|(reply, ahead, error)| add_reply(&mut report.partitions, reply, ahead, error));
         report.members.insert(node, reply);
+    }
+    if let Some(plan) = plan {
+        let reported = report.votes();
+        report.repairs = plan.repairs(&reported);
+        report.unplaced = plan.with_report(&reported).unfinished();
     }
     report
 }
@@ -299,6 +341,7 @@ fn add_reply(
             settled: led.settled,
             lag: lag.collect(),
             bytes_per_s: led.bytes_per_s,
+            stored_bytes: led.stored_bytes,
         };
         // A leader that was replaced may not know that yet: the later term wins.
         let known = partitions.get(&PartitionId(led.partition));
@@ -335,6 +378,7 @@ mod tests {
             settled,
             lag: BTreeMap::new(),
             bytes_per_s: 0,
+            stored_bytes: 0,
         };
         ClusterReport {
             members: nodes(&[1, 2])

@@ -11,9 +11,10 @@ use levada_cluster::{
 };
 use levada_replica::Group;
 use levada_router::{Router, measure_loads, watch_health, watch_space};
+use levada_types::PartitionId;
 
 use crate::environment::Environment;
-use crate::options::NodeOptions;
+use crate::options::{NodeOptions, RepairOptions};
 
 /// Limit of bytes of proposals after the last checkpoints, of all partitions together: about what a restart replays.
 const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
@@ -42,7 +43,7 @@ pub(crate) fn start(
             begin_copy(&router, &route, &group);
         }
     }
-    router.spawn(compare_clocks(router.clone()));
+    router.spawn(compare_clocks(cluster.clone()));
     router.spawn(keep_copies(cluster.clone()));
     router.spawn(measure_loads(router.clone()));
     let (bootstrap, membership) = (|| bootstrap.clone(), || membership.clone());
@@ -50,7 +51,7 @@ pub(crate) fn start(
     router.spawn(beat(router.clone()));
     router.spawn(checkpoint(router.clone()));
     router.spawn(balance_leaders(router.clone()));
-    router.spawn(catch_up(router.clone(), caught_up));
+    router.spawn(catch_up(router.clone(), caught_up, options.repair));
     router.spawn(see_changes_through(cluster.clone()));
     router.spawn(keep_formats(cluster.clone()));
     router.spawn(keep_streams(broker.clone(), options.on_demand_window));
@@ -78,7 +79,7 @@ async fn beat(router: Router) {
 
 /// Sets `caught_up` when this node holds what the others had acknowledged when it started: until then no other node
 /// should be stopped for an upgrade.
-async fn catch_up(router: Router, caught_up: Arc<AtomicBool>) {
+async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOptions) {
     // One partition after the other: each request costs its leader a round trip to the other members, which may be
     // busy. A node without a copy waits for that first; the group's voters and learners show when it has one.
     for route in router.routes() {
@@ -93,7 +94,29 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>) {
             tokio::time::sleep(CATCH_UP_PAUSE).await;
         }
     }
+    while missing_replicas(&router) > 0 {
+        tokio::time::sleep(CATCH_UP_PAUSE).await;
+    }
+    // The node serves clients from now on, so further replicas arrive at the repair rate.
+    let bytes_per_s = u64::from(repair.mib_per_sec) << 20;
+    router.replicas().receive_limit.limit_moves(bytes_per_s);
     caught_up.store(true, Ordering::Relaxed);
+}
+
+/// The number of partitions assigned to this node in which it is neither a voter nor, for the catalog, a learner.
+pub(crate) fn missing_replicas(router: &Router) -> usize {
+    let node = router.node();
+    let is_member = |group: Arc<Group>| {
+        let status = group.status();
+        status.voters.contains(&node)
+            || (group.id() == PartitionId::CATALOG && status.learners.contains(&node))
+    };
+    let mut routes = router.routes();
+    routes.retain(|route| {
+        router.is_assigned(route.partition()) != Some(false)
+            && !route.group().is_some_and(is_member)
+    });
+    routes.len()
 }
 
 /// Writes checkpoints when a restart would have much to replay, or when old entries keep the log's files from being

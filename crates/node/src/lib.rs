@@ -16,8 +16,8 @@ mod status;
 
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
 pub use figures::NodeStats;
-pub use levada_cluster::StartError;
+pub use levada_cluster::{RepairStatus, StartError};
 pub use levada_router::AskSpace;
 pub use node::Node;
-pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT};
+pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};
 pub use status::{ChangeStatus, ClusterStatus, CopyStatus, MemberStatus, PartitionStatus};

@@ -13,6 +13,7 @@ use levada_types::{NodeId, PartitionId, boxed};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::background::missing_replicas;
 use crate::environment::Environment;
 use crate::options::NodeOptions;
 use crate::start;
@@ -112,14 +113,12 @@ impl Node {
         if !self.replicas().clock().is_known() {
             return Err("waiting for a majority of members whose clocks agree; check NTP, and start the members that are down".into());
         }
+        // A replica that moves here later does not make the node unready: it is a learner, and serves no request.
         if !self.caught_up.load(Ordering::Relaxed) {
-            return Err("this node is still catching up with the cluster after starting".into());
-        }
-        let voteless = routes.iter().filter(|r| self.waits_for(r)).count();
-        if voteless > 0 {
-            return Err(format!(
-                "this node is a new member and is still receiving replicas of {voteless} partitions"
-            ));
+            return Err(match missing_replicas(&self.router) {
+                0 => "this node is still catching up with the cluster after starting".into(),
+                missing => format!("this node is waiting for its replicas of {missing} partitions"),
+            });
         }
         let hosted = self.router.hosted();
         let groups: Vec<GroupStatus> = hosted.iter().map(|group| group.status()).collect();
@@ -143,20 +142,6 @@ impl Node {
             ));
         }
         Ok(())
-    }
-
-    /// Whether this node still waits for its copy of a partition: it should have one, but is neither a voter nor, for
-    /// the catalog, a learner.
-    fn waits_for(&self, route: &Route) -> bool {
-        let me = self.router.node();
-        if self.router.is_assigned(route.partition()) == Some(false) {
-            return false;
-        }
-        let Some(status) = route.group().map(|group| group.status()) else {
-            return true;
-        };
-        let learns = route.partition() == PartitionId::CATALOG && status.learners.contains(&me);
-        !(learns || status.voters.contains(&me))
     }
 
     /// Resolves when every partition has had a leader, and this node's catalog is current.

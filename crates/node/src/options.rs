@@ -23,6 +23,32 @@ pub struct NodeOptions {
     pub partitions: u32,
     /// How long the load of a stream in on-demand mode is measured before its shards are split or merged.
     pub on_demand_window: Duration,
+    /// Automatic repair.
+    pub repair: RepairOptions,
+}
+
+/// The settings of automatic repair.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RepairOptions {
+    /// How long a member may be unreachable before its replicas are rebuilt on other nodes; 0 disables repair.
+    pub after_secs: u32,
+    /// The rate at which a running node receives moved replicas.
+    pub mib_per_sec: u32,
+}
+
+impl Default for RepairOptions {
+    fn default() -> Self {
+        Self {
+            after_secs: 600,
+            mib_per_sec: 64,
+        }
+    }
+}
+
+impl RepairOptions {
+    pub(crate) fn delay(self) -> Option<Duration> {
+        (self.after_secs > 0).then(|| Duration::from_secs(self.after_secs.into()))
+    }
 }
 
 impl NodeOptions {
@@ -37,6 +63,7 @@ impl NodeOptions {
             zone: String::new(),
             partitions,
             on_demand_window: ON_DEMAND_WINDOW_DEFAULT,
+            repair: RepairOptions::default(),
         }
     }
 }

@@ -338,7 +338,11 @@ async fn open_node(
     };
     let space = environment.space.clone();
     let broker = Arc::new(levada_broker::State::default());
-    let cluster = Arc::new(levada_cluster::State::new(options.data_dir.clone(), space));
+    let cluster = Arc::new(levada_cluster::State::new(
+        options.data_dir.clone(),
+        space,
+        options.repair.delay(),
+    ));
     let mut duties = broker.duties();
     duties.extend(cluster.duties());
     let router = Router::new(RouterParts {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use levada_cluster::RepairStatus;
 use levada_engine::proto::{MemberRow, MembersChange, MembersChangeKind};
 use levada_router::{Route, Router};
 use levada_rpc::PeerState;
@@ -24,6 +25,8 @@ pub struct ClusterStatus {
     pub members_version: u64,
     /// The change of members that is under way.
     pub change: Option<ChangeStatus>,
+    /// Dead members and under-replicated partitions.
+    pub repair: RepairStatus,
 }
 
 /// A change of members.
@@ -150,6 +153,7 @@ impl Node {
         ClusterStatus {
             members_version,
             change,
+            repair: self.cluster.repair_status(),
             cluster: self.router.members().cluster(),
             node: self.router.node(),
             members,

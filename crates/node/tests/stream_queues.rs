@@ -28,6 +28,7 @@ async fn start(dir: &tempfile::TempDir) -> Node {
         partitions: 4,
         // Only the test splits shards.
         on_demand_window: Duration::from_secs(3_600),
+        repair: levada_node::RepairOptions::default(),
     };
     let node = Node::start(options).await.expect("the node starts");
     let ready = tokio::time::timeout(Duration::from_secs(60), node.wait_ready());

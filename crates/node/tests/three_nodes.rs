@@ -40,6 +40,7 @@ fn options(dir: &Path, addresses: &[SocketAddr], i: usize) -> NodeOptions {
         zone: String::new(),
         partitions: PARTITIONS,
         on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
+        repair: levada_node::RepairOptions::default(),
     }
 }
 

@@ -61,6 +61,7 @@ async fn fan_out_to_ten_queues() {
         zone: String::new(),
         partitions: PARTITIONS,
         on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
+        repair: levada_node::RepairOptions::default(),
     })
     .await
     .expect("the node starts");

@@ -4,12 +4,16 @@
 //! node, and for the next ones when those are done. So the copying under way is bounded for the whole cluster, and the
 //! catalog's next leader continues from the rows.
 
+mod repair;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_engine::Catalog;
-use levada_engine::proto::{PartitionRow, PlacePartitions, change_members};
+use levada_engine::proto::{MembersChangeKind, PartitionRow, PlacePartitions, change_members};
 use levada_types::{NodeId, PartitionId};
 
+pub use self::repair::Blocked;
+use crate::Liveness;
 use crate::copies::{CATALOG_VOTERS_MAX, COPIES};
 use crate::replica_sets::{Candidate, Sets, plan, plan_leaders};
 
@@ -59,9 +63,14 @@ pub struct Reported {
     pub votes: BTreeMap<PartitionId, Votes>,
     /// Members that answered.
     pub up: BTreeSet<NodeId>,
+    /// Each member's free space above the reserve, if known.
+    pub usable_bytes: BTreeMap<NodeId, u64>,
+    /// The size of each partition's replica at its leader.
+    pub stored_bytes: BTreeMap<PartitionId, u64>,
 }
 
 /// Where copies are by the catalog, and where they should be.
+#[derive(Clone)]
 pub struct Plan {
     /// The versions of the rows that the plan was made from.
     pub versions: RowVersions,
@@ -73,6 +82,10 @@ pub struct Plan {
     rows: BTreeMap<PartitionId, Option<PartitionRow>>,
     /// Who should lead the partitions that have no row.
     default_leaders: BTreeMap<PartitionId, NodeId>,
+    /// The members that the failure detector does not consider healthy.
+    unhealthy: BTreeMap<NodeId, Liveness>,
+    /// The member that an operator is adding.
+    joining: Option<NodeId>,
 }
 
 impl Plan {
@@ -106,6 +119,11 @@ impl Plan {
             candidates: candidates.collect(),
             rows: rows.collect(),
             default_leaders: BTreeMap::new(),
+            unhealthy: BTreeMap::new(),
+            joining: catalog
+                .members_change()
+                .filter(|change| change.kind() == MembersChangeKind::Add)
+                .map(|change| NodeId(change.node)),
         })
     }
 
@@ -133,6 +151,12 @@ impl Plan {
         if let Some(row) = self.rows().find(|row| !row.begun) {
             let partition = PartitionId(row.partition);
             return Some(format!("{partition} is being created"));
+        }
+        let mut unhealthy = self.unhealthy.iter();
+        if let Some((node, _)) = unhealthy.find(|(_, state)| **state == Liveness::Returning) {
+            return Some(format!(
+                "{node} has returned, and receives replicas once it has stayed up"
+            ));
         }
         let now = self.sets();
         let then = self.planned(&now);
@@ -172,7 +196,9 @@ impl Plan {
                 None => return Vec::new(),
             }
         } else {
-            self.moved_sets(report)
+            self.cancelled_sets(report)
+                .or_else(|| self.repaired_sets(report))
+                .unwrap_or_else(|| self.moved_sets(report))
         };
         let mut known = self.default_leaders.clone();
         known.extend(
@@ -260,7 +286,9 @@ impl Plan {
                 continue;
             };
             let added: BTreeSet<NodeId> = then.difference(set).copied().collect();
-            let is_free = added.is_disjoint(&destinations) && added.is_subset(up);
+            let is_free = added.is_disjoint(&destinations)
+                && added.is_subset(up)
+                && added.iter().all(|node| report.fits(partition, *node));
             if added.is_empty() {
                 set.clone_from(then);
             } else if moving < MOVES_AT_ONCE && is_free {
@@ -290,11 +318,11 @@ fn is_made(partition: PartitionId, set: &BTreeSet<NodeId>, report: &Reported) ->
 mod tests {
     use super::*;
 
-    fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
+    pub(super) fn nodes(ids: &[u64]) -> BTreeSet<NodeId> {
         ids.iter().copied().map(NodeId).collect()
     }
 
-    fn plan_of(members: u64, rows: &[Option<&[u64]>]) -> Plan {
+    pub(super) fn plan_of(members: u64, rows: &[Option<&[u64]>]) -> Plan {
         let candidate = || Candidate {
             zone: String::new(),
             takes: true,
@@ -315,10 +343,12 @@ mod tests {
             candidates: (1..=members).map(|n| (NodeId(n), candidate())).collect(),
             rows: rows.iter().enumerate().map(row).collect(),
             default_leaders: BTreeMap::new(),
+            unhealthy: BTreeMap::new(),
+            joining: None,
         }
     }
 
-    fn report(members: u64, voters: &[&[u64]]) -> Reported {
+    pub(super) fn report(members: u64, voters: &[&[u64]]) -> Reported {
         let votes = |(n, voters): (usize, &&[u64])| {
             let votes = Votes {
                 voters: nodes(voters),
@@ -329,6 +359,7 @@ mod tests {
         Reported {
             votes: voters.iter().enumerate().map(votes).collect(),
             up: (1..=members).map(NodeId).collect(),
+            ..Reported::default()
         }
     }
 

@@ -121,7 +121,7 @@ fn takers(candidates: &BTreeMap<NodeId, Candidate>) -> impl Iterator<Item = Node
 }
 
 /// How much a set's copies share zones: the sum of the squares of how many each zone has.
-fn crowding(candidates: &BTreeMap<NodeId, Candidate>, set: &BTreeSet<NodeId>) -> usize {
+pub(crate) fn crowding(candidates: &BTreeMap<NodeId, Candidate>, set: &BTreeSet<NodeId>) -> usize {
     let mut zones: BTreeMap<&str, usize> = BTreeMap::new();
     for candidate in set.iter().filter_map(|node| candidates.get(node)) {
         *zones.entry(&candidate.zone).or_default() += 1;
@@ -129,7 +129,7 @@ fn crowding(candidates: &BTreeMap<NodeId, Candidate>, set: &BTreeSet<NodeId>) ->
     zones.values().map(|count| count * count).sum()
 }
 
-fn swap(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet<NodeId> {
+pub(crate) fn swap(set: &BTreeSet<NodeId>, from: NodeId, to: NodeId) -> BTreeSet<NodeId> {
     let mut swapped = set.clone();
     swapped.remove(&from);
     swapped.insert(to);

@@ -27,13 +27,10 @@ use crate::incoming::Incoming;
 use crate::log_store::GroupLog;
 use crate::machine::{Applied, Machine};
 use crate::network::{self, Network, method, refusal};
+use crate::receive_limit::ReceiveLimit;
 use crate::session::Seat;
-use crate::throttle::Throttle;
 use crate::{proto, removed_copies};
 
-/// Bytes of snapshots that a node accepts in a second. Without a bound, refilling a node takes the processors away from
-/// the requests of clients. At this rate 100 GB take 12 minutes.
-const REFILL_BYTES_PER_S: u64 = 140 * 1024 * 1024;
 /// How long the answer to a vote request waits for this node itself to notice that the leader's process is gone.
 const DEATH_NOTICE: Duration = Duration::from_millis(60);
 
@@ -59,7 +56,8 @@ pub struct Replicas {
     /// Nodes that should lead nothing.
     passive: RwLock<BTreeSet<NodeId>>,
     incoming: Incoming,
-    refill: Throttle,
+    /// Limits the rate at which replicas are copied to this node.
+    pub receive_limit: Arc<ReceiveLimit>,
 }
 
 impl Replicas {
@@ -89,7 +87,7 @@ impl Replicas {
             dead: watch::Sender::new(BTreeSet::new()),
             passive: RwLock::default(),
             incoming,
-            refill: Throttle::new(REFILL_BYTES_PER_S),
+            receive_limit: Arc::new(ReceiveLimit::new()),
         }
     }
 
@@ -101,6 +99,7 @@ impl Replicas {
         if let Some(must_reach) = must_reach {
             self.must_reach().insert(partition, must_reach);
         }
+        self.receive_limit.opened(partition);
         let log = GroupLog::new(partition, self.log.clone());
         // Before the log's floor is read below.
         log.finish_purge()?;
@@ -412,7 +411,7 @@ impl Replicas {
                     .incoming
                     .part(from, partition, part)
                     .map_err(malformed)?;
-                self.refill.keep(bytes).await;
+                self.receive_limit.snapshot(partition, bytes).await;
                 Ok(reply)
             }
             method::SNAPSHOT_END => {
@@ -485,20 +484,9 @@ impl Replicas {
         else {
             return;
         };
-        let node = self.node;
-        let requests = inbound
-            .map(network::append_from)
-            .take_while(move |request| {
-                let meant = match request {
-                    Ok((_, to)) => *to == node.0,
-                    Err(error) => {
-                        tracing::warn!(%partition, %error, "closed a peer's replication stream after an invalid request");
-                        false
-                    }
-                };
-                futures::future::ready(meant)
-            })
-            .filter_map(|request| futures::future::ready(request.ok().map(|(rpc, _)| rpc)));
+        let limit = self.receive_limit.clone();
+        let requests =
+            limit.append_requests(self.node, partition, group.status().last_log_index, inbound);
         let mut replies = std::pin::pin!(group.raft().stream_append(requests));
         while let Some(Ok(reply)) = replies.next().await {
             if outbound

@@ -230,6 +230,27 @@ pub struct ReportReply {
     pub disk_slow: bool,
     #[prost(bool, tag = "13")]
     pub disk_stalled: bool,
+    #[prost(message, optional, tag = "20")]
+    pub health: ::core::option::Option<HealthGossip>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HealthGossip {
+    #[prost(message, repeated, tag = "1")]
+    pub suspects: ::prost::alloc::vec::Vec<Suspect>,
+    #[prost(uint32, repeated, tag = "2")]
+    pub under_replicated: ::prost::alloc::vec::Vec<u32>,
+    #[prost(bool, tag = "3")]
+    pub disk_full: bool,
+}
+/// A member that has been unreachable, or has responded again after being dead, for this long.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Suspect {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(uint64, tag = "2")]
+    pub duration_ms: u64,
+    #[prost(bool, tag = "3")]
+    pub returning: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DroppedRecords {
@@ -263,6 +284,8 @@ pub struct LedPartition {
     /// of proposals, lately
     #[prost(uint64, tag = "8")]
     pub bytes_per_s: u64,
+    #[prost(uint64, tag = "20")]
+    pub stored_bytes: u64,
 }
 /// To the leader of a partition: hand it over.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -27,6 +27,7 @@ pub struct Members {
     rows: RwLock<BTreeMap<NodeId, String>>,
     disks: RwLock<BTreeMap<NodeId, DiskHealth>>,
     skewed: RwLock<BTreeSet<NodeId>>,
+    full_peers: RwLock<BTreeSet<NodeId>>,
 }
 
 impl Members {
@@ -39,6 +40,7 @@ impl Members {
             rows: RwLock::default(),
             disks: RwLock::default(),
             skewed: RwLock::default(),
+            full_peers: RwLock::default(),
         }
     }
 
@@ -99,6 +101,19 @@ impl Members {
             .iter()
             .filter(|(_, health)| **health == DiskHealth::Stalled);
         stalled.map(|(node, _)| *node).collect()
+    }
+
+    /// The other members that reported a nearly full disk in the latest round of probes.
+    pub fn full_peers(&self) -> BTreeSet<NodeId> {
+        self.full_peers
+            .read()
+            .unwrap_or_else(|e| e.into_inner())
+            .clone()
+    }
+
+    /// Replaces [`Self::full_peers`].
+    pub fn set_full_peers(&self, nodes: BTreeSet<NodeId>) {
+        *self.full_peers.write().unwrap_or_else(|e| e.into_inner()) = nodes;
     }
 
     /// How many there are.

@@ -1,6 +1,7 @@
 //! The route to one partition, and the catalog changes that its leader has yet to look at.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -27,6 +28,8 @@ pub struct Route {
     proposer: Arc<Proposer>,
     /// Cancels the tasks of this node's copy, if it has one.
     copy: Mutex<CancellationToken>,
+    /// The local replica may be incomplete, or no longer a member of its group.
+    catching_up: AtomicBool,
     /// For all commands but claims.
     pub(crate) writes: Lane,
     /// For claims, which skip Raft when there is nothing to claim.
@@ -94,6 +97,7 @@ impl Route {
         Self {
             location,
             copy: Mutex::default(),
+            catching_up: AtomicBool::new(false),
             writes: Lane::start(proposer.clone(), true, PROPOSAL_COMMANDS_MAX),
             // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
             // delayed.
@@ -117,6 +121,18 @@ impl Route {
     #[inline]
     pub fn group(&self) -> Option<Arc<Group>> {
         self.location.group()
+    }
+
+    /// This node's replica, unless it is still catching up. Reads and long polls go to the leader until then.
+    #[inline]
+    pub fn serving_group(&self) -> Option<Arc<Group>> {
+        self.group()
+            .filter(|group| !self.catching_up.load(Ordering::Acquire) || group.is_leader())
+    }
+
+    /// See [`Self::serving_group`].
+    pub fn set_catching_up(&self, catching_up: bool) {
+        self.catching_up.store(catching_up, Ordering::Release);
     }
 
     /// This node's copy, if it is the leader.

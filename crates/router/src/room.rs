@@ -1,6 +1,7 @@
-//! Refuses sends early when this node's disk is nearly full or falls behind, so that receives and deletes, which free
-//! space, still work.
+//! Rejects sends early when a node that stores the partition is nearly full, or when this node's disk falls behind, so that
+//! receives and deletes, which free space, still work.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use levada_storage::Space;
 use levada_storage::space::SpaceWatch;
+use levada_types::{NodeId, PartitionId};
 
 use crate::{RouteError, Router};
 
@@ -24,12 +26,44 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub type AskSpace = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
 
 impl Router {
-    /// Refuses a send while the disk is nearly full or falls behind.
+    /// Whether this node's free space is below the reserve.
+    pub fn is_disk_full(&self) -> bool {
+        self.shared.disk_full.load(Ordering::Relaxed)
+    }
+
+    /// The reachable members whose free space is below the reserve.
+    pub fn full_members(&self) -> BTreeSet<NodeId> {
+        let mut full = self.members().full_peers();
+        full.extend(self.is_disk_full().then(|| self.node()));
+        full
+    }
+
+    /// Whether no member of the partition's replica set is nearly full.
+    pub(crate) fn has_space(&self, partition: PartitionId) -> bool {
+        let full = self.full_members();
+        full.is_empty() || !self.set_of(partition).iter().any(|n| full.contains(n))
+    }
+
+    /// The nearest part of a queue or topic that has free space.
+    ///
+    /// # Errors
+    /// As [`Self::check_capacity`], if no part accepts a send.
+    pub fn part_for_send(&self, parts: &[PartitionId]) -> Result<PartitionId, RouteError> {
+        let mut part = self.nearest(parts).ok_or(RouteError::Unavailable)?;
+        if !self.has_space(part) {
+            let mut others = parts.to_vec();
+            others.retain(|other| self.has_space(*other));
+            part = self.nearest(&others).ok_or(RouteError::DiskFull)?;
+        }
+        self.check_capacity(part).map(|()| part)
+    }
+
+    /// Rejects a send while a node that stores the partition is nearly full, or this node's disk falls behind.
     ///
     /// # Errors
     /// [`RouteError::DiskFull`] or [`RouteError::Overloaded`].
-    pub fn refuse_when_full(&self) -> Result<(), RouteError> {
-        if self.shared.disk_full.load(Ordering::Relaxed) {
+    pub fn check_capacity(&self, partition: PartitionId) -> Result<(), RouteError> {
+        if !self.has_space(partition) {
             return Err(RouteError::DiskFull);
         }
         let unwritten = &self.records().blocks.stats().unwritten_bytes;

@@ -101,6 +101,12 @@ async fn ship_to(
     let (mut arrived, mut acknowledged) = (0, 0);
     while group.leader() == Some(router.node()) {
         let is_news = arrived > acknowledged && !route.holds_acks(group);
+        // The source still accepts sends, so shipping them would fill the destination's disk.
+        if !router.has_space(destination) && router.has_space(group.id()) {
+            acknowledge(router, group.id(), destination, arrived, is_news).await;
+            pause().await;
+            break;
+        }
         let Some(shipment) = load(router, group, destination, arrived).await else {
             pause().await;
             break;

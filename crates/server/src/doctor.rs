@@ -6,6 +6,7 @@ mod cluster;
 mod document;
 mod dropped;
 mod outbox;
+mod repair;
 mod tiering;
 
 use std::net::ToSocketAddrs as _;

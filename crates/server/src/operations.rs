@@ -232,7 +232,12 @@ fn report(operator: &Operator, report: &ClusterReport) -> report::Report {
             health: response.as_ref().ok().map(health),
         });
     let partitions = report.partitions.iter().map(|(id, p)| partition(*id, p));
+    let mut blocked_repairs = std::collections::BTreeMap::new();
+    for reason in report.repairs.values().filter_map(|repair| repair.err()) {
+        *blocked_repairs.entry(reason.to_string()).or_default() += 1;
+    }
     report::Report {
+        blocked_repairs,
         partition_count: report.partition_count,
         unfinished: report.unfinished(),
         members: members.collect(),

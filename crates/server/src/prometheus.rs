@@ -354,6 +354,7 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
             );
         }
     }
+    write_repair(page, status);
     let name = "levada_member_up";
     page.family(
         name,
@@ -367,6 +368,34 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
             &[("node", &member.node), ("address", &member.peer_address)],
             up,
         );
+    }
+}
+
+fn write_repair(page: &mut Page, status: &ClusterStatus) {
+    let repair = &status.repair;
+    let help = "Partitions with fewer live replicas than the replication factor";
+    let count = repair.under_replicated.len();
+    page.single("levada_partitions_under_replicated", "gauge", help, count);
+    for (name, help, nodes) in [
+        (
+            "levada_member_dead",
+            "Whether a member has been unreachable for the repair delay",
+            &repair.dead,
+        ),
+        (
+            "levada_member_disk_full",
+            "Whether a member's free space is below the reserve",
+            &repair.disk_full,
+        ),
+    ] {
+        page.family(name, "gauge", help);
+        for member in &status.members {
+            page.line(
+                name,
+                &[("node", &member.node), ("address", &member.peer_address)],
+                u8::from(nodes.contains(&member.node)),
+            );
+        }
     }
 }
 

@@ -394,6 +394,7 @@ fn node_options(config: &Config) -> NodeOptions {
             .as_ref()
             .map(|peers| peers.zone.clone())
             .unwrap_or_default(),
+        repair: peers.as_ref().map(|peers| peers.repair).unwrap_or_default(),
         peers_address: peers.map(|peers| peers.address).unwrap_or_default(),
         http_address: config
             .public_url

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use levada_admin_model::status::{Change, Member, Partition, Readiness, Status};
 use levada_gateway::AuthMode;
-use levada_node::{ChangeStatus, ClusterStatus, MemberStatus, PartitionStatus};
+use levada_node::{ChangeStatus, ClusterStatus, MemberStatus, PartitionStatus, RepairStatus};
 use levada_types::NodeId;
 
 /// The document.
@@ -14,6 +14,7 @@ pub(crate) fn document(
     auth: AuthMode,
     encrypted: bool,
 ) -> Status {
+    let repair = &status.repair;
     Status {
         readiness,
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -21,14 +22,23 @@ pub(crate) fn document(
         node: Some(status.node.to_string()),
         encrypted,
         auth: auth.as_str().to_owned(),
-        members: status.members.into_iter().map(member).collect(),
+        members: status
+            .members
+            .into_iter()
+            .map(|m| member(m, repair))
+            .collect(),
         members_version: status.members_version,
         change: status.change.map(change),
-        partitions: status.partitions.iter().map(partition).collect(),
+        repair_after_secs: repair.after.map_or(0, |delay| delay.as_secs()),
+        partitions: status
+            .partitions
+            .iter()
+            .map(|p| partition(p, repair))
+            .collect(),
     }
 }
 
-fn member(member: MemberStatus) -> Member {
+fn member(member: MemberStatus, repair: &RepairStatus) -> Member {
     Member {
         node: member.node.to_string(),
         peer_address: member.peer_address,
@@ -39,6 +49,8 @@ fn member(member: MemberStatus) -> Member {
         replicas: member.copies,
         draining: member.draining,
         leaving: member.leaving,
+        dead: repair.dead.contains(&member.node),
+        disk_full: repair.disk_full.contains(&member.node),
     }
 }
 
@@ -51,7 +63,7 @@ fn change(change: ChangeStatus) -> Change {
     }
 }
 
-fn partition(partition: &PartitionStatus) -> Partition {
+fn partition(partition: &PartitionStatus, repair: &RepairStatus) -> Partition {
     let names =
         |nodes: &[NodeId]| -> Vec<String> { nodes.iter().map(ToString::to_string).collect() };
     let copy = partition.copy.as_ref();
@@ -62,6 +74,7 @@ fn partition(partition: &PartitionStatus) -> Partition {
         default_leader: partition.spread.map(|node| node.to_string()),
         replica_set: names(&partition.set),
         placed: partition.placed,
+        under_replicated: repair.under_replicated.contains(&partition.partition),
         term: copy.map(|copy| copy.term),
         last_log_index: copy.map(|copy| copy.last_log_index),
         applied_index: copy.map(|copy| copy.applied_index),
@@ -92,6 +105,7 @@ mod tests {
             members: Vec::new(),
             members_version: 4,
             change: None,
+            repair: RepairStatus::default(),
             partitions: vec![PartitionStatus {
                 partition: PartitionId(3),
                 leader: Some(NodeId(7)),

@@ -34,7 +34,7 @@ impl Broker {
                 let has_copy = self
                     .router
                     .route(partition)
-                    .is_some_and(|r| r.group().is_some());
+                    .is_some_and(|r| r.serving_group().is_some());
                 (has_copy || !was_empty) && self.may_hold(queue.id, partition)
             };
             if parts.partitions.iter().copied().any(is_here) {
@@ -44,7 +44,7 @@ impl Broker {
             let is_remote = |partition| {
                 self.router
                     .route(partition)
-                    .is_none_or(|r| r.group().is_none())
+                    .is_none_or(|r| r.serving_group().is_none())
             };
             let heard = tokio::time::timeout_at(deadline, notified).await.is_ok();
             if !heard || parts.partitions.iter().copied().any(is_remote) {

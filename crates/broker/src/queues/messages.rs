@@ -65,7 +65,6 @@ impl Broker {
         queue: &Arc<Queue>,
         messages: Vec<NewMessage>,
     ) -> Result<Vec<Sent>, RouteError> {
-        self.router.refuse_when_full()?;
         let send = Send {
             queue: queue.id.0,
             config_version: queue.version,
@@ -73,10 +72,7 @@ impl Broker {
         };
         // Once a part may have the messages, the send is finished there, whatever elections take place: the lane's
         // numbers keep them from being stored twice in that part, but not in two parts. Only later sends go elsewhere.
-        let partition = self
-            .router
-            .nearest(&queue.partitions)
-            .ok_or(RouteError::Unavailable)?;
+        let partition = self.router.part_for_send(&queue.partitions)?;
         match self
             .on_queue(queue.as_ref(), partition, command::Kind::Send(send))
             .await?
@@ -265,7 +261,7 @@ impl Broker {
         let Some(route) = self.router.route(partition) else {
             return false;
         };
-        let Some(group) = route.group() else {
+        let Some(group) = route.serving_group() else {
             return true;
         };
         let now = group.now();

@@ -46,7 +46,7 @@ impl Broker {
             let Some(route) = self
                 .router
                 .route(*partition)
-                .filter(|r| r.group().is_none())
+                .filter(|r| r.serving_group().is_none())
             else {
                 continue;
             };
@@ -88,7 +88,7 @@ async fn watch(broker: Broker, route: Arc<Route>, queue: QueueId) {
 fn is_needed(broker: &Broker, route: &Route, queue: QueueId) -> bool {
     // Under the lock, so that a poll that is parked now is either seen here or finds the part not watched.
     let mut watched = broker.state.queues.remote.lock();
-    let is_needed = broker.router.waiters().any(queue) && route.group().is_none();
+    let is_needed = broker.router.waiters().any(queue) && route.serving_group().is_none();
     if !is_needed {
         watched.remove(&(queue, route.partition()));
     }

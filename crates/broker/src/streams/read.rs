@@ -71,7 +71,7 @@ impl Broker {
         bytes_max: usize,
     ) -> Result<ShardRead, RouteError> {
         let route = self.router.route(PartitionId(shard.partition));
-        if let Some(group) = route.ok_or(RouteError::Unavailable)?.group() {
+        if let Some(group) = route.ok_or(RouteError::Unavailable)?.serving_group() {
             let (records, log) = (self.router.records(), log_of(shard));
             let found = read_here(records, &group, log, from, records_max, bytes_max);
             match found.await {
@@ -172,7 +172,7 @@ impl Broker {
                 return Ok(read);
             }
             let route = self.router.route(PartitionId(shard.partition));
-            let has_copy = route.is_some_and(|route| route.group().is_some());
+            let has_copy = route.is_some_and(|route| route.serving_group().is_some());
             let until = if has_copy {
                 deadline
             } else {
@@ -246,7 +246,10 @@ impl Broker {
     /// node's copy, else from the leader.
     pub(super) async fn shard_progress(&self, shard: &ShardRow) -> Result<(u64, u64), RouteError> {
         let partition = PartitionId(shard.partition);
-        let group = self.router.route(partition).and_then(|route| route.group());
+        let group = self
+            .router
+            .route(partition)
+            .and_then(|route| route.serving_group());
         let view = group.and_then(|group| group.read(|p| p.shard(log_of(shard))));
         if let Some(view) = view {
             return Ok((view.next, view.bytes_taken));

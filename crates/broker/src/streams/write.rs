@@ -55,7 +55,6 @@ impl Broker {
         stream: &Arc<Stream>,
         records: Vec<StreamRecord>,
     ) -> Result<Vec<Put>, RouteError> {
-        self.router.refuse_when_full()?;
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let mut stream = stream.clone();
         let mut results = vec![Put::Failed; records.len()];
@@ -136,6 +135,7 @@ impl Broker {
         shard: &ShardRow,
         records: &[Placed],
     ) -> Result<PutRecordsOutcome, RouteError> {
+        self.router.check_capacity(PartitionId(shard.partition))?;
         for _ in 0..3 {
             // Copied, as the caller needs the records again if the shard is closed.
             let records = records.iter().map(|(_, record)| NewRecord {

@@ -27,6 +27,8 @@ const NAME: &str = "name";
 const VALUE: &str = "value";
 /// Limit of bytes in one page, and in one value.
 const PAGE_BYTES_MAX: u64 = 1024 * 1024;
+/// Writes up to this size may use the free-space reserve: workers must store checkpoints, or their records expire undelivered.
+const RESERVE_WRITE_BYTES_MAX: usize = 64 * 1024;
 /// Attempts to create a table while other nodes do the same.
 const ATTEMPTS_MAX: usize = 4;
 
@@ -200,6 +202,10 @@ pub(crate) async fn write(
     table: &Arc<Table>,
     changes: Vec<Change<'_>>,
 ) -> Result<Put, RouteError> {
+    let values = changes.iter().filter_map(|change| change.value.as_ref());
+    if values.map(Bytes::len).sum::<usize>() > RESERVE_WRITE_BYTES_MAX {
+        broker.router.check_capacity(table.partition())?;
+    }
     let writes = changes.into_iter().map(|change| {
         let key = key(change.kind, change.name);
         let action = match change.value {
@@ -223,7 +229,7 @@ pub(crate) async fn write(
         writes: writes.collect(),
         ..WriteItems::default()
     };
-    let done = broker.write_items(std::slice::from_ref(table), writes);
+    let done = broker.write_items_unchecked(std::slice::from_ref(table), writes);
     let done = done.await?;
     let mut refused = done.results.iter().map(|result| result.status());
     match refused.find(|status| *status != WriteStatus::Done) {

@@ -27,8 +27,18 @@ impl Broker {
         };
         // Puts only: clients renew leases by updates, which must work as long as there is any room.
         if writes.writes.iter().any(|write| puts(&write.action)) {
-            self.router.refuse_when_full()?;
+            self.router.check_capacity(partition)?;
         }
+        self.write_items_unchecked(tables, writes).await
+    }
+
+    /// As [`Self::write_items`], without checking free space.
+    pub(super) async fn write_items_unchecked(
+        &self,
+        tables: &[Arc<Table>],
+        writes: WriteItems,
+    ) -> Result<WriteItemsOutcome, RouteError> {
+        let partition = tables.first().ok_or(RouteError::NoSuchTable)?.partition();
         let command = EncodedCommand::from(command::Kind::WriteItems(writes));
         for _ in 0..ATTEMPTS_MAX {
             let (answer, _) = self.router.write(partition, command.clone()).await?;

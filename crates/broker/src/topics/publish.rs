@@ -75,10 +75,8 @@ impl Broker {
         topic: &Topic,
         messages: &[Outgoing],
     ) -> Result<Vec<Published>, PublishError> {
-        self.router.refuse_when_full()?;
         // Once a part may have the messages, the publish is finished there, as a send is.
-        let part = self.router.nearest(topic.partitions());
-        let part = part.ok_or(RouteError::Unavailable)?;
+        let part = self.router.part_for_send(topic.partitions())?;
         let publish = self.publish_command(topic, part, messages);
         let done = self.publish_at(part, publish).await?;
         match done.status() {
@@ -99,10 +97,10 @@ impl Broker {
         topic: &Topic,
         message: &Outgoing,
     ) -> Result<Vec<Published>, PublishError> {
-        self.router.refuse_when_full()?;
         let messages = std::slice::from_ref(message);
         // The part that remembers it must be the same for every node.
         let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
+        self.router.check_capacity(part)?;
         let route = self.router.route(part).ok_or(RouteError::Unavailable)?;
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
         // A refusal is remembered as a success is, so each attempt has a number of its own.

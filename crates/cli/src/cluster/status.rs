@@ -30,6 +30,9 @@ pub(super) fn table(document: &Status) -> String {
             or_dash(change.node.as_ref())
         );
     }
+    if let Some(summary) = document.repair_summary() {
+        let _ = writeln!(out, "{summary}");
+    }
     // Zones and replica sets are shown only if there are any: in a small cluster each member has a copy of everything.
     let has_zones = document.members.iter().any(|m| !m.zone.is_empty());
     let partial = 1..document.members.len();
@@ -53,6 +56,8 @@ pub(super) fn table(document: &Status) -> String {
         row.extend(has_zones.then(|| member.zone.clone()));
         row.extend(member.draining.then(|| "draining".to_owned()));
         row.extend(member.leaving.then(|| "leaving".to_owned()));
+        row.extend(member.dead.then(|| "dead".to_owned()));
+        row.extend(member.disk_full.then(|| "disk full".to_owned()));
         row
     }));
     let mut partitions = vec![
@@ -73,6 +78,11 @@ pub(super) fn table(document: &Status) -> String {
             lag(partition),
         ];
         row.extend(has_sets.then(|| partition.replica_set.join(" ")));
+        row.extend(
+            partition
+                .under_replicated
+                .then(|| "under-replicated".to_owned()),
+        );
         row
     }));
     for rows in [members, partitions] {

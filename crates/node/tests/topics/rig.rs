@@ -47,6 +47,7 @@ pub(crate) async fn start(count: usize) -> (TempDir, Vec<Node>) {
             zone: String::new(),
             partitions: PARTITIONS,
             on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
+            repair: levada_node::RepairOptions::default(),
         })
     });
     let nodes = futures::future::try_join_all(starts)

@@ -99,6 +99,10 @@ pub(super) fn overlay(
     of.set("LEVADA_PEERS_ADDRESS", &mut peers.address, values::member)?;
     of.set("LEVADA_PEERS_REJOIN", &mut peers.rejoin, values::flag)?;
     of.set("LEVADA_PEERS_ZONE", &mut peers.zone, values::zone)?;
+    let (delay, secs) = (&mut peers.repair_after_secs, values::within(0, u32::MAX));
+    of.set("LEVADA_PEERS_REPAIR_AFTER_SECS", delay, secs)?;
+    let (rate, mib) = (&mut peers.repair_mib_per_sec, values::within(1, u32::MAX));
+    of.set("LEVADA_PEERS_REPAIR_MIB_PER_SEC", rate, mib)?;
     let tls = &mut peers.tls;
     let certificate = &mut tls.certificate;
     of.set("LEVADA_PEERS_TLS_CERTIFICATE", certificate, values::path)?;

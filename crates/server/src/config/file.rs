@@ -86,6 +86,10 @@ pub(super) struct Peers {
     pub(super) rejoin: Option<bool>,
     #[serde(deserialize_with = "zone")]
     pub(super) zone: Option<String>,
+    #[serde(deserialize_with = "repair_after_secs")]
+    pub(super) repair_after_secs: Option<u32>,
+    #[serde(deserialize_with = "repair_mib_per_sec")]
+    pub(super) repair_mib_per_sec: Option<u32>,
     pub(super) tls: PeerTls,
 }
 
@@ -270,6 +274,14 @@ fn base_url<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error>
 
 fn member<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {
     meant(d, values::member).map(Some)
+}
+
+fn repair_after_secs<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> {
+    within(d, 0, u32::MAX)
+}
+
+fn repair_mib_per_sec<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> {
+    within(d, 1, u32::MAX)
 }
 
 fn zone<'de, D: Deserializer<'de>>(d: D) -> Result<Option<String>, D::Error> {

@@ -24,6 +24,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use levada_gateway::{AdminCallers, AuthMode, Origin, RootKey};
+use levada_node::RepairOptions;
 use levada_service::Token;
 use levada_types::{AccountId, Region};
 use thiserror::Error;
@@ -138,6 +139,8 @@ pub struct Peers {
     pub rejoin: bool,
     /// What this node fails together with, such as a rack or a site; empty if not said.
     pub zone: String,
+    /// Automatic repair.
+    pub repair: RepairOptions,
     /// By which files the nodes speak TLS to each other, if they do.
     pub tls: Option<PeerTls>,
 }
@@ -414,6 +417,14 @@ fn peers(
             members: file.members,
             rejoin: file.rejoin.unwrap_or(false),
             zone: file.zone.unwrap_or_default(),
+            repair: RepairOptions {
+                after_secs: file
+                    .repair_after_secs
+                    .unwrap_or(RepairOptions::default().after_secs),
+                mib_per_sec: file
+                    .repair_mib_per_sec
+                    .unwrap_or(RepairOptions::default().mib_per_sec),
+            },
             tls: tls::complete_peers(file.tls)?,
         })),
         None => together(format!(

@@ -4,7 +4,7 @@ use super::tests::load;
 
 /// What stands in the file before the key, the key with its value, and the variable with its own.
 #[rustfmt::skip]
-const SETTINGS: [(&str, &str, &str, &str); 47] = [
+const SETTINGS: [(&str, &str, &str, &str); 49] = [
     ("", "data_dir = 'd'", "LEVADA_DATA_DIR", "d"),
     ("", "account = '000000000042'", "LEVADA_ACCOUNT", "000000000042"),
     ("", "region = 'eu-west-1'", "LEVADA_REGION", " eu-west-1 "),
@@ -18,6 +18,8 @@ const SETTINGS: [(&str, &str, &str, &str); 47] = [
     (PEERS, "address = 'localhost:9'", "LEVADA_PEERS_ADDRESS", "localhost:9"),
     (PEERS, "rejoin = true", "LEVADA_PEERS_REJOIN", "1"),
     (PEERS, "zone = 'z'", "LEVADA_PEERS_ZONE", "z"),
+    (PEERS, "repair_after_secs = 0", "LEVADA_PEERS_REPAIR_AFTER_SECS", "0"),
+    (PEERS, "repair_mib_per_sec = 5", "LEVADA_PEERS_REPAIR_MIB_PER_SEC", "5"),
     ("[sqs]", "deleted_name_wait_secs = 5", "LEVADA_SQS_DELETED_NAME_WAIT_SECS", "5"),
     ("[kinesis]", "limits = true", "LEVADA_KINESIS_LIMITS", "TRUE"),
     ("[kinesis]", "on_demand_window_secs = 5", "LEVADA_KINESIS_ON_DEMAND_WINDOW_SECS", "5"),

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use levada_admin_model::report::{MemberReport, Report};
 use levada_admin_model::status::{Member, Status};
 
-use super::{Finding, IN_CLEAR, dropped, judge_space};
+use super::{Finding, IN_CLEAR, dropped, judge_space, repair};
 
 /// Entries that a member may lag behind without a warning.
 const LAG_MAX: u64 = 1_000;
@@ -37,6 +37,7 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
         findings.extend(report.backups.iter().map(super::backups::check));
         findings.extend(partitions(report));
     }
+    findings.extend(repair::findings(status, report));
     findings.extend(change(status, report));
     findings.extend(who_may_call(status));
     if !status.encrypted {

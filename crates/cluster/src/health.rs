@@ -1,0 +1,174 @@
+//! This node's view of the members' health: unreachable members, full disks and under-replicated partitions.
+//!
+//! The probes of [`crate::compare_clocks`] carry it between the nodes. Automatic repair is planned from it (ADR 62).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use levada_placement::{COPIES, FailureDetector, Liveness, Observation, Observations};
+use levada_router::{Router, proto};
+use levada_types::{NodeId, PartitionId};
+use tokio::time::Instant;
+
+use crate::Cluster;
+
+/// The state of automatic repair, as one node sees it.
+#[derive(Clone, Debug, Default)]
+pub struct RepairStatus {
+    /// The repair delay; `None` if repair is disabled.
+    pub after: Option<Duration>,
+    /// Members that a majority has not reached for the repair delay.
+    pub dead: BTreeSet<NodeId>,
+    /// Reachable members whose free space is below the reserve.
+    pub disk_full: BTreeSet<NodeId>,
+    /// Partitions that have fewer live voters than the replication factor.
+    pub under_replicated: BTreeSet<PartitionId>,
+}
+
+/// The results of the probes.
+pub(crate) struct Health {
+    repair_after: Option<Duration>,
+    rounds: Mutex<Rounds>,
+}
+
+struct Rounds {
+    detector: FailureDetector,
+    last_at: Instant,
+    /// Under-replicated partitions, according to this node's replicas.
+    local: Vec<u32>,
+    /// The same, according to the peers. The catalog cannot tell, as it lists a replica before that is complete.
+    remote: BTreeSet<u32>,
+}
+
+impl Health {
+    pub(crate) fn new(repair_after: Option<Duration>) -> Self {
+        let rounds = Mutex::new(Rounds {
+            detector: FailureDetector::new(repair_after),
+            last_at: Instant::now(),
+            local: Vec::new(),
+            remote: BTreeSet::new(),
+        });
+        Self {
+            repair_after,
+            rounds,
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Rounds> {
+        self.rounds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn unhealthy(&self) -> BTreeMap<NodeId, Liveness> {
+        self.lock().detector.unhealthy()
+    }
+
+    pub(crate) fn dead(&self) -> BTreeSet<NodeId> {
+        let mut unhealthy = self.unhealthy();
+        unhealthy.retain(|_, state| *state == Liveness::Dead);
+        unhealthy.into_keys().collect()
+    }
+
+    /// This node's response to a probe.
+    pub(crate) fn gossip(&self, router: &Router) -> proto::HealthGossip {
+        let rounds = self.lock();
+        proto::HealthGossip {
+            suspects: rounds.detector.observations().iter().map(encode).collect(),
+            under_replicated: rounds.local.clone(),
+            disk_full: router.is_disk_full(),
+        }
+    }
+
+    /// Records the responses to one round of probes.
+    pub(crate) fn record_round(
+        &self,
+        router: &Router,
+        responses: &BTreeMap<NodeId, proto::HealthGossip>,
+    ) {
+        let full = responses.iter().filter(|(_, gossip)| gossip.disk_full);
+        router
+            .members()
+            .set_full_peers(full.map(|(node, _)| *node).collect());
+        let mut live: BTreeSet<NodeId> = router.members().all().into_keys().collect();
+        let peers = &live - &BTreeSet::from([router.node()]);
+        let dead_before = self.dead();
+        {
+            let mut rounds = self.lock();
+            let elapsed = std::mem::replace(&mut rounds.last_at, Instant::now()).elapsed();
+            let observations = responses.iter().map(|(node, g)| (*node, decode(g)));
+            rounds
+                .detector
+                .record_round(&peers, observations.collect(), elapsed);
+            let remote = responses.values().flat_map(|g| &g.under_replicated);
+            rounds.remote = remote.copied().collect();
+            live.retain(|node| !rounds.detector.is_unreachable(*node));
+        }
+        let local = under_replicated(router, &live);
+        self.lock().local = local;
+        for node in self.dead().difference(&dead_before) {
+            tracing::warn!(%node, "a member has been unreachable for peers.repair_after_secs and is considered dead");
+        }
+    }
+}
+
+fn replication_factor(router: &Router) -> usize {
+    COPIES.min(router.members().count())
+}
+
+/// The partitions with too few live voters, among those of which this node has a current replica.
+fn under_replicated(router: &Router, live: &BTreeSet<NodeId>) -> Vec<u32> {
+    let routes = router.routes();
+    let groups = routes.iter().filter_map(|route| route.serving_group());
+    groups
+        .filter(|group| router.is_assigned(group.id()) != Some(false))
+        .filter(|g| g.status().voters.intersection(live).count() < replication_factor(router))
+        .map(|group| group.id().0)
+        .collect()
+}
+
+fn encode((node, observation): (&NodeId, &Observation)) -> proto::Suspect {
+    let (Observation::Unreachable(time) | Observation::Returning(time)) = observation;
+    proto::Suspect {
+        node: node.0,
+        duration_ms: u64::try_from(time.as_millis()).unwrap_or(u64::MAX),
+        returning: matches!(observation, Observation::Returning(_)),
+    }
+}
+
+fn decode(gossip: &proto::HealthGossip) -> Observations {
+    let observations = gossip.suspects.iter().map(|suspect| {
+        let time = Duration::from_millis(suspect.duration_ms);
+        let observation = if suspect.returning {
+            Observation::Returning(time)
+        } else {
+            Observation::Unreachable(time)
+        };
+        (NodeId(suspect.node), observation)
+    });
+    observations.collect()
+}
+
+impl Cluster {
+    /// The state of automatic repair. It lags by up to a few seconds, and needs no request.
+    pub fn repair_status(&self) -> RepairStatus {
+        let (router, health) = (&self.router, &self.state.health);
+        let mut under_replicated: BTreeSet<PartitionId> = {
+            let rounds = health.lock();
+            let reported = rounds.remote.iter().chain(&rounds.local);
+            reported.copied().map(PartitionId).collect()
+        };
+        for route in router.routes() {
+            let mut live = router.set_of(route.partition());
+            live.retain(|node| router.is_healthy(Some(*node)));
+            if live.len() < replication_factor(router) {
+                under_replicated.insert(route.partition());
+            }
+        }
+        RepairStatus {
+            after: health.repair_after,
+            dead: health.dead(),
+            disk_full: router.full_members(),
+            under_replicated,
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Failure detection for automatic repair (ADR 62).
+//!
+//! Every node probes every member and shares its observations. A member's state is the one that a majority of all members
+//! observes, so one broken link moves no data, and a new catalog leader does not restart the delay.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use levada_types::NodeId;
+
+/// A member is [`Liveness::Down`] after this time, which exceeds an ordinary restart.
+const DOWN_AFTER: Duration = Duration::from_secs(10);
+/// A dead member must respond for this long, or for the repair delay if that is shorter, before replicas move back.
+const PROBATION_MAX: Duration = Duration::from_secs(30);
+/// The most downtime that one round adds. A longer round means that the observer itself was suspended.
+const ROUND_MAX: Duration = Duration::from_secs(4);
+
+/// The state of a member that is not healthy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Liveness {
+    /// Unreachable, but not for the repair delay yet. Moves to it are cancelled.
+    Down,
+    /// Unreachable for the repair delay. Its replicas are replaced.
+    Dead,
+    /// Was dead and responds again, but is still on probation.
+    Returning,
+}
+
+/// One node's observation of a member that is not healthy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// It has not responded for this long.
+    Unreachable(Duration),
+    /// It was dead, and has responded for this long.
+    Returning(Duration),
+}
+
+/// One node's observations. Healthy members are omitted.
+pub type Observations = BTreeMap<NodeId, Observation>;
+
+/// One node's failure detector.
+#[derive(Debug)]
+pub struct FailureDetector {
+    repair_after: Option<Duration>,
+    member_count: usize,
+    own: Observations,
+    /// The latest observations of the other members.
+    shared: BTreeMap<NodeId, Observations>,
+    /// Members that have responded since this node started.
+    seen: BTreeSet<NodeId>,
+}
+
+impl FailureDetector {
+    /// Without `repair_after`, no member is ever dead.
+    pub fn new(repair_after: Option<Duration>) -> Self {
+        Self {
+            repair_after,
+            member_count: 1,
+            own: Observations::new(),
+            shared: BTreeMap::new(),
+            seen: BTreeSet::new(),
+        }
+    }
+
+    /// This node's observations, to be shared.
+    pub fn observations(&self) -> &Observations {
+        &self.own
+    }
+
+    /// Records a round of probes to `peers`, all other members, that finished `elapsed` after the previous round.
+    pub fn record_round(
+        &mut self,
+        peers: &BTreeSet<NodeId>,
+        mut responses: BTreeMap<NodeId, Observations>,
+        elapsed: Duration,
+    ) {
+        responses.retain(|node, _| peers.contains(node));
+        self.member_count = peers.len() + 1;
+        self.seen.retain(|node| peers.contains(node));
+        self.seen.extend(responses.keys());
+        // A node without a majority may be the isolated one, so it counts no downtime.
+        let elapsed = if self.is_majority(responses.len() + 1) {
+            elapsed.min(ROUND_MAX)
+        } else {
+            Duration::ZERO
+        };
+        let observe = |node: &NodeId| Some((*node, self.observe(*node, &responses, elapsed)?));
+        self.own = peers.iter().filter_map(observe).collect();
+        self.shared.extend(responses);
+        self.shared.retain(|node, _| {
+            peers.contains(node) && downtime(&self.own, *node) < Some(DOWN_AFTER)
+        });
+    }
+
+    fn observe(
+        &self,
+        node: NodeId,
+        responses: &BTreeMap<NodeId, Observations>,
+        elapsed: Duration,
+    ) -> Option<Observation> {
+        let delay = self.repair_after.unwrap_or(Duration::MAX);
+        let previous = self.own.get(&node).copied();
+        if responses.contains_key(&node) {
+            let uptime = match previous? {
+                Observation::Unreachable(time) => (time >= delay).then_some(Duration::ZERO)?,
+                Observation::Returning(time) => time + elapsed,
+            };
+            return (uptime < delay.min(PROBATION_MAX)).then_some(Observation::Returning(uptime));
+        }
+        let mut time = match previous {
+            None => Duration::ZERO,
+            Some(Observation::Unreachable(time)) => time.saturating_add(elapsed),
+            // A flapping member gets no second delay.
+            Some(Observation::Returning(_)) => delay,
+        };
+        // After a restart, continue from the downtime that all responding peers confirm.
+        if !self.seen.contains(&node) {
+            let confirmed = responses.values().map(|peer| downtime(peer, node)).min();
+            time = time.max(confirmed.flatten().unwrap_or_default());
+        }
+        Some(Observation::Unreachable(time))
+    }
+
+    /// The members that a majority does not consider healthy.
+    pub fn unhealthy(&self) -> BTreeMap<NodeId, Liveness> {
+        let suspects: BTreeSet<&NodeId> = self.observers().flat_map(BTreeMap::keys).collect();
+        let state = |node: &NodeId| Some((*node, self.liveness(*node)?));
+        suspects.into_iter().filter_map(state).collect()
+    }
+
+    /// Whether a majority failed to reach the member in its latest round.
+    pub fn is_unreachable(&self, node: NodeId) -> bool {
+        self.majority_observes(|observer| downtime(observer, node).is_some())
+    }
+
+    fn liveness(&self, node: NodeId) -> Option<Liveness> {
+        let delay = self.repair_after.unwrap_or(Duration::MAX);
+        let is_dead = |observer: &Observations| downtime(observer, node) >= Some(delay);
+        let was_dead = |observer: &Observations| {
+            is_dead(observer) || matches!(observer.get(&node), Some(Observation::Returning(_)))
+        };
+        if self.majority_observes(is_dead) {
+            Some(Liveness::Dead)
+        } else if self.majority_observes(was_dead) {
+            Some(Liveness::Returning)
+        } else {
+            self.majority_observes(|observer| downtime(observer, node) >= Some(DOWN_AFTER))
+                .then_some(Liveness::Down)
+        }
+    }
+
+    fn observers(&self) -> impl Iterator<Item = &Observations> {
+        self.shared.values().chain([&self.own])
+    }
+
+    fn majority_observes(&self, condition: impl Fn(&Observations) -> bool) -> bool {
+        self.is_majority(self.observers().filter(|o| condition(o)).count())
+    }
+
+    fn is_majority(&self, count: usize) -> bool {
+        2 * count > self.member_count
+    }
+}
+
+fn downtime(observer: &Observations, node: NodeId) -> Option<Duration> {
+    match observer.get(&node)? {
+        Observation::Unreachable(time) => Some(*time),
+        Observation::Returning(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DELAY: Option<Duration> = Some(Duration::from_secs(60));
+
+    struct Cluster([FailureDetector; 5]);
+
+    impl Cluster {
+        fn new(delay: Option<Duration>) -> Self {
+            let mut cluster = Self(std::array::from_fn(|_| FailureDetector::new(delay)));
+            cluster.run_without(1, &[]);
+            cluster
+        }
+
+        fn round(&mut self, secs: u64, connected: &dyn Fn(u64, u64) -> bool) {
+            for node in 0..5 {
+                let peers: BTreeSet<NodeId> = (0..5).filter(|n| *n != node).map(NodeId).collect();
+                let reached = peers.iter().filter(|peer| connected(node, peer.0));
+                let responses = reached
+                    .map(|peer| (*peer, self.0[peer.0 as usize].own.clone()))
+                    .collect();
+                self.0[node as usize].record_round(&peers, responses, Duration::from_secs(secs));
+            }
+        }
+
+        fn run_without(&mut self, secs: u64, down: &[u64]) {
+            for _ in 0..secs {
+                self.round(1, &|a, b| !down.contains(&a) && !down.contains(&b));
+            }
+        }
+
+        fn state_of_last(&self) -> Option<Liveness> {
+            self.0[0].unhealthy().get(&NodeId(4)).copied()
+        }
+    }
+
+    #[test]
+    fn a_member_is_dead_after_the_delay_and_returns_after_probation() {
+        let mut cluster = Cluster::new(DELAY);
+        let steps: [(u64, &[u64], _); 7] = [
+            (5, &[4], None),
+            (55, &[4], Some(Liveness::Down)),
+            (3, &[4], Some(Liveness::Dead)),
+            (20, &[], Some(Liveness::Returning)),
+            (2, &[4], Some(Liveness::Dead)),
+            (20, &[], Some(Liveness::Returning)),
+            (15, &[], None),
+        ];
+        for (secs, down, expected) in steps {
+            cluster.run_without(secs, down);
+            assert_eq!(cluster.state_of_last(), expected, "{secs} s, {down:?}");
+        }
+    }
+
+    #[test]
+    fn short_outages_do_not_add_up() {
+        let mut cluster = Cluster::new(DELAY);
+        for _ in 0..5 {
+            cluster.run_without(50, &[4]);
+            assert_eq!(cluster.state_of_last(), Some(Liveness::Down));
+            cluster.run_without(1, &[]);
+        }
+    }
+
+    #[test]
+    fn a_minority_cannot_declare_a_member_dead() {
+        let mut cluster = Cluster::new(DELAY);
+        for _ in 0..200 {
+            cluster.round(1, &|a, b| a.max(b) != 4 || a.min(b) > 1);
+        }
+        assert!(cluster.0.iter().all(|node| node.unhealthy().is_empty()));
+    }
+
+    #[test]
+    fn time_without_a_majority_and_suspended_time_do_not_count() {
+        let mut cluster = Cluster::new(DELAY);
+        cluster.run_without(200, &[0, 1, 2, 3, 4]);
+        cluster.round(3_600, &|a, b| a.max(b) != 4);
+        cluster.run_without(2, &[4]);
+        assert_eq!(cluster.state_of_last(), None);
+    }
+
+    #[test]
+    fn a_rolling_restart_of_the_observers_does_not_reset_the_delay() {
+        let mut cluster = Cluster::new(DELAY);
+        for node in 0..4 {
+            cluster.run_without(15, &[4]);
+            cluster.0[node] = FailureDetector::new(DELAY);
+        }
+        cluster.run_without(6, &[4]);
+        assert_eq!(cluster.state_of_last(), Some(Liveness::Dead));
+    }
+
+    #[test]
+    fn no_member_is_dead_while_repair_is_disabled() {
+        let mut cluster = Cluster::new(None);
+        cluster.run_without(1_000, &[4]);
+        assert_eq!(cluster.state_of_last(), Some(Liveness::Down));
+    }
+}

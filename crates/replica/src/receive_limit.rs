@@ -1,0 +1,134 @@
+//! Limits the rate at which a node receives snapshots and the history of moved replicas, to protect client latency.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use futures::Stream;
+use levada_rpc::StreamReceiver;
+use levada_types::{NodeId, PartitionId};
+use openraft::raft::AppendEntriesRequest;
+
+use crate::config::TypeConfig;
+use crate::network;
+use crate::throttle::Throttle;
+
+/// The rate of snapshots for a starting node or a lagging voter. At this rate 100 GB take 12 minutes.
+const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
+/// The longest delay of one message, well below the time after which a leader drops a stalled learner.
+const DELAY_MAX: Duration = Duration::from_secs(4);
+
+/// A node's limits, shared by all of its replicas.
+pub struct ReceiveLimit {
+    resync: Throttle,
+    moves: OnceLock<Throttle>,
+    /// The replicas that are being moved here, each with the first commit index that its leader sent. Later entries are
+    /// not limited, so a busy partition can catch up.
+    moving: Mutex<BTreeMap<PartitionId, Option<u64>>>,
+}
+
+impl ReceiveLimit {
+    pub(crate) fn new() -> Self {
+        Self {
+            resync: Throttle::new(RESYNC_BYTES_PER_S),
+            moves: OnceLock::new(),
+            moving: Mutex::default(),
+        }
+    }
+
+    /// Limits the replicas that are opened from now on. Only the first call has an effect.
+    pub fn limit_moves(&self, bytes_per_s: u64) {
+        self.moves.get_or_init(|| Throttle::new(bytes_per_s.max(1)));
+    }
+
+    pub(crate) fn opened(&self, partition: PartitionId) {
+        if self.moves.get().is_some() {
+            self.moving().insert(partition, None);
+        }
+    }
+
+    /// Waits for the time that a part of a snapshot takes.
+    pub(crate) async fn snapshot(&self, partition: PartitionId, bytes: usize) {
+        let is_moving = self.moving().contains_key(&partition);
+        if is_moving {
+            self.delay_move(bytes).await;
+        } else {
+            self.resync.keep(bytes).await;
+        }
+    }
+
+    /// Decodes a leader's requests to `node`, whose log ends at `log_end`, and delays the history of a moved replica.
+    pub(crate) fn append_requests(
+        self: Arc<Self>,
+        node: NodeId,
+        partition: PartitionId,
+        log_end: u64,
+        inbound: StreamReceiver,
+    ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
+        let state = (self, inbound, log_end);
+        futures::stream::unfold(state, move |(limit, mut inbound, mut log_end)| async move {
+            let body = inbound.next().await?;
+            let bytes = body.len();
+            let (request, _) = network::append_from(body)
+                .inspect_err(|error| tracing::warn!(%partition, %error, "closed a peer's stream"))
+                .ok()
+                .filter(|(_, to)| *to == node.0)?;
+            // A leader finds the end of this log by probes that are rejected. Delaying those would look like a stall.
+            let is_probe = request.prev_log_id.is_some_and(|prev| prev.index > log_end);
+            if !is_probe && let Some(last) = request.entries.last().map(|entry| entry.log_id.index)
+            {
+                log_end = last;
+                let commit = request.leader_commit;
+                if commit.is_some_and(|commit| limit.is_history(partition, last, commit.index)) {
+                    limit.delay_move(bytes).await;
+                }
+            }
+            Some((request, (limit, inbound, log_end)))
+        })
+    }
+
+    fn is_history(&self, partition: PartitionId, index: u64, commit_index: u64) -> bool {
+        let mut moving = self.moving();
+        let Some(history_end) = moving.get_mut(&partition) else {
+            return false;
+        };
+        let is_history = index <= *history_end.get_or_insert(commit_index);
+        if !is_history {
+            moving.remove(&partition);
+        }
+        is_history
+    }
+
+    async fn delay_move(&self, bytes: usize) {
+        if let Some(moves) = self.moves.get() {
+            // After a timeout the bytes remain counted, and delay the next messages.
+            let _ = tokio::time::timeout(DELAY_MAX, moves.keep(bytes)).await;
+        }
+    }
+
+    fn moving(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Option<u64>>> {
+        self.moving.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_history_of_a_moved_replica_is_limited() {
+        let (limit, existing, moved) = (ReceiveLimit::new(), PartitionId(1), PartitionId(2));
+        limit.opened(existing);
+        limit.limit_moves(1_000);
+        limit.opened(moved);
+        let started = Instant::now();
+        limit.snapshot(existing, 2_000).await;
+        limit.snapshot(moved, 2_000).await;
+        assert_eq!(started.elapsed().as_secs(), 2);
+        assert!(!limit.is_history(existing, 5, 100));
+        assert!(limit.is_history(moved, 5, 100) && limit.is_history(moved, 100, 200));
+        assert!(!limit.is_history(moved, 101, 300) && !limit.is_history(moved, 102, 400));
+    }
+}

@@ -1,4 +1,4 @@
-//! Three nodes in one process, on a seed: simulated time, network and disks below the product's own code.
+//! A cluster in one process, on a seed: simulated time, network and disks below the product's own code.
 //!
 //! `cargo run --manifest-path sim/Cargo.toml -- --seeds 1000` runs each seed in a process of its own, because
 //! randomness and what is static belong to a process. The parent (`seeds`) prints what came out, and for a failure
@@ -13,6 +13,7 @@ mod machine;
 mod nemesis;
 mod net;
 mod random;
+mod repair;
 mod run;
 mod seeds;
 mod services;
@@ -40,7 +41,8 @@ struct Args {
         long,
         value_enum,
         default_value = "core",
-        default_value_if("canary", "stale-read", "services")
+        default_value_if("canary", "stale-read", "services"),
+        default_value_if("canary", "no-repair", "repair")
     )]
     workload: run::Workload,
     /// How many seeds to run.

@@ -71,6 +71,8 @@ pub(crate) enum Canary {
     EarlyAnswers,
     /// A Firehose worker takes the end of a lagging replica for the end of the shard.
     StaleRead,
+    /// Automatic repair is disabled.
+    NoRepair,
 }
 
 const KINDS: [Kind; 17] = [
@@ -159,6 +161,7 @@ impl Nemesis {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
             Canary::EarlyAnswers => &[Kind::EarlyAnswers],
             Canary::StaleRead => &[Kind::CatalogFirst],
+            Canary::NoRepair => &[Kind::Checkpoint],
         };
         Self::new(seed, kinds)
     }

@@ -8,8 +8,8 @@ use crate::nemesis::{Canary, Kind, Nemesis};
 use crate::services::scenario::Scenario;
 use crate::standstill::Standstill;
 use crate::trace::event;
-use crate::workload;
-use crate::world::{Failure, World};
+use crate::world::{FIRST_MEMBERS, Failure, World};
+use crate::{repair, workload};
 
 /// A cluster forms within this time, and comes back within it when all is healed.
 const READY_MS_MAX: u64 = 120_000;
@@ -29,6 +29,8 @@ pub(crate) enum Workload {
     Core,
     /// Firehose, Lambda and SNS workers with failing destinations, through AWS's APIs.
     Services,
+    /// The core workload on five nodes, two of which die in sequence and are repaired.
+    Repair,
 }
 
 /// What a run is to be.
@@ -76,12 +78,22 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             }
         }));
     }
-    let mut world = World::new(options.seed, dir, options.prints, has_services)?;
+    let repairs = options.workload == Workload::Repair;
+    let members = if repairs {
+        repair::MEMBERS
+    } else {
+        FIRST_MEMBERS
+    };
+    let mut world = World::new(options.seed, dir, options.prints, has_services, members)?;
+    if repairs {
+        repair::set_delay(&mut world, repair::DELAY_SECS);
+    }
     let mut nemesis = match options.canary {
         Some(canary) if options.faults.is_empty() => Nemesis::of_canary(options.seed, canary),
         None if has_services && options.faults.is_empty() => {
             Nemesis::new(options.seed, &[]).with(Kind::CatalogFirst)
         }
+        None if repairs && options.faults.is_empty() => Nemesis::new(options.seed, &repair::FAULTS),
         _ => Nemesis::new(options.seed, options.faults),
     };
     world.gathers = options.canary.is_some();
@@ -94,13 +106,14 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         Some(Canary::StaleRead) => {
             levada_pipeline::STALE_READ_CANARY.store(true, Ordering::Relaxed)
         }
+        Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
         None => {}
     }
     let mut changes = Changes::new(options.seed);
-    if options.canary.is_some() {
+    if options.canary.is_some() || repairs {
         changes.end();
     }
-    let ran = live(&mut world, &mut nemesis, &mut changes, options.fault_ms);
+    let ran = live(&mut world, &mut nemesis, &mut changes, options);
     match (ran, world.broken.is_empty()) {
         (Ok(()), true) => {}
         (Err(failure), true) => return Err(failure),
@@ -123,8 +136,9 @@ fn live(
     world: &mut World,
     nemesis: &mut Nemesis,
     changes: &mut Changes,
-    fault_ms: u64,
+    options: Options<'_>,
 ) -> Result<(), Failure> {
+    let fault_ms = options.fault_ms;
     for machine in world.members.clone() {
         world.start(machine)?;
     }
@@ -136,11 +150,15 @@ fn live(
         Some(scenario) => until_ok(world, nemesis, None, |_| scenario.check_created())?,
         None => workload::begin(&world.shared, &world.clients),
     }
-    let end = world.now_ms + fault_ms;
-    while world.now_ms < end {
-        tick(world, nemesis)?;
-        nemesis.act(world)?;
-        changes.act(world)?;
+    if options.workload == Workload::Repair {
+        repair::run(world, nemesis, options.seed, fault_ms)?;
+    } else {
+        let end = world.now_ms + fault_ms;
+        while world.now_ms < end {
+            tick(world, nemesis)?;
+            nemesis.act(world)?;
+            changes.act(world)?;
+        }
     }
     nemesis.relent(world)?;
     changes.end();

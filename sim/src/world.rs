@@ -127,9 +127,16 @@ pub(crate) struct World {
 
 impl World {
     /// Machines with empty disks under `dir`.
-    pub(crate) fn new(seed: u64, dir: &Path, prints: bool, has_services: bool) -> io::Result<Self> {
+    pub(crate) fn new(
+        seed: u64,
+        dir: &Path,
+        prints: bool,
+        has_services: bool,
+        first_members: usize,
+    ) -> io::Result<Self> {
+        let machine_count = MACHINES.max(first_members);
         let trace = Arc::new(Trace::new(prints));
-        let network = Network::new(MACHINES, Random::of(seed, "network"), trace.clone());
+        let network = Network::new(machine_count, Random::of(seed, "network"), trace.clone());
         // Half of the clusters without services speak TLS and encrypt their disks.
         let tls = !has_services && Random::of(seed, "security").per_mille(500);
         let tls = tls.then(tls::certificate).transpose()?;
@@ -138,14 +145,14 @@ impl World {
         } else {
             PARTITIONS
         };
-        let machines = (0..MACHINES).map(|id| {
+        let machines = (0..machine_count).map(|id| {
             let dir = dir.join(format!("n{id}"));
             Machine::new(
                 id,
-                if id < FIRST_MEMBERS {
-                    FIRST_MEMBERS
+                if id < first_members {
+                    first_members
                 } else {
-                    MACHINES
+                    machine_count
                 },
                 partitions,
                 dir,
@@ -155,19 +162,19 @@ impl World {
                 tls.clone(),
             )
         });
-        let access = Access::new(MACHINES);
+        let access = Access::new(machine_count);
         Ok(Self {
             now_ms: 0,
             skipped_ms: 0,
             partitions,
             machines: machines.collect(),
-            members: (0..FIRST_MEMBERS).collect(),
+            members: (0..first_members).collect(),
             clients: Stepped::new(0)?,
             shared: Shared::new(access, trace.clone(), seed),
             copies: Copies::default(),
             invariants: invariants::all(!has_services),
             destinations: has_services.then(|| Destinations::new(seed, trace.clone())),
-            hashed: vec![vec![0; partitions as usize + 1]; MACHINES],
+            hashed: vec![vec![0; partitions as usize + 1]; machine_count],
             trace,
             network,
             left: Vec::new(),
@@ -207,7 +214,7 @@ impl World {
 
     /// Turns every machine off for a long time, which is skipped.
     pub(crate) fn outage(&mut self, duration_ms: u64) -> io::Result<()> {
-        for machine in 0..MACHINES {
+        for machine in 0..self.machines.len() {
             self.crash(machine, Crash::PowerLoss)?;
         }
         self.suspend(duration_ms);
@@ -229,7 +236,7 @@ impl World {
         trace::set_now(self.now_ms);
         self.network.deliver(self.now_ms);
         let mut ended = Vec::new();
-        for machine in 0..MACHINES {
+        for machine in 0..self.machines.len() {
             if self.machines[machine].step(self.now_ms) {
                 ended.push(machine);
             }

@@ -140,6 +140,13 @@ fn disks_are_replaced_one_after_the_other_as_soon_as_the_last_is_ready() {
     assert!(ran.succeeded, "{}", ran.said);
 }
 
+#[test]
+fn a_cluster_without_repair_is_detected() {
+    let ran = simulate(&["--canary", "no-repair", "--seed", "1", "--fault-secs", "0"]);
+    let violation = "broken: every partition regains three live replicas";
+    assert!(ran.said.contains(violation), "{}", ran.said);
+}
+
 /// Seed 8 has an outage, in which records and closed shards expire.
 #[test]
 fn the_services_workload_is_deterministic() {

@@ -17,6 +17,7 @@ mod metrics;
 mod outage;
 mod peers;
 mod ratio;
+mod repair;
 mod security;
 mod server;
 mod slow_disk;
@@ -100,6 +101,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "start",
         "from start to ready on an empty directory, one node and three",
+    ),
+    (
+        "repair",
+        "five nodes: client latency while a dead node's replicas are rebuilt",
     ),
     (
         "failover",
@@ -376,6 +381,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "backup" => backup::backup(bench).await,
         "idle" => idle::idle(bench).await,
         "start" => idle::start(bench).await,
+        "repair" => repair::repair(bench).await,
         "failover" => failover::failover(bench).await,
         "streams" => streams::throughput::one(bench).await,
         "streams-three" => streams::throughput::three(bench).await,

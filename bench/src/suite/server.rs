@@ -126,7 +126,19 @@ impl Server {
         directory: &Path,
         settings: &[(&str, &str)],
     ) -> Result<Vec<Self>, String> {
-        let peers = [free_address()?, free_address()?, free_address()?];
+        Self::cluster_of(3, binary, directory, settings)
+    }
+
+    /// As [`Self::cluster`], with `count` nodes.
+    pub(crate) fn cluster_of(
+        count: usize,
+        binary: &Path,
+        directory: &Path,
+        settings: &[(&str, &str)],
+    ) -> Result<Vec<Self>, String> {
+        let peers: Vec<String> = (0..count)
+            .map(|_| free_address())
+            .collect::<Result<_, _>>()?;
         let mut nodes = Vec::new();
         for (index, peer) in peers.iter().enumerate() {
             let home = directory.join(format!("n{}", index + 1));

@@ -46,6 +46,8 @@ OPERATOR_ROUTES = [
     "doctor",
     "outbox/list",
     "outbox/show",
+    "quotas/list",
+    "quotas/set",
     "report",
     "tiering/status",
 ]
@@ -55,6 +57,7 @@ LIST_ROUTES = [
     "firehose/list",
     "functions/list",
     "queues/list",
+    "quotas/show",
     "streams/list",
     "topics/failing",
     "topics/list",
@@ -169,7 +172,7 @@ def test_the_tables_list_every_route_and_page():
     routers = source(*(f"server/src/{name}.rs" for name in ("auth", "operations", "pages")))
     routes = set(re.findall(r'"([a-z/-]+)"\s*(?:=>|\||if )', routers) + re.findall(r'name == "([^"]+)"', routers))
     routes |= set(re.findall(r'"([a-z]+/[a-z-]+)" =>', source("server/src/**/*.rs")))
-    operations = set(re.findall(r'AdminOperation::(?:view|change)\("?([^")]+)', source("services/*/src/**/*.rs")))
+    operations = set(re.findall(r'AdminOperation::(?:view|change)\("?([^")]+)', source("serv*/**/*.rs")))
     # iam/explain, which is declared by a constant, has tests of its own.
     assert routes | operations - {"NAME", "iam/explain"} == {*OPERATOR_ROUTES, *LIST_ROUTES, *RESOURCE_ROUTES}
     assert set(re.findall(r'"(/(?!health)[^"]+)" =>', source("gateway/src/pages.rs"))) == set(GET_ROUTES[:2])

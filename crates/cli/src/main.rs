@@ -19,6 +19,7 @@ mod lease;
 mod manual;
 mod master_keys;
 mod place;
+mod quotas;
 mod recover;
 mod s3;
 mod serve;
@@ -77,6 +78,9 @@ enum Command {
     /// Troubleshoot the permissions of IAM users and roles.
     #[command(subcommand)]
     Iam(iam::Command),
+    /// Limit the storage, request rate, bandwidth and connections of accounts.
+    #[command(subcommand)]
+    Quotas(quotas::Command),
     /// Create certificates for mutual TLS between nodes.
     #[command(subcommand)]
     Certs(certs::Command),
@@ -156,6 +160,7 @@ fn main() -> ExitCode {
         Command::Cluster(command) => run(cluster::run(command)),
         Command::Auth(command) => run(auth::run(command)),
         Command::Iam(command) => run(iam::run(command)),
+        Command::Quotas(command) => run(quotas::run(command)),
         Command::Certs(command) => run(certs::run(command)),
         Command::Queues(command) => run(view::queues::run(command)),
         Command::Streams(command) => run(view::streams::run(command)),

@@ -6,6 +6,7 @@ mod cluster;
 mod document;
 mod dropped;
 mod outbox;
+mod quotas;
 mod repair;
 mod tiering;
 
@@ -23,6 +24,7 @@ pub use self::cluster::{check_cluster, is_this_machine};
 pub(crate) use self::document::examine;
 pub use self::document::{document, mark, worst};
 pub use self::outbox::check_outbox;
+pub use self::quotas::check_quotas;
 pub use self::tiering::check_tiering;
 
 /// A certificate that ends sooner than this should have been renewed by now.

@@ -25,6 +25,7 @@ mod pages;
 mod peer_tls;
 mod process;
 mod prometheus;
+mod quotas;
 mod serve;
 mod services;
 mod status;

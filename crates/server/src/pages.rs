@@ -135,9 +135,16 @@ impl Admin for Pages {
                     None => AdminAnswer::no_cluster_yet(),
                 }
             });
+            let host = self.host().filter(|host| host.quotas.is_enabled()).cloned();
+            let quotas = Box::pin(async move {
+                match host {
+                    Some(host) => host.admin("quotas/list", None, b"{}").await.into(),
+                    None => AdminAnswer::json(200, &json!({})),
+                }
+            });
             let report = self.operate("report", Bytes::from_static(b"{}"));
             let tiering = self.operate("tiering/status", Bytes::new());
-            return Box::pin(doctor::examine(status, report, outbox, tiering));
+            return Box::pin(doctor::examine(status, report, outbox, quotas, tiering));
         }
         if name == "tiering/status" {
             return Box::pin(tiering::status(self.with_node(Node::broker)));

@@ -57,6 +57,9 @@ pub(crate) fn page(
     );
     write_process(&mut page);
     write_requests(&mut page, requests);
+    if let Some(host) = host {
+        crate::quotas::write_metrics(&mut page, &host.quotas);
+    }
     for service in host.into_iter().flat_map(Host::services) {
         service.write_metrics(&mut page);
     }

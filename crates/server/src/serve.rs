@@ -274,6 +274,7 @@ async fn run(
         tokio::join!(
             has_time.then(|()| be_ready(pages, &host, config, http, begun)),
             host.identity().stay_current(),
+            host.quotas.run(),
             join_all(workers),
             ways.follow(|| pages.peer_addresses()),
         )

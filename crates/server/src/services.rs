@@ -15,6 +15,7 @@ use tokio::sync::mpsc;
 use tracing::error;
 
 use crate::config::{self, Config};
+use crate::quotas::QuotaAdmin;
 
 /// What services are built from.
 pub(crate) struct Setup<'a> {
@@ -53,7 +54,9 @@ pub(crate) fn apis() -> Vec<&'static Api> {
 }
 
 pub(crate) fn build(mut setup: Setup<'_>) -> Vec<Arc<dyn Service>> {
-    SERVICES.iter().map(|(_, new)| new(&mut setup)).collect()
+    let mut services: Vec<_> = SERVICES.iter().map(|(_, new)| new(&mut setup)).collect();
+    services.push(Arc::new(QuotaAdmin));
+    services
 }
 
 fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {

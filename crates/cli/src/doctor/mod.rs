@@ -11,8 +11,8 @@ use levada_admin_model::report::Report;
 use levada_admin_model::status::Status;
 use levada_server::config::{Encryption, unknown_variables, variables};
 use levada_server::doctor::{
-    Finding, Severity, check_cluster, check_config, check_outbox, check_tiering, document, inspect,
-    mark, worst,
+    Finding, Severity, check_cluster, check_config, check_outbox, check_quotas, check_tiering,
+    document, inspect, mark, worst,
 };
 use serde_json::{Value, json};
 
@@ -136,6 +136,10 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
         Ok((status, Ok(report), outbox)) => {
             let mut findings = check_cluster(&status, Some(&report));
             findings.extend(check_outbox(&outbox));
+            // A node of an earlier version has no quotas.
+            if let Ok(quotas) = node.admin("quotas/list", &json!({})).await {
+                findings.extend(check_quotas(&quotas));
+            }
             // A node of an earlier version has no tiered storage.
             if let Ok(tiering) = node.admin("tiering/status", &json!({})).await {
                 findings.extend(check_tiering(&tiering));

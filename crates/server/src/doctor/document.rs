@@ -6,7 +6,7 @@ use levada_gateway::{AdminAnswer, Operation};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::{Finding, Severity, check_cluster, check_outbox, check_tiering};
+use super::{Finding, Severity, check_cluster, check_outbox, check_quotas, check_tiering};
 
 /// The worst of all areas.
 pub fn worst(areas: &[(&str, Vec<Finding>)]) -> Severity {
@@ -50,9 +50,10 @@ pub(crate) async fn examine(
     status: Status,
     report: Operation,
     outbox: Operation,
+    quotas: Operation,
     tiering: Operation,
 ) -> AdminAnswer {
-    let (report, outbox, tiering) = futures::join!(report, outbox, tiering);
+    let (report, outbox, quotas, tiering) = futures::join!(report, outbox, quotas, tiering);
     let areas = [
         ("cluster", check_cluster(&status, parse(&report).as_ref())),
         (
@@ -60,6 +61,7 @@ pub(crate) async fn examine(
             check_tiering(&parse(&tiering).unwrap_or_default()),
         ),
         ("outbox", check_outbox(&parse(&outbox).unwrap_or_default())),
+        ("quotas", check_quotas(&parse(&quotas).unwrap_or_default())),
     ];
     AdminAnswer::json(200, &json!(document(&areas)))
 }

@@ -16,6 +16,7 @@ mod idle;
 mod metrics;
 mod outage;
 mod peers;
+mod quotas;
 mod ratio;
 mod repair;
 mod security;
@@ -76,6 +77,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "one node: SendMessage by a user with a policy, against a node that is open to everybody",
     ),
     ("users", "one node: 100,000 users and 10,000 policies"),
+    (
+        "quotas",
+        "three nodes: a quiet account beside one that sends ten times its quota",
+    ),
     (
         "encryption",
         "one node and three: SendMessage on encrypted disks, against the same in clear",
@@ -372,6 +377,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "builds" => builds::builds(bench).await,
         "slow-disk" => slow_disk::slow_disk(bench).await,
         "keys" => security::keys(bench).await,
+        "quotas" => quotas::quotas(bench).await,
         "users" => users::users(bench).await,
         "encryption" => security::encryption(bench).await,
         "steady" => throughput::steady(bench).await,

@@ -19,6 +19,7 @@ mod peers;
 mod quotas;
 mod ratio;
 mod repair;
+mod seaweedfs;
 mod security;
 mod server;
 mod slow_disk;
@@ -46,8 +47,8 @@ const CONNECTIONS: usize = 64;
 /// The message of all figures.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only by their names: two need other programs, one an hour, one gigabytes of /dev/shm.
-const BY_NAME: [&str; 4] = ["builds", "peers", "delivery-outage", "floor"];
+/// These run only by their names: three need other programs, one an hour, one gigabytes of /dev/shm.
+const BY_NAME: [&str; 5] = ["tiering", "builds", "peers", "delivery-outage", "floor"];
 
 /// Every scenario by its name, in the order in which they run.
 pub(crate) const SCENARIOS: &[(&str, &str)] = &[
@@ -126,6 +127,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "streams-backlog",
         "one node: GetRecords of 10 GB that are in no cache, against reading its files",
+    ),
+    (
+        "tiering",
+        "one node: GetRecords of 10 GB with 1 GB local, against downloading the objects from SeaweedFS",
     ),
     (
         "streams-tail",
@@ -392,6 +397,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "streams" => streams::throughput::one(bench).await,
         "streams-three" => streams::throughput::three(bench).await,
         "streams-backlog" => streams::backlog::backlog(bench).await,
+        "tiering" => streams::tiering::tiering(bench).await,
         "streams-tail" => streams::tail::tail(bench).await,
         "streams-idle" => streams::idle::idle(bench).await,
         "delivery" => delivery::delivery(bench).await,

@@ -131,8 +131,8 @@ impl Samples {
     }
 }
 
-/// A setting of this scenario.
-fn set(name: &str, default: u32) -> Result<u32, String> {
+/// Reads a positive number from an environment variable.
+pub(super) fn set(name: &str, default: u32) -> Result<u32, String> {
     match std::env::var(name) {
         Ok(text) => match text.parse() {
             Ok(number) if number > 0 => Ok(number),

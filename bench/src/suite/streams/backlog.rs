@@ -68,7 +68,7 @@ pub(in super::super) async fn backlog(bench: &mut Bench) -> Result<(), String> {
 }
 
 /// Fills the stream; how many records it holds.
-async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Result<u64, String> {
+pub(super) async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Result<u64, String> {
     let plan = Plan {
         api: Api::Kinesis,
         batch: 500,

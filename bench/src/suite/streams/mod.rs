@@ -4,6 +4,7 @@ pub(super) mod backlog;
 pub(super) mod idle;
 pub(super) mod tail;
 pub(super) mod throughput;
+pub(super) mod tiering;
 
 use std::time::{Duration, Instant};
 

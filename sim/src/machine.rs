@@ -127,6 +127,7 @@ pub(crate) struct Machine {
     skew_ms: Arc<AtomicI64>,
     free_bytes: Arc<AtomicU64>,
     pub(crate) repair: levada_node::RepairOptions,
+    pub(crate) tier: Option<levada_broker::tier::TierOptions>,
     pace: DiskPace,
     log_file_bytes: u64,
     next_write_ms: u64,
@@ -168,6 +169,7 @@ impl Machine {
             skew_ms: Arc::default(),
             free_bytes: Arc::new(AtomicU64::new(DISK_BYTES)),
             repair: levada_node::RepairOptions::default(),
+            tier: None,
             pace: DiskPace::default(),
             log_file_bytes: LOG_FILE_BYTES,
             next_write_ms: 0,
@@ -290,7 +292,7 @@ impl Machine {
             open_stores: Arc::new(open),
             space: Arc::new(space),
             master_keys: self.tls.is_some().then_some(master_keys),
-            tier: None,
+            tier: self.tier.clone(),
         }
     }
 

@@ -20,6 +20,7 @@ mod services;
 mod standstill;
 mod stepped;
 mod stream_event;
+mod tiering;
 mod topic_event;
 mod trace;
 mod workload;
@@ -45,6 +46,13 @@ struct Args {
         default_value_if("canary", "no-repair", "repair")
     )]
     workload: run::Workload,
+    /// Move the stream's blocks to an unreliable object store. For the core and repair workloads.
+    #[arg(
+        long,
+        default_value_if("canary", "unverified-upload", "true"),
+        default_value_if("canary", "ignored-delete", "true")
+    )]
+    tiering: bool,
     /// How many seeds to run.
     #[arg(long, default_value_t = 20)]
     seeds: u64,
@@ -82,6 +90,10 @@ struct Args {
 
 fn main() -> ExitCode {
     let args = Args::parse();
+    if args.tiering && args.workload == run::Workload::Services {
+        eprintln!("--tiering requires the core or repair workload");
+        return ExitCode::FAILURE;
+    }
     match std::env::var(SEED_VARIABLE).map(|seed| seed.parse()) {
         Ok(Ok(seed)) => one(&args, seed),
         Ok(Err(_)) => {
@@ -105,6 +117,7 @@ fn one(args: &Args, seed: u64) -> ExitCode {
     let options = run::Options {
         seed,
         workload: args.workload,
+        tiering: args.tiering,
         fault_ms: args.fault_secs * 1_000,
         prints: args.trace,
         canary: args.canary,

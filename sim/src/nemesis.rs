@@ -73,6 +73,10 @@ pub(crate) enum Canary {
     StaleRead,
     /// Automatic repair is disabled.
     NoRepair,
+    /// Corrupt uploads to tiered storage pass their verification.
+    UnverifiedUpload,
+    /// Tiered objects are never deleted.
+    IgnoredDelete,
 }
 
 const KINDS: [Kind; 17] = [
@@ -161,7 +165,9 @@ impl Nemesis {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
             Canary::EarlyAnswers => &[Kind::EarlyAnswers],
             Canary::StaleRead => &[Kind::CatalogFirst],
-            Canary::NoRepair => &[Kind::Checkpoint],
+            Canary::NoRepair | Canary::UnverifiedUpload | Canary::IgnoredDelete => {
+                &[Kind::Checkpoint]
+            }
         };
         Self::new(seed, kinds)
     }

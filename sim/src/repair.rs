@@ -105,7 +105,8 @@ fn inject_faults(world: &mut World, nemesis: &mut Nemesis, ms: u64) -> Result<()
     settle(world, nemesis).map(drop)
 }
 
-fn advance(world: &mut World, nemesis: &mut Nemesis, ms: u64) -> Result<(), Failure> {
+/// Runs for `ms` without new faults.
+pub(crate) fn advance(world: &mut World, nemesis: &mut Nemesis, ms: u64) -> Result<(), Failure> {
     for _ in 0..ms {
         for machine in world.tick()? {
             nemesis.ended(world, machine)?;

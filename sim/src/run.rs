@@ -9,7 +9,7 @@ use crate::services::scenario::Scenario;
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
-use crate::{repair, workload};
+use crate::{repair, tiering, workload};
 
 /// A cluster forms within this time, and comes back within it when all is healed.
 const READY_MS_MAX: u64 = 120_000;
@@ -39,6 +39,8 @@ pub(crate) struct Options<'a> {
     /// Decides everything.
     pub(crate) seed: u64,
     pub(crate) workload: Workload,
+    /// Whether tiered storage is enabled.
+    pub(crate) tiering: bool,
     /// For how long faults happen.
     pub(crate) fault_ms: u64,
     /// Print every event.
@@ -107,7 +109,10 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             levada_pipeline::STALE_READ_CANARY.store(true, Ordering::Relaxed)
         }
         Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
-        None => {}
+        Some(Canary::UnverifiedUpload | Canary::IgnoredDelete) | None => {}
+    }
+    if options.tiering {
+        tiering::scenario::enable(&mut world, options.canary);
     }
     let mut changes = Changes::new(options.seed);
     if options.canary.is_some() || repairs {
@@ -164,6 +169,7 @@ fn live(
     changes.end();
     until_ready(world, nemesis, changes)?;
     event!(world.trace, "the cluster is whole again");
+    tiering::scenario::heal(world, nemesis)?;
     world.shared.drain(&world.members);
     match scenario {
         Some(scenario) => until_ok(world, nemesis, Some(changes), |world| {
@@ -174,7 +180,8 @@ fn live(
         })?,
         None => drain(world, nemesis, changes)?,
     }
-    world.end()
+    world.end()?;
+    tiering::scenario::expire(world, nemesis)
 }
 
 /// Runs without new faults until `check` succeeds, or returns its last failure.

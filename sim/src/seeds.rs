@@ -127,6 +127,9 @@ fn shared_options(args: &Args) -> Vec<String> {
     if let Some(canary) = &args.canary {
         options.extend(["--canary".to_owned(), name(canary.to_possible_value())]);
     }
+    if args.tiering {
+        options.push("--tiering".to_owned());
+    }
     if !args.only.is_empty() {
         let kinds = args.only.iter().map(|kind| name(kind.to_possible_value()));
         options.extend(["--only".to_owned(), kinds.collect::<Vec<_>>().join(",")]);

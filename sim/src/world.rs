@@ -19,6 +19,7 @@ use crate::net::{MachineId, Network, tls};
 use crate::random::Random;
 use crate::services::destinations::Destinations;
 use crate::stepped::Stepped;
+use crate::tiering::references::{self, References};
 use crate::trace::{self, Trace, event};
 use crate::workload::{Access, Shared, held_by};
 
@@ -113,6 +114,8 @@ pub(crate) struct World {
     pub(crate) shared: Arc<Shared>,
     /// Present if the nodes run services.
     pub(crate) destinations: Option<Destinations>,
+    /// Present if tiered storage is enabled.
+    pub(crate) tiering: Option<References>,
     copies: Copies,
     invariants: Vec<Box<dyn Invariant>>,
     /// By machine, then by partition: the entry at which the state was last hashed.
@@ -171,6 +174,7 @@ impl World {
             members: (0..first_members).collect(),
             clients: Stepped::new(0)?,
             shared: Shared::new(access, trace.clone(), seed),
+            tiering: None,
             copies: Copies::default(),
             invariants: invariants::all(!has_services),
             destinations: has_services.then(|| Destinations::new(seed, trace.clone())),
@@ -255,8 +259,26 @@ impl World {
         };
         if self.now_ms.is_multiple_of(interval_ms) {
             self.look(HASH_EVERY)?;
+            self.step_tiering()?;
         }
         Ok(ended)
+    }
+
+    /// Advances the object store, and checks the objects that partitions refer to.
+    fn step_tiering(&mut self) -> Result<(), Failure> {
+        let Some(tiering) = &mut self.tiering else {
+            return Ok(());
+        };
+        tiering.store.advance();
+        let promise = references::INVARIANT;
+        match tiering.check(&self.machines) {
+            Err(what) if !self.gathers => return Err(Failure::Broken { promise, what }),
+            Err(what) if self.broken.iter().all(|(broken, _)| *broken != promise) => {
+                self.broken.push((promise, what))
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Looks at every replica. The state is hashed where its last entry is a multiple of `hash_every`.

@@ -173,3 +173,49 @@ fn a_stale_read_is_detected_as_lost_records() {
     };
     assert!((1..=20).any(detects), "no seed lost a record");
 }
+
+#[test]
+fn tiering_is_deterministic() {
+    let ran = simulate(&[
+        "--tiering",
+        "--seed",
+        "1",
+        "--fault-secs",
+        "5",
+        "--check-determinism",
+    ]);
+    assert!(ran.succeeded, "{}", ran.said);
+}
+
+#[test]
+fn an_unverified_upload_is_detected_in_the_store_and_by_readers() {
+    let ran = simulate(&[
+        "--canary",
+        "unverified-upload",
+        "--seed",
+        "1",
+        "--fault-secs",
+        "3",
+    ]);
+    for violation in [
+        "broken: every tiered record is in an intact object",
+        "broken: an acknowledged record is read at its sequence number",
+    ] {
+        assert!(ran.said.contains(violation), "{}", ran.said);
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn objects_that_are_never_deleted_are_detected() {
+    let ran = simulate(&[
+        "--canary",
+        "ignored-delete",
+        "--seed",
+        "1",
+        "--fault-secs",
+        "3",
+    ]);
+    let violation = "broken: expired objects are deleted";
+    assert!(ran.said.contains(violation), "{}", ran.said);
+}

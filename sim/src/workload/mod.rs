@@ -9,7 +9,7 @@ mod keys;
 mod leases;
 mod mover;
 mod producer;
-mod stream;
+pub(crate) mod stream;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use levada_broker::{Broker, Stream};
+use levada_broker::{Broker, Stream, StreamRecord};
 use levada_engine::proto::{Record, StreamRow};
 use levada_types::{AccountId, Region};
 
@@ -26,7 +26,9 @@ const NAME: &str = "clicks";
 /// Shards that it begins with.
 const SHARDS: u32 = 3;
 /// Longer than any run, so that nothing may expire.
-const RETENTION_HOURS: u32 = 24;
+pub(crate) const RETENTION_HOURS: u32 = 24;
+/// A shard seals a block at this size.
+const BLOCK_BYTES: usize = 256 << 10;
 const PRODUCERS: u64 = 2;
 const READERS: u64 = 2;
 /// Partition keys of one producer.
@@ -39,6 +41,8 @@ const AGAIN: Duration = Duration::from_millis(100);
 pub(crate) struct Progress {
     producers_ended: AtomicU64,
     swept: AtomicBool,
+    /// Records are larger with tiered storage, so that there are blocks to upload.
+    pub(crate) is_tiered: AtomicBool,
 }
 
 impl Progress {
@@ -135,5 +139,35 @@ fn seen(record: &Record) -> Seen {
             key: record.group.parse().unwrap_or(u64::MAX),
             digest: digest_of(&record.payload),
         },
+    }
+}
+
+/// Puts records that each fill a block, without reporting them to the invariants.
+pub(crate) async fn put_blocks(shared: Arc<Shared>) {
+    for machine in 0..shared.access.machines() {
+        let record = StreamRecord {
+            hash: hash_of_key(machine as u64),
+            partition_key: machine.to_string(),
+            data: vec![0; BLOCK_BYTES].into(),
+        };
+        let put = shared.access.call(machine, move |broker| async move {
+            let stream = find(&broker).await?;
+            broker.put_records(&stream, vec![record]).await.ok()
+        });
+        put.await;
+    }
+}
+
+/// Deletes the stream, retrying on one machine after another.
+pub(crate) async fn delete(shared: Arc<Shared>) {
+    for machine in (0..shared.access.machines()).cycle() {
+        let deleted = shared.access.call(machine, |broker| async move {
+            let stream = find(&broker).await?;
+            broker.delete_stream(&stream).await.ok()?.ok()
+        });
+        if deleted.await.flatten().is_some() {
+            return;
+        }
+        tokio::time::sleep(AGAIN).await;
     }
 }

@@ -2,12 +2,13 @@
 //! one producer, which goes on to the next record of it when the last is acknowledged.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Put, StreamRecord};
 
-use super::{KEYS, digest_of, find, hash_of_key};
+use super::{BLOCK_BYTES, KEYS, digest_of, find, hash_of_key};
 use crate::event::Event;
 use crate::random::Random;
 use crate::stream_event::{Sent, Sequence, StreamEvent};
@@ -30,12 +31,19 @@ type Known = (Sent, StreamRecord);
 
 /// Runs until the sending ends.
 pub(super) async fn run(shared: Arc<Shared>, mut random: Random, me: u64) {
+    let is_tiered = shared.stream.is_tiered.load(Ordering::Relaxed);
+    let large_bytes = if is_tiered {
+        BLOCK_BYTES / 2
+    } else {
+        LARGE_BYTES
+    };
     while shared.sends() {
         let count = random.within(1..=RECORDS_MAX);
         let records: Vec<Known> = (0..count)
             .map(|_| {
                 let key = me * KEYS + random.within(0..=KEYS - 1);
-                record(shared.take_number(), key, random.per_mille(LARGE_PER_MILLE))
+                let size = random.per_mille(LARGE_PER_MILLE).then_some(large_bytes);
+                record(shared.take_number(), key, size)
             })
             .collect();
         let mut left = records.clone();
@@ -54,10 +62,10 @@ pub(super) async fn run(shared: Arc<Shared>, mut random: Random, me: u64) {
     shared.stream.producer_ends();
 }
 
-fn record(number: u64, key: u64, large: bool) -> Known {
+fn record(number: u64, key: u64, size: Option<usize>) -> Known {
     let mut data = number.to_be_bytes().to_vec();
-    if large {
-        data.resize(LARGE_BYTES, number as u8);
+    if let Some(size) = size {
+        data.resize(size, number as u8);
     }
     let sent = Sent {
         number,

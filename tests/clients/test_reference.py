@@ -3,6 +3,7 @@
 import contextlib
 import difflib
 import re
+import subprocess
 
 import botocore.session
 import pytest
@@ -13,9 +14,17 @@ from support.kinesis import wait_active
 from support.models.service import load_service
 from support.models.transport import Transport
 from support.nodes import ROOT, Cluster, binary
+from support.operate import levada
 
 SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml"))
 UNKNOWN_ACTION = re.compile("UnknownOperation|InvalidAction")
+# SNS validates these requests first, so each has a valid request and its error. A sandbox number can never exist.
+PHONE = {"PhoneNumber": "+12025550100"}
+SANDBOX = {
+    "CreateSMSSandboxPhoneNumber": (PHONE, "not supported"),
+    "DeleteSMSSandboxPhoneNumber": (PHONE, "does not exist"),
+    "VerifySMSSandboxPhoneNumber": (PHONE | {"OneTimePassword": "123456"}, "does not exist"),
+}
 
 
 def page(name):
@@ -52,8 +61,9 @@ def test_node_serves_exactly_the_documented_actions(name, own_node):
             operation = model.operations[action]
             operation.uri = re.sub(r"\{.*?\}", "1", operation.uri)
             operation.input = operation.input or next(key for key, shape in model.shapes.items() if shape.members)
-            outcome = transport.send(operation, {})
-            is_unsupported = bool(UNKNOWN_ACTION.search(outcome.code) or (note and note in outcome.message))
+            request, reason = SANDBOX.get(action, ({}, note))
+            outcome = transport.send(operation, request)
+            is_unsupported = bool(UNKNOWN_ACTION.search(outcome.code) or (reason and reason in outcome.message))
             if is_unsupported != (status == "Unsupported") or not (outcome.succeeded or outcome.is_client_error):
                 mismatches.append(f"{action} is documented as {status}: {outcome}")
     assert not mismatches, "\n".join(mismatches)
@@ -71,6 +81,7 @@ def test_node_has_exactly_the_documented_policies(own_node):
 
 
 def produce_samples(endpoint):
+    levada("quotas", "set", "000000000000", "--requests-per-second", 100_000, endpoint=endpoint)
     sqs, sns, kinesis = (client(name, endpoint) for name in ("sqs", "sns", "kinesis"))
     sqs.send_message(QueueUrl=sqs.create_queue(QueueName="orders")["QueueUrl"], MessageBody="x")
     client("cloudwatch", endpoint).put_metric_data(Namespace="a", MetricData=[{"MetricName": "m", "Value": 1}])
@@ -87,7 +98,7 @@ def produce_samples(endpoint):
     sns.publish(TopicArn=topic, Message="x")
 
 
-def test_samples_have_the_documented_labels():
+def test_samples_have_the_documented_labels(tmp_path):
     rows = re.findall(r"^\| `(\w+)` \| \w+ \|(.*?)\|", page("metrics"), re.MULTILINE)
     documented = {name: {frozenset(re.findall(r"\w+", labels))} for name, labels in rows}
     observed = {}
@@ -100,9 +111,14 @@ def test_samples_have_the_documented_labels():
                 observed.setdefault(family, set()).add(frozenset(re.findall(r'(\w+)="[^"]*"', line)) - {"le"})
         return documented.keys() <= observed.keys()
 
-    with Cluster(3) as cluster:
+    cluster = Cluster(3)
+    for node in cluster.nodes:
+        node.environment["LEVADA_PARTITIONS"] = "3"
+    with cluster, contextlib.ExitStack() as cleanup:
         produce_samples(cluster.endpoints[0])
+        command = [binary(), "backup", tmp_path / "backup", "--continuous", "--endpoint", cluster.endpoints[0]]
+        cleanup.callback(cleanup.enter_context(subprocess.Popen(command)).kill)
         # The comparison below names any metric that has no samples.
         with contextlib.suppress(AssertionError):
-            eventually(scrape, 60, every_s=0.5)
+            eventually(scrape, 180, every_s=0.5)
     assert observed == documented, "update codegen/reference/metrics.toml or produce_samples, and run scripts/reference"

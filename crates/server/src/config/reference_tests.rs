@@ -131,6 +131,7 @@ fn settings_without_a_documented_default_are_unset() {
         audit_file: None,
         audit_stream: None,
         encryption: None,
+        tiering: None,
         s3: S3::default(),
         flink: Flink::default(),
         queues: Vec::new(),
@@ -143,10 +144,14 @@ fn settings_without_a_documented_default_are_unset() {
 
     let text = "peers = { listen = '127.0.0.1:1', members = ['127.0.0.1:1'] }
         delivery.mail = { server = 'm:25', from = 'a@b' }
+        tiering.url = 's3://bucket/prefix'
         delivery.sms.url = 'http://a'";
     let config = load(text, &[]).unwrap();
     let (peers, sms) = (config.peers.unwrap(), config.delivery.sms.unwrap());
     assert!(peers.zone.is_empty() && peers.tls.is_none(), "{FIX}");
     assert!(sms.headers.is_empty() && sms.success.is_none(), "{FIX}");
+    let tiering = config.tiering.unwrap();
+    assert_eq!(tiering.store, S3::default(), "{FIX}");
+    assert_eq!(tiering.local_bytes, None, "{FIX}");
     assert_eq!(config.delivery.mail.unwrap().credentials, None, "{FIX}");
 }

@@ -10,8 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use levada_engine::BlockRef;
-use levada_replica::{Group, block_id};
+use levada_replica::Group;
 use levada_router::tier::TierOptions;
 use levada_router::{Question, method};
 use levada_rpc::RemoteError;
@@ -40,8 +39,7 @@ pub(super) fn local_shards(broker: &Broker, options: &TierOptions) -> Vec<LocalS
     let mut shards = Vec::new();
     for group in router.hosted() {
         for log in group.read(|p| p.shards().collect::<Vec<_>>()) {
-            let id = |first| block_id(group.id(), BlockRef { queue: log, first });
-            let bytes = router.records().blocks.bytes_in(id(0)..=id(u64::MAX));
+            let bytes = router.records().blocks.log_bytes(group.id(), log.0..=log.0);
             let applies = |(stream, shard): (&_, &_)| (options.applies_to)(stream, shard);
             if bytes > 0
                 && router

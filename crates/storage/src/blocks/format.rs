@@ -23,7 +23,7 @@ pub(super) const HEADER_LEN: usize = 72;
 const MAGIC: &[u8; 8] = b"LVDBLOCK";
 const VERSION: u32 = 1;
 const CRC_AT: usize = 64;
-const TABLE_ROW_LEN: usize = 12;
+pub(super) const TABLE_ROW_LEN: usize = 12;
 
 /// The header of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
-use std::ops::RangeBounds;
+use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, Weak};
@@ -15,6 +15,7 @@ use std::time::Instant;
 
 use levada_types::PartitionId;
 
+use super::format::TABLE_ROW_LEN;
 use super::segment::{Place, Segment};
 use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
 
@@ -30,6 +31,8 @@ struct Block {
     /// The number of its `put`: a write in flight must not be taken for that of a later block with the same id.
     put: u64,
     memory_bytes: usize,
+    /// Its share of `Index::log_bytes`; 0 once it is dropped.
+    payload_bytes: u64,
     records: Option<BlockRecords>,
     place: Option<Place>,
     /// Where earlier blocks with the same id are, until this one is durable.
@@ -73,6 +76,8 @@ pub(super) struct SyncRequest {
 #[derive(Default)]
 pub(super) struct Index {
     blocks: BTreeMap<BlockId, Block>,
+    /// The size of each log's blocks.
+    log_bytes: BTreeMap<(PartitionId, u64), u64>,
     pub(super) segments: BTreeMap<u64, Segment>,
     /// Blocks that have no place on disk, oldest first.
     unwritten: BTreeMap<u64, BlockId>,
@@ -110,6 +115,7 @@ fn memory_bytes(records: &BlockRecords) -> usize {
 
 impl Index {
     pub(super) fn put(&mut self, id: BlockId, records: BlockRecords, backlog_blocks: usize) {
+        self.uncount(id);
         let (mut older, mut pins) = (Vec::new(), 0);
         if let Some(mut old) = self.blocks.remove(&id) {
             self.forget_memory(&old);
@@ -122,11 +128,14 @@ impl Index {
             self.replacing.insert(id);
         }
         let memory_bytes = memory_bytes(&records);
+        let payload_bytes =
+            (memory_bytes - records.len() * (RECORD_OVERHEAD_BYTES - TABLE_ROW_LEN)) as u64;
         let put = self.insert(
             id,
             Block {
                 records: Some(records),
                 memory_bytes,
+                payload_bytes,
                 older,
                 pins,
                 ..Block::default()
@@ -143,7 +152,11 @@ impl Index {
     /// Adds a block that opening has found on disk.
     pub(super) fn add_found(&mut self, place: Place) {
         let id = place.header.id;
-        self.insert(id, Block::default());
+        let block = Block {
+            payload_bytes: place.header.payload_len,
+            ..Block::default()
+        };
+        self.insert(id, block);
         self.set_place(id, place);
     }
 
@@ -151,12 +164,30 @@ impl Index {
         block.put = self.next_put;
         self.next_put += 1;
         let put = block.put;
+        *self.log_bytes.entry((id.partition, id.log)).or_default() += block.payload_bytes;
         self.blocks.insert(id, block);
         put
     }
 
+    /// Subtracts a block from the size of its log.
+    fn uncount(&mut self, id: BlockId) {
+        let log = (id.partition, id.log);
+        if let Some((block, bytes)) = self.blocks.get_mut(&id).zip(self.log_bytes.get_mut(&log)) {
+            *bytes -= std::mem::take(&mut block.payload_bytes);
+            if *bytes == 0 {
+                self.log_bytes.remove(&log);
+            }
+        }
+    }
+
+    pub(super) fn log_bytes(&self, partition: PartitionId, logs: RangeInclusive<u64>) -> u64 {
+        let range = (partition, *logs.start())..=(partition, *logs.end());
+        self.log_bytes.range(range).map(|(_, bytes)| bytes).sum()
+    }
+
     /// True if it had never been written.
     pub(super) fn drop_block(&mut self, id: BlockId) -> bool {
+        self.uncount(id);
         let Some(block) = self.blocks.get_mut(&id) else {
             return false;
         };
@@ -266,12 +297,7 @@ impl Index {
     }
 
     pub(super) fn bytes_in(&self, ids: impl RangeBounds<BlockId>) -> u64 {
-        let live = self.blocks.range(ids).filter(|(_, block)| !block.dropped);
-        live.map(|(_, block)| match &block.place {
-            Some(place) => place.header.footprint(),
-            None => block.memory_bytes as u64,
-        })
-        .sum()
+        self.blocks.range(ids).map(|(_, b)| b.payload_bytes).sum()
     }
 
     pub(super) fn partitions(&self) -> Vec<PartitionId> {

@@ -260,7 +260,12 @@ impl BlockStore {
         self.shared.index().ids(partition)
     }
 
-    /// The size of a range of blocks on disk, or in memory for those that are not written yet.
+    /// The size of all blocks of a range of logs, without visiting the blocks.
+    pub fn log_bytes(&self, partition: PartitionId, logs: RangeInclusive<u64>) -> u64 {
+        self.shared.index().log_bytes(partition, logs)
+    }
+
+    /// The size of a range of blocks.
     pub fn bytes_in(&self, ids: RangeInclusive<BlockId>) -> u64 {
         self.shared.index().bytes_in(ids)
     }

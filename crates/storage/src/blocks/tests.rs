@@ -234,3 +234,27 @@ fn a_replaced_block_is_the_newer_one_after_a_restart() {
     assert_eq!(*store.read_block(id(P1, 1)).unwrap(), records(1, 20));
     assert_eq!(store.ids(P1).len(), 1);
 }
+
+#[test]
+fn the_size_of_a_log_follows_puts_drops_and_restarts() {
+    let (dir, partition) = (tempfile::tempdir().unwrap(), PartitionId(1));
+    let block = |log, first| BlockId {
+        partition,
+        log,
+        first,
+    };
+    let store = BlockStore::open(dir.path(), BlockOptions::default()).unwrap();
+    // The second put replaces the first. Each block has 100 bytes.
+    for id in [block(1, 1), block(1, 1), block(1, 2), block(2, 1)] {
+        store.put(id, vec![(id.first, vec![0; 88].into())]);
+    }
+    assert_eq!(store.log_bytes(partition, 1..=1), 200);
+    store.sync_all().unwrap();
+    drop(store);
+    let store = BlockStore::open(dir.path(), BlockOptions::default()).unwrap();
+    assert_eq!(store.log_bytes(partition, 0..=u64::MAX), 300);
+    let _pin = store.pin(&[block(1, 1)]);
+    store.drop_block(block(1, 1));
+    store.drop_block(block(1, 1));
+    assert_eq!(store.log_bytes(partition, 1..=1), 100);
+}

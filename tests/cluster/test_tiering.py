@@ -2,6 +2,7 @@
 
 import base64
 import re
+import time
 
 import pytest
 from botocore.exceptions import ClientError
@@ -109,12 +110,13 @@ def test_queues_subscriptions_and_functions_wait_for_a_missing_object(s3, cluste
     (node,) = cluster.nodes
     stream = Stream(node, StreamModeDetails={"StreamMode": "ON_DEMAND"})
     kinesis, start = stream.kinesis, {"Type": "TRIM_HORIZON"}
+    before = int(time.time())
     (key,) = put_objects(cluster, stream, 1)
     original = s3.get(key)
     s3.delete(key)
     queue = kinesis.create_queue(
         QueueName="work",
-        StreamConfigurationList=[{"StreamARN": stream.arn, "StartingPosition": start}],
+        StreamConfigurationList=[{"StreamARN": stream.arn, "StartingPosition": {"Type": "AT_TIMESTAMP", "Timestamp": before}}],
         QueueAttributes={"DeadLetterConfiguration": {"TargetType": "BUILT_IN", "MaxReceiveCount": 1}},
     )["QueueDescription"]["QueueARN"]
     eventually(lambda: kinesis.describe_queue(QueueARN=queue)["QueueDescription"]["QueueStatus"] == "ACTIVE")
@@ -293,3 +295,21 @@ def test_a_stream_larger_than_the_limits_frees_the_disk_and_is_downloaded_once(s
         stream.check(node)
         assert metric(node, "cache_bytes") <= 16 << 20
         assert metric(node, "downloaded_bytes_total") < 1.2 * metric(node, "object_bytes")
+
+
+@pytest.mark.slow
+def test_a_recovered_cluster_reads_inherited_objects_and_never_deletes_them(s3, cluster):
+    (node,) = cluster.nodes
+    stream, url = Stream(node), node.environment["LEVADA_TIERING_URL"]
+    inherited = put_objects(cluster, stream, 2)
+    node.kill()
+    levada("recover", node.data_dir.rename(node.directory / "old"), "--data", node.data_dir)
+    restart(node, LEVADA_TIERING_URL=f"s3://{BUCKET}/wrong")
+    eventually(lambda: "another bucket or prefix" in doctor(node), TIMEOUT_S)
+    restart(node, LEVADA_TIERING_URL=url)
+    assert len(put_objects(cluster, stream, 1)) == 2
+    assert cluster.status()["inherited_objects"] == 1
+    stream.check(node)
+    stream.kinesis.delete_stream(StreamName=stream.name)
+    eventually(lambda: metric(node, "objects") == 0 and metric(node, "pending_deletes") == 0, TIMEOUT_S)
+    assert list(cluster.objects()) == inherited

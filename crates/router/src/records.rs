@@ -152,7 +152,12 @@ impl Records {
                 continue;
             };
             tracing::warn!(%error, from = %node, "repaired a data block from a peer's replica");
-            self.blocks.put(id, records.clone());
+            // Under the replica's lock, so that a block that was tiered meanwhile is not stored again.
+            group.read(|p| {
+                if p.tiered_object(QueueId(id.log), id.first).is_none() {
+                    self.blocks.put(id, records.clone());
+                }
+            });
             return Some(records);
         }
         tracing::error!(%error, "failed to read a stored message from the local disk or from any peer");

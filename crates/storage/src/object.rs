@@ -191,6 +191,12 @@ mod tests {
     }
 
     #[test]
+    fn the_stored_layout_does_not_change() {
+        let (bytes, checksum) = encode(9, 5, &["one".into()], None);
+        assert_eq!((bytes.len(), checksum), (655, 0x6db4_469d));
+    }
+
+    #[test]
     fn encryption_is_deterministic_and_needs_the_key() {
         let (seal, records) = (Seal::new(&[1; 32]), [Bytes::from("a secret")]);
         let encoded = encode(9, 5, &records, Some(&seal));

@@ -145,7 +145,14 @@ async fn starts(
     let shards = row.shards.iter().filter(|shard| !shard.pending);
     let ends = shards.map(|shard| async move {
         let at = from.map(Timestamp::from_millis);
-        let ends = broker.shard_ends(shard, at).await?;
+        let ends = match broker.shard_ends(shard, at).await {
+            // The start of the minute needs no read and skips nothing. Waiting for the store would delay all streams' changes.
+            Err(RouteError::TierUnreadable(_)) => {
+                let minute = from.map(|ms| Timestamp::from_millis(ms - ms % 60_000));
+                broker.shard_ends(shard, minute).await?
+            }
+            ends => ends?,
+        };
         let first = if from.is_some() {
             ends.since
         } else {

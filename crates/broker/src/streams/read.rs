@@ -77,8 +77,14 @@ impl Broker {
             match found.await {
                 Ok(Some(found)) => return Ok(found),
                 Ok(None) => {}
-                // While tiered storage is enabled node by node, only the leader may have the settings.
-                Err(RouteError::TierUnreadable(_)) if records.tier.options.is_none() => {}
+                // This replica may lag behind a deletion, or this node may lack the settings or access to the store.
+                Err(local @ RouteError::TierUnreadable(_)) if !group.is_leader() => {
+                    let read = self.read_at_leader(shard, from, records_max, bytes_max, false);
+                    return read.await.map_err(|remote| match remote {
+                        RouteError::TierUnreadable(_) if records.tier.options.is_none() => remote,
+                        _ => local,
+                    });
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -472,7 +478,10 @@ async fn read_object(
             Ok(None)
         }
         Err(error) => {
-            records.tier.count_error(&error);
+            // A follower repeats the read at the leader, which counts it.
+            if group.is_leader() {
+                records.tier.count_error(&error);
+            }
             Err(RouteError::TierUnreadable(error.to_string()))
         }
     }
@@ -514,6 +523,14 @@ async fn first_since(
     let Some((mut first, mut behind)) = group.read(|p| p.shard_since(log, at)) else {
         return Ok(1);
     };
+    let just_before = Timestamp::from_millis(at.as_millis().saturating_sub(1));
+    if group
+        .read(|p| p.shard_since(log, just_before))
+        .is_some_and(|(_, end)| end <= first)
+    {
+        // `at` starts an interval of the index, so no record has to be read.
+        return Ok(first);
+    }
     let deadline = Instant::now() + TIER_TIMEOUT;
     while first < behind {
         let middle = first + (behind - first) / 2;

@@ -78,6 +78,7 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
     if broker.value(KIND, cluster).is_some() {
         return Ok(());
     }
+    check_existing_objects(broker, store, &key).await?;
     write(store, &key)
         .await
         .map_err(|error| error.to_string())?;
@@ -101,6 +102,33 @@ async fn create(broker: &Broker, store: &dyn TierStore, cluster: &str) -> Result
             .map_err(|error| error.to_string())?;
     }
     Ok(())
+}
+
+/// A restored or recovered cluster has objects before it has a marker. The store must have one of them, or else a marker
+/// that the operator created.
+async fn check_existing_objects(
+    broker: &Broker,
+    store: &dyn TierStore,
+    marker: &str,
+) -> Result<(), String> {
+    let mut keys = Vec::new();
+    for group in broker.router.hosted() {
+        keys.extend(
+            group
+                .read(|p| p.tiered_objects().next())
+                .map(|object| object.key()),
+        );
+    }
+    for key in &keys {
+        match read(store, key).await {
+            Err(error) if error.cause == StoreError::NotFound => {}
+            result => return result.map_err(|error| error.to_string()),
+        }
+    }
+    if keys.is_empty() {
+        return Ok(());
+    }
+    check(store, marker).await
 }
 
 /// Tests the settings and permissions before there is any data.

@@ -75,9 +75,11 @@ impl<'a> Upload<'a> {
             let oldest: Vec<_> = p.shard_blocks(log).take(OBJECT_BLOCKS_MAX).collect();
             (oldest, p.pending_upload(log), p.object_key(log))
         });
+        let (first, oldest_at) = *oldest.first()?;
+        let pending = pending.filter(|pending| pending.first == first);
         let is_over_limit = limit::requested(&broker.state.tiering, group.id())
             .is_some_and(|limit| shard.bytes > limit);
-        if !is_over_limit && pending.is_none() && now - oldest.first()?.1 < options.local_age {
+        if !is_over_limit && pending.is_none() && now - oldest_at < options.local_age {
             return None;
         }
         let blocks = oldest.into_iter().map(|(first, at)| {
@@ -156,10 +158,13 @@ impl<'a> Upload<'a> {
         );
         let (mut records, mut bytes) = (Vec::new(), 0);
         for &Block { first, .. } in &self.blocks {
+            // An object has consecutive positions. A recovery leaves a gap where it discarded a damaged block.
+            if first != self.blocks[0].first + records.len() as u64 {
+                break;
+            }
             let read = reader.begin(block_id(group.id(), BlockRef { queue: log, first }));
-            let is_next = first == self.blocks[0].first + records.len() as u64;
             match reader.block_from(group, read, first).await {
-                Some(block) if is_next && !block.is_empty() => {
+                Some(block) if !block.is_empty() => {
                     bytes += block.iter().map(|record| record.len() as u64).sum::<u64>();
                     records.extend(block);
                 }

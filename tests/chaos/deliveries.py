@@ -32,7 +32,8 @@ LOOK_EVERY_S = 2
 class Deliveries:
     """The bucket and who puts records. Use as a context; `count` judges at the end."""
 
-    def __init__(self, endpoints, address, directory, seed):
+    def __init__(self, endpoints, address, directory, seed, slowdown=1):
+        self.think_s = THINK_S * slowdown
         self.endpoints, self.seed, self.address = list(endpoints), seed, address
         self.directory = Path(directory) / "bucket"
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -74,7 +75,7 @@ class Deliveries:
         try:
             endpoint = self.endpoints[number % len(self.endpoints)]
             client = Client(endpoint, timeout_s=CALL_TIMEOUT_S, service="firehose")
-            while not self.stopping.wait(THINK_S):
+            while not self.stopping.wait(self.think_s):
                 self._put_batch(client)
         except Exception as error:  # What no fault explains must end the run.
             self.crashed.append(f"deliveries: {type(error).__name__}: {error}")

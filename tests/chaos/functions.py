@@ -47,7 +47,8 @@ def call_lambda(endpoint, method, path, document, headers=None):
 class Functions:
     """The function's supervisor and one producer per node. Use as a context; `count` judges at the end."""
 
-    def __init__(self, endpoints, directory):
+    def __init__(self, endpoints, directory, slowdown=1):
+        self.think_s = THINK_S * slowdown
         self.endpoints, self.directory = list(endpoints), Path(directory)
         self.handled = self.directory / "handled"
         self.numbers, self.acknowledged = itertools.count(), set()
@@ -97,7 +98,7 @@ class Functions:
     def _produce(self, endpoint):
         sqs, kinesis = Client(endpoint), Client(endpoint, service="kinesis")
         for source in itertools.cycle(SOURCES):
-            if self.stopping.wait(THINK_S):
+            if self.stopping.wait(self.think_s):
                 return
             payload = {"id": f"{source}-{next(self.numbers)}", "fail": source == "failing-event"}
             try:

@@ -49,7 +49,8 @@ class Registers:
     # What the records are called, which service is asked, how many clients there are and how long they rest.
     op, service, workers, think_s = "", "", 0, 0.0
 
-    def __init__(self, endpoints, prefix, history, seed=0):
+    def __init__(self, endpoints, prefix, history, seed=0, slowdown=1):
+        self.think_s *= slowdown
         self.endpoints, self.history, self.seed = list(endpoints), history, seed
         self.names = Names(prefix)
         self.stopping = threading.Event()

@@ -20,6 +20,8 @@ from chaos.tiered import TieredStream
 DRAIN_TIMEOUT_S = 180
 # Load without a fault at the beginning, to compare with.
 CALM_S = 5
+# Above this delay between a producer's sends, all other clients slow down in proportion.
+SLOWDOWN_FROM_S = 0.025
 
 
 class Run:
@@ -47,6 +49,7 @@ class Run:
     def _torment(self, minutes, count, endpoints):
         end = time.monotonic() + minutes * 60 if minutes is not None else float("inf")
         course = Course(self.names, random.Random(self.seed), self.even)
+        slowdown = max(1, self.think_s / SLOWDOWN_FROM_S)
         with (
             Load(
                 endpoints,
@@ -57,13 +60,14 @@ class Run:
                 stream=True,
                 topics=True,
             ) as load,
-            Catalog(endpoints, "register", self.history, seed=self.seed) as catalog,
-            Leases(endpoints, "lease", self.history, seed=self.seed) as leases,
-            Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed) as deliveries,
-            Functions(endpoints, self.world.directory) as functions,
-            TieredStream(self.world, load) if self.world.s3 else nullcontext() as tiered,
+            Catalog(endpoints, "register", self.history, seed=self.seed, slowdown=slowdown) as catalog,
+            Leases(endpoints, "lease", self.history, seed=self.seed, slowdown=slowdown) as leases,
+            Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed, slowdown) as deliveries,
+            Functions(endpoints, self.world.directory, slowdown) as functions,
+            TieredStream(self.world, load, slowdown) if self.world.s3 else nullcontext() as tiered,
             Probe(self.world.directory / "probe", self.history) as self.probe,
         ):
+            self.world.tiered_stream = tiered
             time.sleep(CALM_S)
             self._see_fifo_partition(load)
             since, until = time.monotonic() - CALM_S + 1, time.monotonic()

@@ -17,12 +17,12 @@ from support.streams import id_of, known_of
 from support.worker import is_final
 
 NAME, SHARD = "tiered", id_of(0)
-# About one block every three seconds, or 350 MB an hour.
+# About one block every three seconds, or 350 MB an hour, unless the load is slowed down.
 RECORD_BYTES, INTERVAL_S = 48 << 10, 0.5
 # The newest records of a shard stay local.
 TAIL_BYTES_MAX = 256 << 10
 # Records of one read, during the faults and after them.
-REPLAY_LIMIT, VERIFY_LIMIT = 4, 100
+REPLAY_LIMIT, VERIFY_LIMIT = 4, 40
 # Longer than a node waits for the store, so that its error arrives.
 CALL_TIMEOUT_S = 15
 # Longer than any fault and the recovery from it.
@@ -38,12 +38,13 @@ def payload(key: str) -> str:
 class TieredStream:
     """The stream with its producer and reader. Use as a context manager, and call `verify` at the end."""
 
-    def __init__(self, world: Any, load: Any) -> None:
+    def __init__(self, world: Any, load: Any, slowdown: float) -> None:
+        self.interval_s, self.keys = INTERVAL_S * slowdown, map(str, itertools.count())
         self.world, self.load = world, load
         self.endpoints = itertools.cycle(world.endpoints)
         self.acknowledged: dict[str, str] = {}  # partition keys by sequence number
         self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self._run, args=(w,), daemon=True) for w in (self._put, self._replay)]
+        self.threads = [threading.Thread(target=self._run, args=(w,), daemon=True) for w in (self._produce, self._replay)]
 
     def __enter__(self) -> "TieredStream":
         self.load.stream.change("CreateStream", StreamName=NAME, ShardCount=1)
@@ -82,22 +83,30 @@ class TieredStream:
                     assert time.monotonic() < deadline, f"{action} keeps failing: {error}"
             time.sleep(INTERVAL_S)
 
+    def fill_block(self) -> None:
+        """Puts enough records to start an upload."""
+        for _ in range(TAIL_BYTES_MAX // RECORD_BYTES + 1):
+            self._put()
+
+    def _produce(self) -> None:
+        self.fill_block()
+        while not self.stopping.wait(self.interval_s):
+            self._put()
+
     def _put(self) -> None:
-        for key in map(str, itertools.count()):
-            if self.stopping.wait(INTERVAL_S):
-                return
-            # Like the other producers, this one tolerates rejections, such as those of a full disk.
-            with suppress(ServiceError):
-                number = self._call("PutRecord", StreamName=NAME, PartitionKey=key, Data=payload(key))["SequenceNumber"]
-                assert self.acknowledged.setdefault(number, key) == key, f"{number} was acknowledged twice"
+        key = next(self.keys)
+        # A full disk can reject the record.
+        with suppress(ServiceError):
+            number = self._call("PutRecord", StreamName=NAME, PartitionKey=key, Data=payload(key))["SequenceNumber"]
+            assert self.acknowledged.setdefault(number, key) == key, f"{number} was acknowledged twice"
 
     def _replay(self) -> None:
-        while not self.stopping.wait(INTERVAL_S):
+        while not self.stopping.wait(self.interval_s):
             # An iterator can expire during a fault.
             with suppress(ServiceError):
                 for record in self._read(NAME, SHARD, REPLAY_LIMIT):
                     self._check(record)
-                    if self.stopping.wait(INTERVAL_S / REPLAY_LIMIT):
+                    if self.stopping.wait(self.interval_s / REPLAY_LIMIT):
                         return
 
     def _read(self, stream: str, shard: str, limit: int) -> Iterator[Any]:

@@ -33,13 +33,14 @@ DIES_WITH_US = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv
 class World(Cluster):
     """A cluster to torment. Use as a context."""
 
-    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False):
+    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False, partitions=None):
         os.makedirs(directory, exist_ok=True)
         self.count = count
+        self.settings = {"LEVADA_PARTITIONS": str(partitions)} if partitions else {}
         self.lacking = {}
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at
-        self.fifo_partition = None  # known once there is load
+        self.fifo_partition = self.tiered_stream = None  # known once there is load
         self.network = self.library = self.s3 = None
         self.disks, self.shims = {}, {}
         if why := network.why_not() if namespaces else "not asked for":
@@ -55,7 +56,7 @@ class World(Cluster):
         try:
             if self.network:
                 self.network.__enter__()
-            self.tiering = self._start_tiering(directory) if tiering else {}
+            self.settings |= self._start_tiering(directory) if tiering else {}
             super().__init__(self.count, directory)
         except BaseException:
             self.close_surroundings()
@@ -107,7 +108,7 @@ class World(Cluster):
         if self.library:
             self.shims[number] = shim.Shim(self.library, directory / "control")
         host, http_port, peer_port = self._address(number)
-        environment = SECURED | REPAIR | self.tiering | self._store() | self._certificates(number)
+        environment = SECURED | REPAIR | self.settings | self._store() | self._certificates(number)
         return Node(
             directory,
             http_port,

@@ -55,6 +55,7 @@ class UploadKill(Fault):
 
     def inject(self) -> None:
         self.world.s3.pause()
+        self.world.tiered_stream.fill_block()
         deadline = time.monotonic() + UPLOAD_TIMEOUT_S
         while not (uploader := self.uploader()) and time.monotonic() < deadline:
             time.sleep(0.2)

@@ -72,3 +72,26 @@ def test_leaders_stay_when_a_majority_of_disks_hang(cluster, count):
     cluster.start()
     sqs.send_message(QueueUrl=url, MessageBody="after")
     assert receive_all(sqs, url, 1)[0]["Body"] == "after"
+
+
+@pytest.mark.slow
+def test_no_message_is_lost_when_a_disk_hangs_under_load(cluster):
+    hung, healthy, _ = cluster.nodes
+    sqs = sqs_client(healthy.endpoint, retries=RETRIES)
+    attributes = {"FifoQueue": "true", "ContentBasedDeduplication": "true"}
+    urls = [sqs.create_queue(QueueName=f"q{n}.fifo", Attributes=attributes)["QueueUrl"] for n in range(5)]
+    sent = []
+
+    def send_until_handed_over():
+        sent.append(str(len(sent)))
+        for url in urls:
+            sqs.send_message(QueueUrl=url, MessageBody=sent[-1], MessageGroupId="g")
+        return leads(hung, healthy) == 0 and leads(hung) == 0
+
+    hung.shim.set(sync_delay_s=HANG)
+    eventually(send_until_handed_over)
+    hung.shim.set()
+    eventually(lambda: leads(hung) == 2)
+    for url in urls:
+        received = receive_all(sqs_client(hung.endpoint, retries=RETRIES), url, len(sent))
+        assert [message["Body"] for message in received] == sent

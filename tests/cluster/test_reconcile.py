@@ -39,6 +39,7 @@ def roll_back(node, is_stale):
     node.wipe()
     levada("restore", late, "--data", node.data_dir)
     node.start()
+    return [report["partitions"][number] for number in stale]
 
 
 def holds(text):
@@ -53,7 +54,8 @@ def test_transfers_continue_if_one_side_is_older(node, stale):
     back_up(node)
     sns.publish(TopicArn=topic, Message="old")
     receive_all(sqs, url, 1)
-    roll_back(node, holds(stale))
+    [partition] = roll_back(node, holds(stale))
+    assert holds("/news")(partition) != holds("/sink")(partition)
     sns.publish(TopicArn=topic, Message="new")
     assert [message["Body"] for message in receive_all(sqs, url, 1)] == ["new"]
 
@@ -82,7 +84,7 @@ def test_resources_work_if_the_catalog_is_older(node):
     assert kinesis.put_record(StreamName="clicks", Data=b"new", PartitionKey="k")["ShardId"] == "shardId-000000000000"
 
 
-@pytest.mark.parametrize("shards", ["older", "missing"])
+@pytest.mark.parametrize("shards", ["older", pytest.param("missing", marks=pytest.mark.slow)])
 def test_workers_deliver_new_records_if_their_checkpoints_are_ahead(node, store, tmp_path, shards):
     kinesis, functions = client("kinesis", node.endpoint), client("lambda", node.endpoint)
     if shards == "missing":

@@ -15,6 +15,8 @@ from support.aws import arn_of, client, receive_all, sqs_client
 from support.firehose import kinesis_stream
 from support.nodes import ROOT, Cluster, binary
 from support.operate import address, eventually, levada, refused
+from support.s3_server import S3Server
+from support.tiering import Stream, TieredCluster
 
 KEY = {"LEVADA_ENCRYPTION_KEY": "5a" * 32}
 RETRIES = {"total_max_attempts": 5}
@@ -84,6 +86,7 @@ def test_a_killed_encrypted_survivor_has_every_write_that_it_acknowledged(versio
         assert receive(new.nodes[0], "orders.fifo", len(bodies)) == bodies
 
 
+@pytest.mark.slow
 def test_a_survivor_of_five_reports_missing_partitions_and_all_resources_work():
     queues = [f"q{n}.fifo" for n in range(6)]
     with cluster_of(5) as old:
@@ -128,6 +131,19 @@ def test_a_survivor_of_five_reports_missing_partitions_and_all_resources_work():
             iterator = kinesis.get_shard_iterator(StreamName=queue, ShardId=shard, **start)["ShardIterator"]
             assert [record["Data"] for record in kinesis.get_records(ShardIterator=iterator)["Records"]] == [b"new"]
         assert sorted(receive(node, "sink.fifo", len(queues))) == queues
+
+
+@pytest.mark.slow
+def test_tiered_records_are_read_in_place():
+    with S3Server() as s3, TieredCluster(s3, **KEY) as old:
+        stream = Stream(old.nodes[0])
+        stream.put(3)
+        old.wait_tiered(3)
+        old.nodes[0].kill()
+        new, report = recovered(old.nodes[0].data_dir, environment=old.nodes[0].environment)
+        with new:
+            assert sum(p["tiered_objects"] for p in report["partitions"]) == len(old.objects())
+            stream.check(new.nodes[0])
 
 
 def test_old_members_cannot_join_or_change_the_new_cluster(tmp_path):

@@ -8,7 +8,7 @@ from chaos import shim
 from support.aws import client, receive_all, sqs_client
 from support.functions import Running, wanted
 from support.nodes import Cluster
-from support.operate import eventually, leads, levada, name
+from support.operate import address, eventually, leads, levada, name, refused
 
 HANG = -1
 RETRIES = {"total_max_attempts": 5}
@@ -38,6 +38,8 @@ def test_an_idle_node_hands_over_and_returns_with_its_disk(cluster, tmp_path):
     for n in range(len(urls)):
         arn = f"arn:aws:sqs:us-east-1:000000000000:q{n}"
         functions.create_event_source_mapping(FunctionName="worker", EventSourceArn=arn)
+    through_hung = sqs_client(hung.endpoint, retries=RETRIES)
+    polled = through_hung.create_queue(QueueName="polled")["QueueUrl"]
 
     hung.shim.set(sync_delay_s=HANG)
     eventually(lambda: is_stalled(hung))
@@ -47,6 +49,9 @@ def test_an_idle_node_hands_over_and_returns_with_its_disk(cluster, tmp_path):
     healthy.wait_ready()
     doctor = levada("doctor", endpoint=healthy.endpoint, check=False)
     assert (doctor.returncode, re.findall(r"the disk of (\S+) has stalled", doctor.stdout)) == (1, [name(hung)])
+    assert "majority" in refused("cluster", "remove", address(cluster.nodes[2]), endpoint=healthy.endpoint)
+    sqs.send_message(QueueUrl=polled, MessageBody="forwarded")
+    assert receive_all(through_hung, polled, 1)[0]["Body"] == "forwarded"
     for url in urls:
         sqs.send_message(QueueUrl=url, MessageBody=url)
     with Running(tmp_path / "function", healthy.endpoint, "worker") as running:

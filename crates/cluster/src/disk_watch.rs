@@ -72,6 +72,10 @@ pub async fn watch_disk(router: Router, log: Arc<LogStore>) {
         router.members().set_disk(router.node(), health);
         if is_stalled != was_stalled {
             router.look_for_gaps();
+            for route in router.routes() {
+                route.set_stalled(is_stalled);
+            }
+            router.waiters().wake_all();
             if is_stalled {
                 tracing::error!(
                     "the disk has stalled; reporting not ready and transferring leadership"

@@ -146,20 +146,15 @@ impl ClusterReport {
             usable_bytes: usable.collect(),
             stored_bytes: stored.collect(),
             votes: votes.collect(),
-            up: self
-                .members
-                .iter()
-                .filter(|(_, report)| report.as_ref().is_ok_and(|r| !r.disk_stalled))
-                .map(|(node, _)| *node)
-                .collect(),
+            up: self.up(),
         }
     }
 
-    /// Members that answered.
+    /// Members that responded and whose disks have not stalled.
     pub fn up(&self) -> BTreeSet<NodeId> {
         self.members
             .iter()
-            .filter(|(_, report)| report.is_ok())
+            .filter(|(_, report)| report.as_ref().is_ok_and(|r| !r.disk_stalled))
             .map(|(node, _)| *node)
             .collect()
     }

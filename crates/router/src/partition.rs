@@ -30,6 +30,8 @@ pub struct Route {
     copy: Mutex<CancellationToken>,
     /// The local replica may be incomplete, or no longer a member of its group.
     catching_up: AtomicBool,
+    /// The local replica cannot follow its leader, because the disk has stalled.
+    stalled: AtomicBool,
     /// For all commands but claims.
     pub(crate) writes: Lane,
     /// For claims, which skip Raft when there is nothing to claim.
@@ -98,6 +100,7 @@ impl Route {
             location,
             copy: Mutex::default(),
             catching_up: AtomicBool::new(false),
+            stalled: AtomicBool::new(false),
             writes: Lane::start(proposer.clone(), true, PROPOSAL_COMMANDS_MAX),
             // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
             // delayed.
@@ -123,11 +126,16 @@ impl Route {
         self.location.group()
     }
 
-    /// This node's replica, unless it is still catching up. Reads and long polls go to the leader until then.
+    /// This node's replica, unless it is catching up or stalled. Reads and long polls go to the leader until then.
     #[inline]
     pub fn serving_group(&self) -> Option<Arc<Group>> {
-        self.group()
-            .filter(|group| !self.catching_up.load(Ordering::Acquire) || group.is_leader())
+        let lags = self.catching_up.load(Ordering::Acquire) || self.stalled.load(Ordering::Acquire);
+        self.group().filter(|group| !lags || group.is_leader())
+    }
+
+    /// See [`Self::serving_group`].
+    pub fn set_stalled(&self, stalled: bool) {
+        self.stalled.store(stalled, Ordering::Release);
     }
 
     /// See [`Self::serving_group`].

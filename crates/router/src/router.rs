@@ -230,9 +230,12 @@ impl Router {
         }
     }
 
-    /// Whether a majority of these voters is alive, as far as this node sees.
+    /// Whether a majority of these voters is alive and can store entries, as far as this node sees.
     pub fn has_majority(&self, voters: &BTreeSet<NodeId>) -> bool {
-        let alive = voters.iter().filter(|node| self.is_healthy(Some(**node)));
+        let stalled = self.members().stalled();
+        let alive = voters
+            .difference(&stalled)
+            .filter(|node| self.is_healthy(Some(**node)));
         2 * alive.count() > voters.len()
     }
 

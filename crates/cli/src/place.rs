@@ -35,12 +35,17 @@ pub(crate) enum FileWriter {
 impl Place {
     /// From `s3://bucket/prefix` or a path.
     pub(crate) async fn new(place: &Path, aws: &ProfileArgs) -> Result<Self, Error> {
-        let url = place.to_str().filter(|text| text.starts_with("s3://"));
-        match url {
-            Some(url) => Ok(Self::Bucket(Bucket::new(
-                url,
-                aws.store_variables().await?,
-            )?)),
+        let url = place
+            .to_str()
+            .and_then(|text| text.trim_start().split_once("://"));
+        match url.filter(|(scheme, _)| !scheme.contains('/')) {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") => Ok(Self::Bucket(
+                Bucket::new(&format!("s3://{rest}"), aws.store_variables().await?)?,
+            )),
+            // As a path, it would put the backup on the machine that it should outlive.
+            Some((scheme, _)) => Err(Error::Message(format!(
+                "unsupported backup location {scheme}://; specify a directory or s3://bucket/prefix"
+            ))),
             None => Ok(Self::Dir(place.to_owned())),
         }
     }

@@ -25,7 +25,7 @@ pub(crate) enum CallError {
     #[error("connection: {0}")]
     Io(#[from] std::io::Error),
     /// An answer that is not HTTP/1.1 with a length.
-    #[error("not an answer that this client reads: {0}")]
+    #[error("invalid response: {0}")]
     Malformed(&'static str),
     /// An entry of a batch failed, in an answer that is otherwise good.
     #[error("an entry of a batch failed")]
@@ -98,7 +98,7 @@ impl Connection {
     async fn read_more(&mut self, filled: usize) -> Result<usize, CallError> {
         if filled == self.buffer.len() {
             if filled >= RESPONSE_BYTES_MAX {
-                return Err(CallError::Malformed("the answer is too long"));
+                return Err(CallError::Malformed("the response is too long"));
             }
             self.buffer.resize(filled * 2, 0);
         }
@@ -123,7 +123,7 @@ impl Head {
         let mut response = httparse::Response::new(&mut headers);
         let parsed = response
             .parse(buffer)
-            .map_err(|_| CallError::Malformed("the head"))?;
+            .map_err(|_| CallError::Malformed("malformed headers"))?;
         let httparse::Status::Complete(bytes) = parsed else {
             return Ok(None);
         };

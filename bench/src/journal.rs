@@ -28,7 +28,7 @@ impl Journal {
     pub(crate) fn start(directory: &Path, copies: usize) -> io::Result<Self> {
         // One follower is waited for, which makes a majority of no more than three.
         if !matches!(copies, 1 | 3) {
-            let why = format!("a journal has one copy or three, not {copies}");
+            let why = format!("a journal must have 1 or 3 replicas, not {copies}");
             return Err(io::Error::other(why));
         }
         let (acknowledge, acknowledged) = mpsc::channel();
@@ -58,7 +58,7 @@ impl Journal {
 fn spawn(work: impl FnOnce() -> io::Result<()> + Send + 'static) {
     std::thread::spawn(move || {
         if let Err(error) = work() {
-            eprintln!("levada-bench: a copy of the journal ends: {error}");
+            eprintln!("levada-bench: a journal replica failed: {error}");
         }
     });
 }

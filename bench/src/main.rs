@@ -36,71 +36,71 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Role {
-    /// Serve the reference: parse, digest, answer, and nothing else
+    /// Run the reference server, which only parses requests, computes digests and responds
     Reference {
-        /// Where to listen
+        /// Address to listen on
         #[arg(long, default_value = "127.0.0.1:4600")]
         listen: String,
-        /// Also sync each request to a file in this directory before it is answered
+        /// Sync each request to a journal file in this directory before responding
         #[arg(long)]
         journal: Option<PathBuf>,
-        /// Of the journal, 1 or 3; a request waits for two of three
+        /// Number of journal replicas, 1 or 3. With 3, each request waits for two
         #[arg(long, default_value_t = 1, requires = "journal")]
         copies: usize,
     },
-    /// Be an empty function under `levada functions run`, and tell who measures of each event
+    /// Act as a no-op function under `levada functions run`, and report each event to the benchmark
     Function {
-        /// Where that is told, by UDP
+        /// UDP address to report events to
         #[arg(long)]
         tell: String,
     },
-    /// Run one load and print what was seen as a line of JSON
+    /// Run one workload and print the results as a line of JSON
     Load(LoadArguments),
-    /// Run the scenarios and print the figures (scripts/bench)
+    /// Run benchmark scenarios and print the results (used by scripts/bench)
     Suite(SuiteArguments),
 }
 
 #[derive(Args)]
 struct SuiteArguments {
-    /// The broker's binary
+    /// Path of the levada binary
     #[arg(long, default_value = "target/release/levada")]
     binary: PathBuf,
-    /// Another build of it, for the scenario `builds`
+    /// Path of the levada binary to compare with in the `builds` scenario
     #[arg(long, env = "LEVADA_BIN_OLD")]
     old_binary: Option<PathBuf>,
-    /// Ferrokinesis's binary, for the figures of streams
+    /// Path of the ferrokinesis binary to compare with in the stream scenarios
     #[arg(long, env = "FERROKINESIS_BIN")]
     ferrokinesis: Option<PathBuf>,
-    /// Where the servers' directories are made, and removed again
+    /// Parent directory for the servers' temporary data directories
     #[arg(long, default_value = "target")]
     directory: PathBuf,
-    /// Shorter loads and smaller backlogs
+    /// Use shorter runs and smaller backlogs
     #[arg(long)]
     quick: bool,
-    /// Say which scenarios there are
+    /// List the available scenarios
     #[arg(long)]
     list: bool,
-    /// Scenarios; all of them if none is named
+    /// Scenarios to run. Default: all
     scenarios: Vec<String>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Mode {
-    /// SendMessage, or SendMessageBatch where --batch is above 1
+    /// SendMessage, or SendMessageBatch if --batch is above 1
     Send,
-    /// Publish, to the topic that --queue names
+    /// Publish to the topic specified by --queue
     Publish,
-    /// PutRecord, or PutRecords where --batch is above 1, to the stream that --queue names
+    /// PutRecord, or PutRecords if --batch is above 1, to the stream specified by --queue
     Put,
     /// Send, receive and delete at once; the latency is from send to receipt
     Steady,
-    /// Receive and delete what waits, by --receivers connections
+    /// Receive and delete the queue's backlog, using --receivers connections
     Consume,
     /// One client that sends, receives and deletes in turn
     Cycle,
-    /// GetRecords of the stream's shards, all at once, from their beginnings to their ends
+    /// Read all shards of the stream concurrently with GetRecords, from start to end
     Drain,
-    /// Idle long polls; reports the CPU of the servers meanwhile
+    /// Hold idle long polls open and report the servers' CPU usage
     Parked,
 }
 
@@ -108,46 +108,46 @@ enum Mode {
 struct LoadArguments {
     #[arg(value_enum)]
     mode: Mode,
-    /// host:port, may be given several times
+    /// Server address as HOST:PORT. Can be repeated
     #[arg(long = "endpoint", default_value = "127.0.0.1:4566")]
     endpoints: Vec<String>,
-    /// A queue, topic or stream that exists, or --create
+    /// Name of the queue, topic or stream. It must exist unless you specify --create
     #[arg(long, default_value = "bench")]
     queue: String,
-    /// Create it first
+    /// Create the queue, topic or stream first
     #[arg(long)]
     create: bool,
-    /// Sending connections, or parked polls
+    /// Number of sending connections, or of idle long polls
     #[arg(long, default_value_t = 64)]
     connections: usize,
-    /// Receiving connections (steady, consume)
+    /// Number of receiving connections (steady and consume workloads)
     #[arg(long, default_value_t = 12)]
     receivers: usize,
-    /// Messages a request, 1 to 10, or records, 1 to 500
+    /// Messages (1 to 10) or records (1 to 500) per request
     #[arg(long, default_value_t = 1)]
     batch: usize,
-    /// Ask in CBOR, not in JSON (drain)
+    /// Use CBOR instead of JSON (drain workload)
     #[arg(long)]
     cbor: bool,
-    /// Length of a message's body
+    /// Message body size in bytes
     #[arg(long, default_value_t = 1024)]
     bytes: usize,
-    /// FIFO: message groups, used in turn
+    /// Number of FIFO message groups, used round-robin
     #[arg(long)]
     groups: Option<u64>,
-    /// Messages sent and not yet received (steady)
+    /// Maximum number of messages sent but not yet received (steady workload)
     #[arg(long, default_value_t = 128)]
     window: usize,
-    /// Seconds that are not counted
+    /// Warm-up time in seconds, excluded from the results
     #[arg(long, default_value_t = 1.0)]
     warmup_s: f64,
-    /// Seconds that are counted
+    /// Measurement time in seconds
     #[arg(long, default_value_t = 10.0)]
     seconds: f64,
     /// Stop after this many messages
     #[arg(long)]
     messages: Option<u64>,
-    /// A server, for its CPU time; may be given several times
+    /// Process ID of a server whose CPU time to measure. Can be repeated
     #[arg(long = "pid")]
     pids: Vec<u32>,
     /// Threads of the load generator
@@ -313,10 +313,10 @@ fn plan(arguments: &LoadArguments) -> Result<Plan, String> {
         Mode::Send | Mode::Steady | Mode::Consume | Mode::Cycle | Mode::Parked => (Api::Sqs, 10),
     };
     if !(1..=batch_max).contains(&arguments.batch) {
-        return Err(format!("--batch: 1 to {batch_max} a request"));
+        return Err(format!("--batch must be from 1 to {batch_max}"));
     }
     if arguments.connections == 0 || arguments.groups == Some(0) {
-        return Err("--connections and --groups: at least 1".to_owned());
+        return Err("--connections and --groups must be at least 1".to_owned());
     }
     Ok(Plan {
         name: arguments.queue.clone(),

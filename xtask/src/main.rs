@@ -19,8 +19,8 @@ usage: cargo xtask <verify|fix|tidy>
 
   verify   formatting, clippy, tidy, and cargo-deny's offline checks; changes no file
            --all: also clippy on sim and clients/rust
-  fix      compile proto/, format, apply what clippy can, tighten the length ratchet
-  tidy     the rules of this repository: layer arrows, licences, file headers, lengths, paths, modes
+  fix      compile proto/, format, apply clippy's fixes, lower the recorded file length limits
+  tidy     check repository rules: crate layers, licences, file headers, lengths, paths, modes
 ";
 
 fn main() -> ExitCode {

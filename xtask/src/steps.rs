@@ -74,7 +74,7 @@ pub(crate) fn fix(root: &Path) -> bool {
     ];
     tally.cargo(
         root,
-        "code of proto/",
+        "code generation from proto/",
         &["run", "--quiet", "--package", "levada-proto"],
     );
     tally.cargo(root, "clippy --fix", &clippy);
@@ -85,7 +85,7 @@ pub(crate) fn fix(root: &Path) -> bool {
         let name = format!("lock file of {other}");
         tally.cargo(&root, &name, &["fetch", "--quiet"]);
     }
-    tally.count("length ratchet", tidy::tighten(root));
+    tally.count("file length limits", tidy::tighten(root));
     tally.failed == 0
 }
 

@@ -68,7 +68,7 @@ pub(crate) async fn run(
         });
     }
     while let Some(read) = readers.join_next().await {
-        read.unwrap_or(Err(CallError::Malformed("a reader ended early")))?;
+        read.unwrap_or(Err(CallError::Malformed("a reader exited early")))?;
     }
     Ok(Drained {
         records: records.load(Ordering::Relaxed),
@@ -79,11 +79,12 @@ pub(crate) async fn run(
 
 fn request(host: &str, iterator: &[u8], encoding: Encoding) -> Result<Vec<u8>, CallError> {
     if encoding == Encoding::Json {
-        let iterator =
-            std::str::from_utf8(iterator).map_err(|_| CallError::Malformed("an iterator"))?;
+        let iterator = std::str::from_utf8(iterator)
+            .map_err(|_| CallError::Malformed("invalid shard iterator"))?;
         return Ok(get_records(host, iterator));
     }
-    let length = u16::try_from(iterator.len()).map_err(|_| CallError::Malformed("an iterator"))?;
+    let length = u16::try_from(iterator.len())
+        .map_err(|_| CallError::Malformed("invalid shard iterator"))?;
     // A map of two: a text of 13 bytes, a text with its length in two bytes; a text of 5, a number in two bytes.
     let mut body = b"\xa2\x6dShardIterator\x79".to_vec();
     body.extend_from_slice(&length.to_be_bytes());
@@ -102,7 +103,7 @@ pub(super) fn get_records(host: &str, iterator: &str) -> Vec<u8> {
 /// Whether nothing was behind the last record.
 fn is_at_end(end: &[u8], encoding: Encoding) -> Result<bool, CallError> {
     let value = behind(end, b"MillisBehindLatest").ok_or(CallError::Malformed(
-        "GetRecords says no MillisBehindLatest",
+        "GetRecords returned no MillisBehindLatest",
     ))?;
     Ok(match encoding {
         Encoding::Json => value.starts_with(b"\":0"),
@@ -128,7 +129,7 @@ fn next_iterator(end: &[u8], encoding: Encoding) -> Result<&[u8], CallError> {
         },
     });
     iterator.ok_or(CallError::Malformed(
-        "GetRecords gives no NextShardIterator",
+        "GetRecords returned no NextShardIterator",
     ))
 }
 

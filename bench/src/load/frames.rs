@@ -38,7 +38,7 @@ impl Frames {
         };
         let (total, headers) = (length(&prelude[..4]), length(&prelude[4..8]));
         if total > FRAME_BYTES_MAX || total < PRELUDE_BYTES + headers + CHECKSUM_BYTES {
-            return Err(CallError::Malformed("the lengths of a frame"));
+            return Err(CallError::Malformed("invalid frame length"));
         }
         let Some(frame) = frame.get(..total) else {
             return Ok(None);

@@ -32,7 +32,7 @@ pub(crate) async fn park(plan: &Plan) -> Result<JoinSet<Result<(), CallError>>, 
     let mut parked = JoinSet::new();
     while let Some(connection) = connections.join_next().await {
         let (mut connection, endpoint) =
-            connection.map_err(|_| CallError::Malformed("a task of the load ended early"))??;
+            connection.map_err(|_| CallError::Malformed("a load task exited early"))??;
         let receive = Template::receive(&endpoint, &plan.queue, 1, WAIT_S);
         parked.spawn(async move {
             loop {

@@ -92,7 +92,7 @@ impl Received {
         for record in records {
             let digits = record.data.get(..FIELD_DIGITS);
             let Some(put_ns) = digits.and_then(|digits| digits.parse().ok()) else {
-                recorder.error(&CallError::Malformed("a record without its time"));
+                recorder.error(&CallError::Malformed("a record has no timestamp"));
                 continue;
             };
             let latency = Duration::from_nanos(self.at_ns.saturating_sub(put_ns));

@@ -51,7 +51,7 @@ pub(super) async fn standard(bench: &mut Bench) -> Result<(), String> {
     }
     fill(bench, &node, "full", messages, None).await?;
     let (empty, full) = compare(bench, &node, "empty", "full", None).await?;
-    let name = |what: &str| format!("{messages} waiting: {what}");
+    let name = |what: &str| format!("backlog of {messages} messages: {what}");
     for (what, empty_us, full_us) in [
         ("SendMessage p50", empty.send.p50_us, full.send.p50_us),
         (
@@ -64,7 +64,7 @@ pub(super) async fn standard(bench: &mut Bench) -> Result<(), String> {
     }
     let memory_mib = usage::resident_max_mib(node[0].pid());
     bench.table.figure(Figure {
-        name: name("memory of the node, at most"),
+        name: name("peak memory"),
         measured: format!("{memory_mib:.0} MiB"),
         target: format!("< {MEMORY_MIB} MiB"),
         met: Some(memory_mib < MEMORY_MIB),
@@ -138,7 +138,9 @@ pub(super) async fn fill(
     if filled * 100 >= messages * 99 {
         Ok(())
     } else {
-        Err(format!("only {filled} of {messages} messages were taken"))
+        Err(format!(
+            "only {filled} of {messages} messages were accepted"
+        ))
     }
 }
 
@@ -171,5 +173,5 @@ pub(super) async fn waiting(node: &Server, queue: &str) -> Result<u64, String> {
     let number = answer["Attributes"][WAITING]
         .as_str()
         .and_then(|number| number.parse().ok());
-    number.ok_or_else(|| format!("GetQueueAttributes answered {answer}"))
+    number.ok_or_else(|| format!("GetQueueAttributes returned {answer}"))
 }

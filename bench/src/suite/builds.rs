@@ -21,7 +21,7 @@ const LOADS: [&str; 3] = [
 
 pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
     let old = bench.old_binary.clone();
-    let old = old.ok_or("LEVADA_BIN_OLD must name the build to compare with")?;
+    let old = old.ok_or("LEVADA_BIN_OLD must be the path of the build to compare with")?;
     let binaries = [old, bench.binary.clone()];
     for (who, is_cluster) in [("one node", false), ("three nodes", true)] {
         let mut rounds = [Vec::new(), Vec::new()];
@@ -30,7 +30,7 @@ pub(super) async fn builds(bench: &mut Bench) -> Result<(), String> {
             for side in [pair % 2, 1 - pair % 2] {
                 rounds[side].push(round(bench, &binaries[side], is_cluster).await?);
             }
-            eprintln!("   {who}: pair {} is measured", pair + 1);
+            eprintln!("   {who}: pair {} finished", pair + 1);
         }
         for (nth, load) in LOADS.iter().enumerate() {
             let of_load =
@@ -75,8 +75,8 @@ fn report(bench: &mut Bench, name: &str, [old, new]: [Vec<Report>; 2]) {
     let (rate, cpu) = (Ratio::of_rates(&new, &old), Ratio::of_cpu(&new, &old));
     bench.table.figure(Figure {
         name: format!("{name}, against the old build"),
-        measured: format!("{rate} of its messages/s, {cpu} of its CPU a message"),
-        target: "no slower, by two standard errors".to_owned(),
+        measured: format!("{rate} of its messages/s, {cpu} of its CPU per message"),
+        target: "no slower, within two standard errors".to_owned(),
         met: Some(rate.mean + 2.0 * rate.error >= 1.0),
         ratio: None,
     });

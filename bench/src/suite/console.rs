@@ -73,7 +73,7 @@ pub(super) async fn console(bench: &mut Bench) -> Result<(), String> {
     let (least, middle) = (parts[0], parts[parts.len() / 2]);
     let most = parts.last().copied().unwrap_or(middle);
     bench.table.figure(Figure {
-        name: "one node at full load, the console's first page, p50".to_owned(),
+        name: "one node at full load, console overview page, p50".to_owned(),
         measured: format!(
             "{} ms (p99 {} ms)",
             ms(taken.value_at_quantile(0.5)),
@@ -88,16 +88,16 @@ pub(super) async fn console(bench: &mut Bench) -> Result<(), String> {
         .map_err(|error| error.to_string())? as f64
         / 1_000.0;
     bench.table.figure(Figure {
-        name: "the same, with all that it loads".to_owned(),
+        name: "console overview page, including its assets".to_owned(),
         measured: format!("{kb:.0} KB"),
         target: format!("< {PAGE_KB_MAX:.0} KB"),
         met: Some(kb < PAGE_KB_MAX),
         ratio: None,
     });
     bench.table.figure(Figure {
-        name: "SendMessage at 64 connections while somebody looks at a page a second".to_owned(),
+        name: "SendMessage at 64 connections with one console page view per second".to_owned(),
         measured: format!(
-            "{:.1} % of the rate without (from {:.1} to {:.1} %)",
+            "{:.1} % of the baseline rate (from {:.1} to {:.1} %)",
             100.0 * middle,
             100.0 * least,
             100.0 * most
@@ -112,7 +112,7 @@ pub(super) async fn console(bench: &mut Bench) -> Result<(), String> {
     // Of two cores, a page a second.
     let share = page_cpu_ms / 1_000.0 / f64::from(CORES);
     bench.table.figure(Figure {
-        name: "the same by the node's CPU for a page".to_owned(),
+        name: "node CPU time per console page view".to_owned(),
         measured: format!(
             "{page_cpu_ms:.1} ms: {:.2} % of {CORES} cores",
             100.0 * share
@@ -123,7 +123,7 @@ pub(super) async fn console(bench: &mut Bench) -> Result<(), String> {
     });
     let counts = receive_counts(&node[0], &url).await?;
     bench.table.figure(Figure {
-        name: "messages that were looked at, and then received: their receive count".to_owned(),
+        name: "receive count of messages viewed in the console and then received".to_owned(),
         measured: counts.join(", "),
         target: "1".to_owned(),
         met: Some(counts == ["1"]),
@@ -195,7 +195,10 @@ async fn receive_counts(node: &Server, url: &str) -> Result<Vec<String>, String>
     let answer = call(node, "ReceiveMessage", &request).await?;
     let messages = answer["Messages"].as_array().cloned().unwrap_or_default();
     if messages.len() != MESSAGES {
-        return Err(format!("{} messages came of {MESSAGES}", messages.len()));
+        return Err(format!(
+            "received {} of {MESSAGES} messages",
+            messages.len()
+        ));
     }
     let count = |message: &Value| message["Attributes"]["ApproximateReceiveCount"].to_string();
     let mut counts: Vec<String> = messages

@@ -223,9 +223,9 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     let arrived_mb_s = mb(bytes) / begun.elapsed().as_secs_f64();
     let more_mib = usage::resident_max_mib(node.pid()) - before_mib;
     bench.table.figure(Figure {
-        name: format!("one node, PutRecordBatch of {BATCH}, until all is in the store"),
+        name: format!("one node, PutRecordBatch of {BATCH}, delivered to the object store"),
         measured: format!(
-            "{arrived_mb_s:.0} MB/s (taken at {put_mb_s:.0} MB/s; {more_mib:.0} MiB more memory)"
+            "{arrived_mb_s:.0} MB/s (accepted at {put_mb_s:.0} MB/s; {more_mib:.0} MiB more memory)"
         ),
         target: format!("≥ {RATE_MIN_MB:.0} MB/s"),
         met: Some(arrived_mb_s >= RATE_MIN_MB),
@@ -233,7 +233,7 @@ pub(super) async fn delivery(bench: &mut Bench) -> Result<(), String> {
     });
     let part = arrived_mb_s / taken_mb_s;
     bench.table.figure(Figure {
-        name: format!("the same against PutRecords of {BATCH}"),
+        name: format!("delivery rate relative to PutRecords of {BATCH}"),
         measured: format!("{:.0} % of {taken_mb_s:.0} MB/s", part * 100.0),
         target: format!("≥ {:.0} %", PART_MIN * 100.0),
         met: Some(part >= PART_MIN),
@@ -273,9 +273,9 @@ async fn away(
     arrive(store, there + bytes).await?;
     let caught_up_mb_s = mb(bytes) / begun.elapsed().as_secs_f64();
     bench.table.figure(Figure {
-        name: format!("the store away for {} s, and back", time.as_secs()),
+        name: format!("recovery from an object store outage of {} s", time.as_secs()),
         measured: format!(
-            "{:.0} MB waited, {more_mib:.0} MiB more memory; delivered at {caught_up_mb_s:.0} MB/s",
+            "{:.0} MB backlog, {more_mib:.0} MiB more memory; delivered at {caught_up_mb_s:.0} MB/s",
             mb(bytes)
         ),
         target: format!("≤ {AWAY_MIB_MAX:.0} MiB, ≥ {RATE_MIN_MB:.0} MB/s"),
@@ -296,7 +296,7 @@ async fn idle(bench: &mut Bench, settings: &[(&str, &str)]) -> Result<(), String
     tokio::time::sleep(Duration::from_secs(3)).await;
     let percent = sample(&[node], bench.seconds(20, 5)).await;
     bench.table.figure(Figure {
-        name: format!("one node, {count} delivery streams at rest"),
+        name: format!("one node, {count} idle delivery streams"),
         measured: format!("{percent:.1} % of a core"),
         target: format!("< {IDLE_PERCENT_MAX} %"),
         met: Some(percent < IDLE_PERCENT_MAX),

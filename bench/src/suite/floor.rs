@@ -44,10 +44,15 @@ enum Target {
 
 pub(super) async fn floor(bench: &mut Bench) -> Result<(), String> {
     for (load, copies, batch, target) in [
-        ("one copy, SendMessage", 1, 1, Target::RateMin(ONE_SEND)),
-        ("one copy, batches of 10", 1, 10, Target::RateMin(ONE_BATCH)),
+        ("one replica, SendMessage", 1, 1, Target::RateMin(ONE_SEND)),
         (
-            "three copies, SendMessage",
+            "one replica, batches of 10",
+            1,
+            10,
+            Target::RateMin(ONE_BATCH),
+        ),
+        (
+            "three replicas, SendMessage",
             3,
             1,
             Target::CpuMax(THREE_CPU_MAX),
@@ -78,7 +83,7 @@ async fn in_turn(bench: &Bench, copies: usize, batch: usize) -> Result<Vec<Vec<R
         }
         // A round also pays for what the one before has left to the disk.
         order.reverse();
-        eprintln!("   round {number} is measured");
+        eprintln!("   round {number} finished");
     }
     Ok(rounds)
 }

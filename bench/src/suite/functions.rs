@@ -81,7 +81,7 @@ impl Running {
         let mut told = [0; 16];
         let received = tokio::time::timeout(ARRIVAL_MAX, self.told.recv(&mut told)).await;
         received
-            .map_err(|_| "a function had no event".to_owned())?
+            .map_err(|_| "a function received no event".to_owned())?
             .map_err(|error| error.to_string())?;
         let number = |bytes: &[u8]| {
             bytes
@@ -197,9 +197,9 @@ async fn throughput(
     let per_s = (done - first) as f64 / secs;
     let us = |cpu_s: f64| cpu_s * 1e6 / f64::from(invocations);
     bench.table.figure(Figure {
-        name: format!("one node: messages a second that a function does, batches of {batch}"),
+        name: format!("one node: messages processed by a function per second, batches of {batch}"),
         measured: format!(
-            "{per_s:.0}/s (CPU an invocation: node {:.0} \u{b5}s, supervisor {:.0} \u{b5}s)",
+            "{per_s:.0}/s (CPU per invocation: node {:.0} \u{b5}s, supervisor {:.0} \u{b5}s)",
             us(used[0]),
             us(used[1])
         ),
@@ -222,7 +222,7 @@ async fn mappings_at_rest(bench: &mut Bench, node: &[Server]) -> Result<(), Stri
     let percent = sample(node, bench.seconds(20, 5)).await;
     let memory = usage::resident_mib(node[0].pid()) - before;
     bench.table.figure(Figure {
-        name: format!("one node: CPU of {MAPPINGS} mappings at rest"),
+        name: format!("one node: CPU of {MAPPINGS} idle event source mappings"),
         measured: format!(
             "{percent:.1} % of a core, {memory:.0} MiB (without them {without:.1} %)"
         ),

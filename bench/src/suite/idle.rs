@@ -34,21 +34,24 @@ pub(super) async fn idle(bench: &mut Bench) -> Result<(), String> {
     };
     let polls = parked::park(&plan)
         .await
-        .map_err(|error| format!("parking polls: {error}"))?;
+        .map_err(|error| format!("failed to start long polls: {error}"))?;
     tokio::time::sleep(Duration::from_secs(2)).await;
     let waiting = sample(&nodes, bench.seconds(SAMPLE.as_secs(), 5)).await;
     if polls.len() != PARKED {
-        return Err(format!("{} polls of {PARKED} stayed", polls.len()));
+        return Err(format!(
+            "only {} of {PARKED} long polls stayed open",
+            polls.len()
+        ));
     }
     bench.table.figure(Figure {
-        name: "three nodes at rest, CPU of the busiest".to_owned(),
+        name: "three idle nodes, CPU of the busiest node".to_owned(),
         measured: format!("{resting:.1} % of a core"),
         target: format!("< {IDLE_PERCENT} %"),
         met: Some(resting < IDLE_PERCENT),
         ratio: None,
     });
     bench.table.figure(Figure {
-        name: format!("the same with {PARKED} parked long polls"),
+        name: format!("three idle nodes, CPU with {PARKED} waiting long polls"),
         measured: format!("{waiting:.1} % of a core"),
         target: "no measurable difference".to_owned(),
         met: Some(waiting - resting < DIFFERENCE_PERCENT),

@@ -61,7 +61,7 @@ pub(super) async fn metrics(bench: &mut Bench) -> Result<(), String> {
     tokio::time::sleep(into_the_next.saturating_sub(begun.elapsed())).await;
     let (p50_us, p99_us) = read_a_day(&node, now - now % HOUR).await?;
     bench.table.figure(Figure {
-        name: "the same: GetMetricData of a day by the minute, from the disk, p50".to_owned(),
+        name: "GetMetricData for one day at one-minute resolution, from disk, p50".to_owned(),
         measured: format!("{} ms, p99 {} ms", ms(p50_us), ms(p99_us)),
         target: format!("< {} ms", ms(DAY_US_MAX)),
         met: Some(p50_us < DAY_US_MAX),

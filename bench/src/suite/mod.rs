@@ -63,19 +63,19 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "floor",
-        "one node and three: sends, beside a bare journal and beside nodes whose files are in memory",
+        "one and three nodes: sends, compared with a bare journal and with nodes whose files are in memory",
     ),
     (
         "builds",
-        "one node and three: sends, batches and receives, against the build that LEVADA_BIN_OLD names",
+        "one and three nodes: sends, batches and receives, against the build in LEVADA_BIN_OLD",
     ),
     (
         "slow-disk",
-        "three nodes: SendMessage where each sync takes milliseconds longer",
+        "three nodes: SendMessage with added fsync latency",
     ),
     (
         "keys",
-        "one node: SendMessage by a user with a policy, against a node that is open to everybody",
+        "one node: SendMessage by a user with a policy, against a node without authentication",
     ),
     ("users", "one node: 100,000 users and 10,000 policies"),
     (
@@ -84,7 +84,7 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "encryption",
-        "one node and three: SendMessage on encrypted disks, against the same in clear",
+        "one and three nodes: SendMessage on encrypted disks, against unencrypted disks",
     ),
     ("steady", "three nodes: send, receive and delete at once"),
     (
@@ -102,11 +102,11 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "idle",
-        "three nodes: CPU at rest, and with 1,000 parked long polls",
+        "three nodes: CPU when idle, and with 1,000 waiting long polls",
     ),
     (
         "start",
-        "from start to ready on an empty directory, one node and three",
+        "one and three nodes: startup time with an empty data directory",
     ),
     (
         "repair",
@@ -126,7 +126,7 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "streams-backlog",
-        "one node: GetRecords of 10 GB that are in no cache, against reading its files",
+        "one node: GetRecords of 10 GB of uncached data, against reading its files",
     ),
     (
         "tiering",
@@ -134,7 +134,7 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "streams-tail",
-        "three nodes: from put to GetRecords without pause, and to SubscribeToShard",
+        "three nodes: from put to GetRecords with continuous polling, and to SubscribeToShard",
     ),
     (
         "streams-idle",
@@ -142,31 +142,31 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "delivery",
-        "one node: PutRecordBatch until all is in a store, against PutRecords, and 1,000 delivery streams at rest",
+        "one node: PutRecordBatch delivery to an object store, against PutRecords; 1,000 idle delivery streams",
     ),
     (
         "delivery-outage",
-        "one node: records that come while a store is away for an hour, and their way into it afterwards",
+        "one node: Firehose backlog during a one-hour object store outage, and recovery afterwards",
     ),
     (
         "functions",
-        "one node and three: from send to a function's start, invocations a second, and 1,000 mappings at rest",
+        "one and three nodes: function invocation latency and throughput, and 1,000 idle event source mappings",
     ),
     (
         "metrics",
-        "one node: an hour of 10,000 queues' metrics, and a day of one",
+        "one node: storing an hour of metrics for 10,000 queues, and querying a day of one metric",
     ),
     (
         "console",
-        "one node: the console's first page under load, and what looking costs those who send",
+        "one node: console latency under load, and the console's effect on send throughput",
     ),
     (
         "video",
-        "one node: 50 cameras, their readers, and a moment in 10 GB of video",
+        "one node: 50 cameras, their readers, and seeking in 10 GB of video",
     ),
     (
         "peers",
-        "three nodes beside NATS and RabbitMQ, one node beside ElasticMQ (scripts/bench --peers)",
+        "three nodes against NATS and RabbitMQ, one node against ElasticMQ (scripts/bench --peers)",
     ),
     (
         "topics",
@@ -174,11 +174,11 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "topics-filtered",
-        "one node: Publish to 10,000 subscriptions, of which the filters let ten through",
+        "one node: Publish to 10,000 subscriptions, ten of which have a matching filter policy",
     ),
     (
         "topics-dead",
-        "one node: 1,000,000 messages for an endpoint that is gone",
+        "one node: 1,000,000 messages for an unreachable endpoint",
     ),
     (
         "topics-many",
@@ -196,7 +196,7 @@ pub(crate) struct Options {
     pub(crate) ferrokinesis: Option<PathBuf>,
     /// Where the suite makes its directory.
     pub(crate) directory: PathBuf,
-    /// Shorter loads and smaller backlogs: for a look, not for a record.
+    /// Use shorter runs and smaller backlogs: for a look, not for a record.
     pub(crate) quick: bool,
     /// Names of scenarios; all where empty.
     pub(crate) scenarios: Vec<String>,
@@ -363,7 +363,7 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let stolen = usage::stolen_s().zip(stolen_before);
     let stolen = stolen.map_or_else(String::new, |(after, before)| {
         let cores = (after - before) / begun.elapsed().as_secs_f64();
-        format!(" The host withheld {cores:.2} of a core.")
+        format!(" CPU steal time: {cores:.2} cores.")
     });
     println!("{}{stolen}{quick}\n\n{}", machine(), bench.table.markdown());
     if bench.table.complete() {
@@ -411,7 +411,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "topics-filtered" => topics::filtered::filtered(bench).await,
         "topics-dead" => topics::dead::dead(bench).await,
         "topics-many" => topics::many::many(bench).await,
-        other => Err(format!("there is no scenario {other}")),
+        other => Err(format!("unknown scenario {other}")),
     }
 }
 
@@ -423,7 +423,7 @@ fn chosen(names: &[String]) -> Result<Vec<&'static str>, String> {
     {
         let all: Vec<&str> = known().collect();
         return Err(format!(
-            "there is no scenario {unknown}; there are {}",
+            "unknown scenario {unknown}; available scenarios: {}",
             all.join(", ")
         ));
     }
@@ -497,7 +497,7 @@ mod tests {
         assert!(
             chosen(&names(&["two"]))
                 .unwrap_err()
-                .contains("there are one, latency")
+                .contains("available scenarios: one, latency")
         );
     }
 }

@@ -42,7 +42,7 @@ impl Objects {
     /// Takes an object; none whose records are not as they were put.
     pub(super) fn take(&self, key: String, body: &[u8]) -> Result<(), String> {
         let (records, []) = body.as_chunks::<MESSAGE_BYTES>() else {
-            return Err(format!("{key} ends within a record"));
+            return Err(format!("{key} ends with a truncated record"));
         };
         let number = |record: &[u8; MESSAGE_BYTES]| {
             let (number, filler) = record.split_at(NUMBER_LEN);
@@ -87,7 +87,7 @@ async fn put(connection: &mut Connection, host: &str, first: usize) -> Result<us
     if answer.contains("\"FailedPutCount\":0") {
         Ok(first + BATCH)
     } else {
-        Err(format!("a record was not taken: {answer:.200}"))
+        Err(format!("a record was rejected: {answer:.200}"))
     }
 }
 
@@ -119,7 +119,9 @@ impl Samples {
             self.due.as_secs() / 60,
             mb((waiting * MESSAGE_BYTES) as u64),
         );
-        eprintln!("   {minutes} min: {waiting:.0} MB wait, {mib:.0} MiB, {percent:.1} % of a core");
+        eprintln!(
+            "   {minutes} min: {waiting:.0} MB backlog, {mib:.0} MiB, {percent:.1} % of a core"
+        );
         self.mib.push(mib);
         self.due += SAMPLE_EVERY;
     }
@@ -136,9 +138,7 @@ pub(super) fn set(name: &str, default: u32) -> Result<u32, String> {
     match std::env::var(name) {
         Ok(text) => match text.parse() {
             Ok(number) if number > 0 => Ok(number),
-            _ => Err(format!(
-                "{name} is {text}, which is no whole number above 0"
-            )),
+            _ => Err(format!("{name} is {text}: expected a positive integer")),
         },
         Err(_) => Ok(default),
     }
@@ -197,11 +197,11 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
     let most_mib = samples.mib.iter().copied().fold(f64::NAN, f64::max);
     bench.table.figure(Figure {
         name: format!(
-            "the store away for {minutes} min, {:.1} MB/s put",
+            "object store outage of {minutes} min, {:.1} MB/s put",
             mb((waited * MESSAGE_BYTES) as u64) / time.as_secs_f64()
         ),
         measured: format!(
-            "{:.0} MB waited; {first_mib:.0} MiB after a minute, at most {most_mib:.0} MiB; {percent:.1} % of a core",
+            "{:.0} MB backlog; {first_mib:.0} MiB after a minute, at most {most_mib:.0} MiB; {percent:.1} % of a core",
             mb((waited * MESSAGE_BYTES) as u64),
         ),
         target: format!("≤ {MORE_MIB_MAX:.0} MiB more"),
@@ -209,13 +209,13 @@ pub(super) async fn outage(bench: &mut Bench) -> Result<(), String> {
         ratio: None,
     });
     bench.table.figure(Figure {
-        name: "the same: the store is back".to_owned(),
+        name: "recovery after the object store outage".to_owned(),
         measured: format!(
-            "tried after {:.0} s, then delivered at {rate_mb_s:.0} MB/s; of {count} records {lost} lost, {doubled} twice; {:.0} MiB at most",
+            "retried after {:.0} s, then delivered at {rate_mb_s:.0} MB/s; of {count} records {lost} lost, {doubled} duplicated; {:.0} MiB at most",
             (begun - back).as_secs_f64(),
             usage::resident_max_mib(node.pid()),
         ),
-        target: format!("≥ {RATE_MIN_MB:.0} MB/s, each once"),
+        target: format!("≥ {RATE_MIN_MB:.0} MB/s, no loss or duplicates"),
         met: Some(rate_mb_s >= RATE_MIN_MB && lost + doubled == 0),
         ratio: None,
     });

@@ -39,7 +39,8 @@ pub(super) async fn peers(bench: &mut Bench) -> Result<(), String> {
 /// Where `scripts/bench --peers` says that a program is.
 fn program(variable: &str) -> Result<PathBuf, String> {
     let set = std::env::var_os(variable).filter(|path| !path.is_empty());
-    let missing = || format!("{variable} is not set: scripts/bench --peers installs what it names");
+    let missing =
+        || format!("{variable} is not set: run scripts/bench --peers to install the other brokers");
     set.map(PathBuf::from).ok_or_else(missing)
 }
 
@@ -99,7 +100,7 @@ fn flush() {
 fn beside(bench: &mut Bench, ours: &Report, theirs: Report, target: Option<f64>) {
     let times = ours.messages_per_s / theirs.messages_per_s.max(f64::EPSILON);
     bench.table.figure(Figure {
-        name: format!("{}, beside {}", ours.name, theirs.name),
+        name: format!("{}, compared with {}", ours.name, theirs.name),
         measured: format!(
             "{:.0} messages/s, {times:.2} times {:.0}",
             ours.messages_per_s, theirs.messages_per_s

@@ -66,8 +66,8 @@ pub(super) async fn keys(bench: &mut Bench) -> Result<(), String> {
         }
         let [low, middle, high] = quartiles(more_us);
         bench.table.figure(Figure {
-            name: format!("the same, more CPU a request, signed as by {client}"),
-            measured: format!("{middle:.1} µs (half of the pairs: {low:.1} to {high:.1})"),
+            name: format!("additional CPU per request, signed like {client}"),
+            measured: format!("{middle:.1} µs (interquartile range: {low:.1} to {high:.1})"),
             target: String::new(),
             met: None,
             ratio: None,
@@ -123,8 +123,8 @@ impl Mode {
 
     const fn words(self) -> &'static str {
         match self {
-            Self::Open => "open to everybody",
-            Self::Enforce => "by a user's key",
+            Self::Open => "no authentication",
+            Self::Enforce => "with an IAM user's key",
         }
     }
 }
@@ -186,7 +186,7 @@ async fn on_disks(
 ) -> Result<(), String> {
     create(&clear[0], "bench").await?;
     create(&sealed[0], "bench").await?;
-    let without = "disks in clear";
+    let without = "unencrypted disks";
     let plans = [(without, clear), ("encrypted disks", sealed)].map(|(what, servers)| {
         let name = format!("{who}, SendMessage, {what}");
         round(bench, &name, servers, "bench")
@@ -227,7 +227,7 @@ async fn in_turn(bench: &mut Bench, plain: &str, [without, with]: [Plan; 2]) {
     bench.table.figure(Figure {
         name: format!("{}, 64 connections", with.name),
         measured: format!(
-            "{:.0} % of the {:.0} messages/s of {plain} (half of the pairs: {:.0} to {:.0} %)",
+            "{:.0} % of the {:.0} messages/s of {plain} (interquartile range: {:.0} to {:.0} %)",
             100.0 * part,
             without.messages_per_s,
             100.0 * low,
@@ -263,7 +263,7 @@ async fn make_user(server: &Server, root: &Credentials) -> Result<Credentials, S
         Some(value.to_owned())
     };
     let key = of("AccessKeyId").zip(of("SecretAccessKey"));
-    let (access_key, secret_key) = key.ok_or("CreateAccessKey answered without a key")?;
+    let (access_key, secret_key) = key.ok_or("CreateAccessKey returned no key")?;
     Ok(Credentials {
         access_key,
         secret_key,

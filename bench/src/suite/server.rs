@@ -60,7 +60,8 @@ impl Server {
 
     async fn reference_with(directory: &Path, options: &[&str]) -> Result<Self, String> {
         let http = free_address()?;
-        let program = std::env::current_exe().map_err(|error| format!("this binary: {error}"))?;
+        let program = std::env::current_exe()
+            .map_err(|error| format!("failed to locate this executable: {error}"))?;
         let arguments = [&["reference", "--listen", &http], options].concat();
         let arguments = arguments.into_iter().map(str::to_owned).collect();
         let log = directory.join("reference.log");
@@ -211,7 +212,7 @@ impl Server {
             }
             if let Ok(Some(status)) = self.child.try_wait() {
                 return Err(format!(
-                    "{} ended ({status}):\n{}",
+                    "{} exited ({status}):\n{}",
                     self.program.display(),
                     self.quote()
                 ));
@@ -242,7 +243,7 @@ impl Server {
             std::thread::sleep(READY_POLL);
         }
         Err(format!(
-            "{} did not end in {STOP_TIMEOUT:?}",
+            "{} did not exit within {STOP_TIMEOUT:?}",
             self.program.display()
         ))
     }

@@ -18,8 +18,8 @@ const FEW_CONNECTIONS: usize = 16;
 
 pub(super) async fn slow_disk(bench: &mut Bench) -> Result<(), String> {
     let home = bench.home("slow-disk");
-    let library =
-        compile(&home).map_err(|error| format!("the library that delays syncs: {error}"))?;
+    let library = compile(&home)
+        .map_err(|error| format!("failed to build the fsync delay library: {error}"))?;
     for (delay_ms, is_shared) in DISKS {
         let control = home.join("control");
         let delay_ns = Duration::from_millis(delay_ms).as_nanos() as i64;
@@ -62,6 +62,6 @@ fn compile(directory: &Path) -> std::io::Result<String> {
         .arg("-ldl");
     match cc.status()? {
         status if status.success() => Ok(std::path::absolute(library)?.display().to_string()),
-        status => Err(std::io::Error::other(format!("cc ended with {status}"))),
+        status => Err(std::io::Error::other(format!("cc exited with {status}"))),
     }
 }

@@ -61,7 +61,7 @@ impl Table {
     /// The whole as Markdown.
     pub(crate) fn markdown(&self) -> String {
         // Writing to a string does not fail.
-        let mut text = String::from("| figure | measured | target | met | of the reference |\n");
+        let mut text = String::from("| metric | measured | target | met | of the reference |\n");
         text.push_str("|---|---|---|---|---|\n");
         for figure in &self.figures {
             let Figure {

@@ -62,14 +62,14 @@ pub(super) async fn users(bench: &mut Bench) -> Result<(), String> {
     let more = usage::resident_mib(node.pid()) - before;
     bench.table.figure(Figure {
         name: format!("one node, {users} users and {policies} policies: memory"),
-        measured: format!("{more:.0} MiB more; made at {calls_per_s:.0} calls/s"),
+        measured: format!("{more:.0} MiB more; created at {calls_per_s:.0} calls/s"),
         target: format!("< {MEMORY_MORE_MIB_MAX:.0} MiB more"),
         met: Some(more < MEMORY_MORE_MIB_MAX),
         ratio: None,
     });
     let p99_us = decide(users, policies).map_err(|error| error.to_string())?;
     bench.table.figure(Figure {
-        name: "the same: who a user is and whether it may, from what is stored, p99".to_owned(),
+        name: "user lookup and authorization from stored data, p99".to_owned(),
         measured: format!("{p99_us:.1} µs"),
         target: format!("< {DECISION_P99_US_MAX:.0} µs"),
         met: Some(p99_us < DECISION_P99_US_MAX),

@@ -124,7 +124,7 @@ impl Camera {
         while !line.contains("PERSISTED") {
             line.clear();
             let read = tokio::time::timeout(ANSWER_MAX, self.hears.read_line(&mut line));
-            let read = read.await.map_err(|_| "a fragment was not kept")?;
+            let read = read.await.map_err(|_| "a fragment was not persisted")?;
             if read.map_err(said)? == 0 || line.contains("ERROR") {
                 return Err(format!("a camera was refused: {line}"));
             }
@@ -183,7 +183,10 @@ async fn read_until(connection: &mut TcpStream, wanted: &[u8]) -> Result<(), Str
     let mut filled = 0;
     loop {
         let read = tokio::time::timeout(ANSWER_MAX, connection.read(&mut buffer[filled..]));
-        let read = read.await.map_err(|_| "no media came")?.map_err(said)?;
+        let read = read
+            .await
+            .map_err(|_| "no media was received")?
+            .map_err(said)?;
         if read == 0 {
             return Err("media ended".to_owned());
         }
@@ -249,8 +252,8 @@ async fn cameras(bench: &mut Bench, node: &Server) -> Result<(), String> {
     });
     let took = took.lock().await;
     for (name, of) in [
-        ("until it is said to be kept", &*took),
-        ("until a reader has it", &seen),
+        ("until it is acknowledged as persisted", &*took),
+        ("until a reader receives it", &seen),
     ] {
         let (p50, p99) = (of.value_at_quantile(0.5), of.value_at_quantile(0.99));
         bench.table.figure(Figure {
@@ -304,7 +307,7 @@ async fn seeks(bench: &mut Bench, node: &Server) -> Result<(), String> {
     let (p50, p99) = (took.value_at_quantile(0.5), took.value_at_quantile(0.99));
     bench.table.figure(Figure {
         name: format!(
-            "one node: a moment in {} GB of video, p99",
+            "one node: seeking in {} GB of video, p99",
             bytes / 1_000_000_000
         ),
         measured: format!(

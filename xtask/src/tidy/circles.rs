@@ -80,7 +80,7 @@ fn judge(circles: &[Vec<String>], larger: &[(&str, usize, &str)]) -> Vec<String>
         .filter(|circle| circle.len() > listed(circle))
         .map(|circle| {
             format!(
-                "{} files import each other in a circle, {} may: {}",
+                "{} files form an import cycle, and the limit is {}: {}",
                 circle.len(),
                 listed(circle),
                 circle.join(" ")
@@ -93,9 +93,7 @@ fn judge(circles: &[Vec<String>], larger: &[(&str, usize, &str)]) -> Vec<String>
         now.map_or(0, Vec::len) < *most
     });
     let smaller = smaller.map(|(file, ..)| {
-        format!(
-            "{file}: its circle has become smaller; lower its number in xtask/src/tidy/circles.rs"
-        )
+        format!("{file}: its import cycle has shrunk; lower its limit in xtask/src/tidy/circles.rs")
     });
     too_large.chain(smaller).collect()
 }
@@ -376,8 +374,8 @@ mod tests {
     fn large_circles_are_told_and_so_are_listed_ones_that_shrank() {
         let circle = |len: usize| vec![(0..len).map(|n| format!("{n}")).collect::<Vec<_>>()];
         assert!(judge(&circle(FILES_MAX), &[]).is_empty());
-        assert!(judge(&circle(FILES_MAX + 1), &[])[0].contains("7 files import each other"));
+        assert!(judge(&circle(FILES_MAX + 1), &[])[0].contains("7 files form an import cycle"));
         assert!(judge(&circle(9), &[("3", 9, "")]).is_empty());
-        assert!(judge(&circle(8), &[("3", 9, "")])[0].contains("has become smaller"));
+        assert!(judge(&circle(8), &[("3", 9, "")])[0].contains("has shrunk"));
     }
 }

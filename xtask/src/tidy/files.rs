@@ -21,7 +21,7 @@ pub(super) fn check(path: &str, text: &str, executable: bool) -> Vec<String> {
     let mut findings = Vec::new();
     if path.ends_with(".rs") && !text.starts_with("//!") {
         findings.push(format!(
-            "{path}:1: begin with `//!`: what this file is for, and who calls it"
+            "{path}:1: add a `//!` comment that describes the file's purpose and callers"
         ));
     }
     findings.extend(mode(path, text, executable));
@@ -29,13 +29,11 @@ pub(super) fn check(path: &str, text: &str, executable: bool) -> Vec<String> {
         let number = index + 1;
         if let Some(found) = machine_path(line) {
             findings.push(format!(
-                "{path}:{number}: {found} is a path of somebody's machine"
+                "{path}:{number}: {found} is a machine-specific path"
             ));
         }
         if let Some(word) = promise_without_issue(line) {
-            findings.push(format!(
-                "{path}:{number}: {word} without the number of an issue"
-            ));
+            findings.push(format!("{path}:{number}: {word} without an issue number"));
         }
     }
     findings
@@ -47,8 +45,9 @@ const BINARY_KIB_MAX: usize = 110;
 /// The rule for a file that is no text.
 pub(super) fn check_binary(path: &str, bytes: usize) -> Option<String> {
     let kib = bytes.div_ceil(1024);
-    (kib > BINARY_KIB_MAX)
-        .then(|| format!("{path}: {kib} KiB, and a file that is no text may have {BINARY_KIB_MAX}"))
+    (kib > BINARY_KIB_MAX).then(|| {
+        format!("{path}: {kib} KiB exceeds the {BINARY_KIB_MAX} KiB limit for binary files")
+    })
 }
 
 /// True where the file's owner may execute it.
@@ -73,7 +72,7 @@ fn mode(path: &str, text: &str, executable: bool) -> Option<String> {
     let script = text.starts_with("#!") && !text.starts_with("#![");
     // A library of functions that scripts source has an extension and no interpreter line.
     if in_script_folder(path) && is_extensionless(path) && !script {
-        return Some(format!("{path}:1: a script begins with `#!`"));
+        return Some(format!("{path}:1: a script must start with `#!`"));
     }
     (script && !executable)
         .then(|| format!("{path}: a script must be executable (git update-index --chmod=+x)"))

@@ -69,7 +69,11 @@ const DEVELOPMENT: &[&str] = &[
 
 /// (crate, what it must not know, why): what the levels alone would allow.
 const IGNORANT: &[(&str, &str, &str)] = &[
-    ("levada-types", "tokio", "types are data"),
+    (
+        "levada-types",
+        "tokio",
+        "this crate contains only data types",
+    ),
     (
         "levada-engine",
         "tokio",
@@ -83,88 +87,92 @@ const IGNORANT: &[(&str, &str, &str)] = &[
     (
         "levada-wire",
         "tokio",
-        "protocols are functions from bytes to bytes",
+        "protocol codecs must not perform I/O",
     ),
     (
         "levada-policy",
         "tokio",
-        "a policy is a function of its text and of what is asked",
+        "policy evaluation depends only on the policy and the request",
     ),
     (
         "levada-media",
         "tokio",
-        "formats are functions from bytes to bytes",
+        "format codecs must not perform I/O",
     ),
     (
         "levada-keys",
         "tokio",
-        "what a key makes is a function of bytes",
+        "cryptographic operations must not perform I/O",
     ),
     (
         "levada-storage",
         "levada-wire",
-        "a disk knows nothing of AWS",
+        "storage is independent of AWS protocols",
     ),
     (
         "levada-rpc",
         "levada-engine",
         "the peer protocol carries commands as bytes",
     ),
-    ("levada-rpc", "levada-wire", "peers do not speak AWS"),
+    (
+        "levada-rpc",
+        "levada-wire",
+        "peer RPC is independent of AWS protocols",
+    ),
     (
         "levada-replica",
         "levada-wire",
-        "a replica knows nothing of AWS",
+        "replication is independent of AWS protocols",
     ),
     (
         "levada-placement",
         "tokio",
-        "where copies should be is a function of rows",
+        "replica placement is a pure function of metadata",
     ),
     (
         "levada-router",
         "levada-wire",
-        "the router knows partitions, and nothing of AWS",
+        "routing is independent of AWS protocols",
     ),
     (
         "levada-broker",
         "levada-wire",
-        "the broker knows nothing of AWS's words",
+        "the broker is independent of AWS protocols",
     ),
     (
         "levada-cluster",
         "levada-wire",
-        "the cluster moves partitions, and nothing that is in them",
+        "cluster management is independent of partition contents",
     ),
     (
         "levada-node",
         "levada-wire",
-        "a node answers its peers, and no client",
+        "the node crate serves only peers, not clients",
     ),
     (
         "levada-gateway",
         "levada-cluster",
-        "the front serves clients, and operates nothing",
+        "the gateway serves clients and does not manage the cluster",
     ),
     (
         "levada-delivery",
         "levada-engine",
-        "what is delivered comes out of an inbox",
+        "delivery reads messages only through its inbox interface",
     ),
     (
         "levada-delivery",
         "levada-router",
-        "what is delivered comes out of an inbox",
+        "delivery reads messages only through its inbox interface",
     ),
     (
         "levada-agent",
         "levada-engine",
-        "an agent is a client: what it knows of a broker it knows from AWS's API",
+        "the agent is a client and uses only the AWS APIs",
     ),
     (
         "levada-agent",
         "levada-storage",
-        "an agent keeps its own few files",
+        "the agent manages its own state files",
     ),
     ("levada-agent", "levada-router", "an agent is a client"),
     ("levada-agent", "levada-gateway", "an agent is a client"),
@@ -266,7 +274,7 @@ pub(super) fn check(metadata: &Value) -> Vec<String> {
             .any(|arrow| arrow.from == *from && arrow.to == *to)
         {
             findings.push(format!(
-                "{from} no longer needs its exception for {to}; take it out of the table"
+                "{from} no longer needs its exception for {to}; remove it from the table"
             ));
         }
     }
@@ -292,7 +300,7 @@ fn judge(arrow: &Arrow) -> Option<String> {
     }
     if DEVELOPMENT.contains(&to.as_str()) && !DEVELOPMENT.contains(&from.as_str()) && !test_only {
         return Some(format!(
-            "{from} -> {to}: what is for development may be a dev-dependency only"
+            "{from} -> {to}: a development crate can only be a dev-dependency"
         ));
     }
     // What is built on the broker is tested on a real node.
@@ -301,21 +309,21 @@ fn judge(arrow: &Arrow) -> Option<String> {
         && (above < below || (above == below && !is_rig))
     {
         return Some(format!(
-            "{from} (level {above}) -> {to} (level {below}): arrows point down only"
+            "{from} (level {above}) -> {to} (level {below}): a crate can depend only on lower levels"
         ));
     }
     if let Some((_, _, why)) = IGNORANT
         .iter()
         .find(|(name, unknown, _)| name == from && unknown == to)
     {
-        return Some(format!("{from} must not know {to}: {why}"));
+        return Some(format!("{from} must not depend on {to}: {why}"));
     }
     let (heavy, importer) = IMPORTERS.iter().find(|(heavy, _)| heavy == to)?;
     let excepted = EXCEPTIONS
         .iter()
         .any(|(name, dependency, _)| name == from && dependency == to);
     (from != importer && !excepted)
-        .then(|| format!("{from} -> {heavy}: only {importer} imports it"))
+        .then(|| format!("{from} -> {heavy}: only {importer} may depend on it"))
 }
 
 fn level(name: &str) -> Option<u8> {
@@ -393,7 +401,9 @@ mod tests {
     fn arrows_up_and_sideways_fail() {
         assert_eq!(
             findings(&[("levada-engine", "levada-storage", None)]),
-            ["levada-engine (level 1) -> levada-storage (level 2): arrows point down only"]
+            [
+                "levada-engine (level 1) -> levada-storage (level 2): a crate can depend only on lower levels"
+            ]
         );
         assert_eq!(
             findings(&[("levada-broker", "levada-cluster", None)]).len(),
@@ -409,7 +419,7 @@ mod tests {
     fn one_heavy_dependency_has_one_importer() {
         assert_eq!(
             findings(&[("levada-gateway", "openraft", None)]),
-            ["levada-gateway -> openraft: only levada-replica imports it"]
+            ["levada-gateway -> openraft: only levada-replica may depend on it"]
         );
         assert_eq!(
             findings(&[("levada-cluster", "sled", Some("dev"))]).len(),
@@ -421,7 +431,9 @@ mod tests {
     fn a_crate_that_must_not_know_another_fails_though_it_is_below() {
         assert_eq!(
             findings(&[("levada-rpc", "levada-engine", None)]),
-            ["levada-rpc must not know levada-engine: the peer protocol carries commands as bytes"]
+            [
+                "levada-rpc must not depend on levada-engine: the peer protocol carries commands as bytes"
+            ]
         );
     }
 

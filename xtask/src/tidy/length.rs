@@ -74,7 +74,7 @@ fn judge(listed: &[(String, usize)], files: &[(String, usize)]) -> Vec<String> {
             }
             Some(limit) if *lines < limit => {
                 findings.push(format!(
-                    "{path}: shrank from {limit} to {lines} lines; keep that by `cargo xtask fix`"
+                    "{path}: shrank from {limit} to {lines} lines; run `cargo xtask fix` to lower its limit"
                 ));
             }
             _ => {}
@@ -83,7 +83,7 @@ fn judge(listed: &[(String, usize)], files: &[(String, usize)]) -> Vec<String> {
     for (path, _) in listed {
         if !files.iter().any(|(present, _)| present == path) {
             findings.push(format!(
-                "{path}: in {RATCHET} but gone; `cargo xtask fix` takes it out"
+                "{path}: in {RATCHET} but does not exist; run `cargo xtask fix` to remove the entry"
             ));
         }
     }
@@ -124,8 +124,8 @@ mod tests {
         let listed = files(&[("a.rs", 700)]);
         assert_eq!(judge(&listed, &files(&[("a.rs", 700)])).len(), 0);
         assert!(judge(&listed, &files(&[("a.rs", 701)]))[0].contains("may only shrink"));
-        assert!(judge(&listed, &files(&[("a.rs", 650)]))[0].contains("keep that"));
-        assert!(judge(&listed, &files(&[]))[0].contains("gone"));
+        assert!(judge(&listed, &files(&[("a.rs", 650)]))[0].contains("to lower its limit"));
+        assert!(judge(&listed, &files(&[]))[0].contains("does not exist"));
     }
 
     #[test]

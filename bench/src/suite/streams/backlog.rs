@@ -87,7 +87,7 @@ pub(super) async fn fill(bench: &mut Bench, node: &[Server], records: u64) -> Re
         Ok(filled)
     } else {
         Err(format!(
-            "{filled} of {records} records were taken, {errors} errors: {reason}"
+            "{filled} of {records} records were accepted, {errors} errors: {reason}"
         ))
     }
 }
@@ -149,11 +149,11 @@ fn figure(encoding: &str, drained: &Drained, plain: &Plain, from_disk: u64) -> F
     let theirs = mb(plain.bytes) / plain.time.as_secs_f64();
     Figure {
         name: format!(
-            "one node, GetRecords of {:.0} MB in no cache, {SHARDS} shards at once, {encoding}",
+            "one node, GetRecords of {:.0} MB of uncached data, {SHARDS} shards at once, {encoding}",
             mb(data)
         ),
         measured: format!(
-            "{ours:.0} MB/s in answers of {:.0} MB, its files {theirs:.0} MB/s ({:.1} %); {:.0} MB came from the disk",
+            "{ours:.0} MB/s in responses of {:.0} MB, direct file read {theirs:.0} MB/s ({:.1} %); {:.0} MB came from the disk",
             mb(drained.answer_bytes),
             100.0 * ours / theirs,
             mb(from_disk)
@@ -195,7 +195,7 @@ mod tests {
         assert_eq!(figure.met, Some(false));
         assert_eq!(
             figure.measured,
-            "512 MB/s in answers of 1600 MB, its files 1100 MB/s (46.5 %); 1090 MB came from the disk"
+            "512 MB/s in responses of 1600 MB, direct file read 1100 MB/s (46.5 %); 1090 MB came from the disk"
         );
     }
 }

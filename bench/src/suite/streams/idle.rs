@@ -48,14 +48,14 @@ pub(in super::super) async fn idle(bench: &mut Bench) -> Result<(), String> {
         .map(|node| usage::resident_max_mib(node.pid()))
         .fold(0.0, f64::max);
     bench.table.figure(Figure {
-        name: format!("three nodes with {SHARDS} shards at rest, CPU of the busiest"),
+        name: format!("three nodes with {SHARDS} idle shards, CPU of the busiest node"),
         measured: format!("{resting:.1} % of a core"),
         target: format!("< {IDLE_PERCENT} %"),
         met: Some(resting < IDLE_PERCENT),
         ratio: None,
     });
     bench.table.figure(Figure {
-        name: "the same, memory of the largest, at most".to_owned(),
+        name: "idle shards, peak memory per node".to_owned(),
         measured: format!("{memory_mib:.0} MiB"),
         target: format!("< {MEMORY_MIB} MiB"),
         met: Some(memory_mib < MEMORY_MIB),

@@ -48,7 +48,7 @@ pub(crate) async fn shards(endpoint: &str, stream: &str) -> Result<Vec<String>, 
         let ids = shards.iter().filter_map(|shard| shard["ShardId"].as_str());
         ids.map(str::to_owned).collect()
     });
-    ids.ok_or_else(|| format!("ListShards answered {listed}"))
+    ids.ok_or_else(|| format!("ListShards returned {listed}"))
 }
 
 /// Deletes a stream.
@@ -71,7 +71,7 @@ async fn active(
             return Ok(());
         }
         if asked.elapsed() > ACTIVE_TIMEOUT {
-            return Err(format!("{action} still answers {described}"));
+            return Err(format!("{action} still returns {described}"));
         }
         tokio::time::sleep(LOOK_PAUSE).await;
     }

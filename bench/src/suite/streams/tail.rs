@@ -28,7 +28,7 @@ pub(in super::super) async fn tail(bench: &mut Bench) -> Result<(), String> {
     let got = got.map_err(|error| format!("GetRecords: {error}"))?;
     let p50_us = got.latency.p50_us;
     bench.table.figure(Figure {
-        name: "three nodes, from put to GetRecords without pause, p50".to_owned(),
+        name: "three nodes, from put to GetRecords with continuous polling, p50".to_owned(),
         measured: format!("{} ms", ms(p50_us)),
         target: format!("< {} ms", ms(GET_P50_US)),
         met: Some(p50_us < GET_P50_US && got.messages > 0),
@@ -74,5 +74,5 @@ async fn register(endpoint: &str, stream: &str) -> Result<String, String> {
     consumer
         .as_str()
         .map(str::to_owned)
-        .ok_or_else(|| format!("RegisterStreamConsumer answered {registered}"))
+        .ok_or_else(|| format!("RegisterStreamConsumer returned {registered}"))
 }

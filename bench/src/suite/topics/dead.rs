@@ -54,15 +54,15 @@ pub(in super::super) async fn dead(bench: &mut Bench) -> Result<(), String> {
     publish(bench, &node, messages - messages / 10).await?;
     let all_mib = usage::resident_mib(node[0].pid());
     bench.table.figure(Figure {
-        name: format!("one node, {messages} messages for an HTTP endpoint that is gone: memory"),
-        measured: format!("{all_mib:.0} MiB, with a tenth of them {few_mib:.0} MiB"),
+        name: format!("one node, {messages} messages for an unreachable HTTP endpoint: memory"),
+        measured: format!("{all_mib:.0} MiB, {few_mib:.0} MiB with a tenth of the messages"),
         target: format!("< {MORE_MIB} MiB more"),
         met: Some(all_mib - few_mib < MORE_MIB),
         ratio: None,
     });
     purge(&node[0], "other").await?;
     let after_us = to_the_other(bench, &node).await;
-    let name = "the same: another subscription's way from publish to receipt, p50";
+    let name = "publish-to-receive latency of another subscription during the outage, p50";
     bench.slower(
         name.to_owned(),
         after_us,
@@ -78,7 +78,7 @@ async fn publish(bench: &mut Bench, node: &[Server], messages: u64) -> Result<()
         warmup: Duration::ZERO,
         duration: FILL_TIMEOUT,
         messages_max: Some(messages),
-        ..bench.plan("one node, Publish for one that is gone", node, TOPIC)
+        ..bench.plan("one node, Publish to an unreachable endpoint", node, TOPIC)
     };
     let report = send::run(&plan).await;
     let published = report.messages;
@@ -86,7 +86,7 @@ async fn publish(bench: &mut Bench, node: &[Server], messages: u64) -> Result<()
     if published == messages {
         Ok(())
     } else {
-        Err(format!("{published} of {messages} messages were taken"))
+        Err(format!("{published} of {messages} messages were accepted"))
     }
 }
 
@@ -116,9 +116,10 @@ async fn to_the_other(bench: &Bench, node: &[Server]) -> u64 {
 /// Subscribes an endpoint that answers until it has confirmed, and then nobody is there.
 async fn subscribe_one_that_goes(node: &Server) -> Result<(), String> {
     let listener = TcpListener::bind("127.0.0.1:0").await;
-    let listener = listener.map_err(|error| format!("an endpoint: {error}"))?;
+    let listener =
+        listener.map_err(|error| format!("failed to start the HTTP endpoint: {error}"))?;
     let address = listener.local_addr();
-    let address = address.map_err(|error| format!("an endpoint: {error}"))?;
+    let address = address.map_err(|error| format!("failed to start the HTTP endpoint: {error}"))?;
     let arn = topic_arn(TOPIC);
     let fields = [
         ("TopicArn", arn.as_str()),
@@ -127,8 +128,8 @@ async fn subscribe_one_that_goes(node: &Server) -> Result<(), String> {
     ];
     call(&node.http, "Subscribe", &fields).await?;
     let asked = tokio::time::timeout(CONFIRM_TIMEOUT, request(&listener)).await;
-    let asked = asked.map_err(|_| "nobody asked to confirm".to_owned())?;
-    let asked = asked.map_err(|error| format!("a request to confirm: {error}"))?;
+    let asked = asked.map_err(|_| "no subscription confirmation request arrived".to_owned())?;
+    let asked = asked.map_err(|error| format!("subscription confirmation request: {error}"))?;
     let token = between(&asked, "\"Token\" : \"", "\"").or(between(&asked, "\"Token\":\"", "\""));
     let token = token.ok_or_else(|| format!("no token in {asked}"))?;
     let fields = [("TopicArn", arn.as_str()), ("Token", token)];

@@ -47,7 +47,7 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
     bench.table.figure(Figure {
         name: format!("one client's Publish, {count} filtered subscriptions, {MATCHING} match"),
         measured: format!(
-            "p50 {} ms, p99 {} ms (to nobody: {} ms, {} ms)",
+            "p50 {} ms, p99 {} ms (without subscriptions: {} ms, {} ms)",
             ms(found.p50_us),
             ms(found.p99_us),
             ms(alone.p50_us),
@@ -68,7 +68,9 @@ pub(in super::super) async fn filtered(bench: &mut Bench) -> Result<(), String> 
     }
     match waiting(&node[0], &queue(0)).await? {
         0 => Ok(()),
-        there => Err(format!("{there} messages came to who did not want them")),
+        there => Err(format!(
+            "{there} messages were delivered to subscriptions whose filters do not match"
+        )),
     }
 }
 

@@ -59,8 +59,8 @@ pub(in super::super) async fn many(bench: &mut Bench) -> Result<(), String> {
     let memory_mib = nodes.iter().map(|node| usage::resident_max_mib(node.pid()));
     let memory_mib = memory_mib.fold(0.0, f64::max);
     bench.table.figure(Figure {
-        name: name("memory of the largest, at most"),
-        measured: format!("{memory_mib:.0} MiB; made at {made_per_s:.0} subscriptions/s"),
+        name: name("peak memory per node"),
+        measured: format!("{memory_mib:.0} MiB; created at {made_per_s:.0} subscriptions/s"),
         target: format!("< {MEMORY_MIB} MiB"),
         met: Some(memory_mib < MEMORY_MIB),
         ratio: None,
@@ -77,7 +77,7 @@ pub(in super::super) async fn many(bench: &mut Bench) -> Result<(), String> {
     // The one that is published to is among them.
     if listed != topics + 1 {
         return Err(format!(
-            "ListTopics tells {listed} of {} topics",
+            "ListTopics returned {listed} of {} topics",
             topics + 1
         ));
     }

@@ -107,7 +107,7 @@ async fn make(
         });
     }
     while let Some(made) = makers.join_next().await {
-        let ended_early = || Err(http::CallError::Malformed("a maker ended early"));
+        let ended_early = || Err(http::CallError::Malformed("a setup task exited early"));
         made.unwrap_or_else(|_| ended_early()).map_err(in_words)?;
     }
     Ok(())

@@ -94,7 +94,7 @@ async fn to_nobody(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     let (sends, publishes) = (median(sends), median(publishes));
     let ratio = publishes.messages_per_s / sends.messages_per_s;
     bench.table.figure(Figure {
-        name: "one node, Publish to nobody, 64 connections".to_owned(),
+        name: "one node, Publish without subscriptions, 64 connections".to_owned(),
         measured: format!(
             "{:.0} messages/s ({:.1} % of SendMessage's {:.0})",
             publishes.messages_per_s,
@@ -146,7 +146,7 @@ async fn to_queues(
     arrive(&node[0], queues, wanted).await?;
     let deliveries = report.messages * queues.len() as u64;
     let per_s = deliveries as f64 / began.elapsed().as_secs_f64();
-    let measured = format!("{per_s:.0} deliveries/s until all were there");
+    let measured = format!("{per_s:.0} deliveries/s, end to end");
     let (measured, target, met) = match raw_per_s {
         None => (
             measured,
@@ -198,7 +198,7 @@ async fn to_receipt(
     let p50_us = report.latency.p50_us;
     bench.table.figure(Figure {
         name: format!(
-            "one node, {form}, received and deleted, {WINDOW} on their way: publish to receipt"
+            "one node, {form}, received and deleted, {WINDOW} in flight: publish to receipt"
         ),
         measured: format!(
             "p50 {} ms at {:.0} deliveries/s",
@@ -208,7 +208,7 @@ async fn to_receipt(
         target: if *is_raw {
             format!("p50 < {} ms", ms(RECEIPT_P50_US))
         } else {
-            "a signature a message".to_owned()
+            "one signature per message".to_owned()
         },
         met: is_raw.then_some(p50_us < RECEIPT_P50_US),
         ratio: None,

@@ -107,7 +107,14 @@ async fn explain(asked: Explain) -> Result<(), Error> {
     };
     let policies = explanation.policies.into_iter();
     let rows: Vec<Vec<String>> = policies
-        .map(|one| vec![format!("  {}", one.policy), one.result])
+        .map(|one| {
+            // The JSON value is unchanged because scripts match on it.
+            let label = match one.policy.as_str() {
+                "that of the resource" => "resource policy",
+                name => name,
+            };
+            vec![format!("  {label}"), one.result]
+        })
         .collect();
     align(&mut out, &rows);
     Ok(print(&out)?)

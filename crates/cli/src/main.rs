@@ -129,7 +129,7 @@ enum Command {
     Backup(backup::BackupOptions),
     /// Restore a backup into a new data directory.
     Restore(backup::RestoreOptions),
-    /// Create a new cluster from the data directory of a survivor, after a majority was lost.
+    /// Create a new cluster from a surviving node's data directory, after most nodes were permanently lost.
     Recover(recover::Options),
     /// Tail log files and send their records to a stream or a queue.
     #[command(after_help = "Examples:

@@ -69,16 +69,16 @@ Examples:
 #[derive(Args)]
 #[group(required = true, multiple = true)]
 pub(crate) struct NewLimits {
-    /// Data stored in all services and regions, before replication, such as 10GB or 1.5TiB.
+    /// Maximum data stored across all services and regions, before replication, such as 10GB or 1.5TiB.
     #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     stored_bytes: Option<String>,
-    /// API requests per second. A batch counts as one request.
+    /// Maximum API requests per second. A batch counts as one request.
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     requests_per_second: Option<String>,
-    /// Bytes of request and response bodies per second, such as 20MB.
+    /// Maximum bytes of request and response bodies per second, such as 20MB.
     #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
     bytes_per_second: Option<String>,
-    /// Open connections.
+    /// Maximum number of open connections.
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     connections: Option<String>,
 }

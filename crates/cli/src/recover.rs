@@ -24,9 +24,9 @@ Examples:
   LEVADA_ENCRYPTION_KEY_FILE=/safe/master.key levada recover /data/old --data /data/new
 
 Use this command only if a majority of the nodes is lost permanently: acknowledged writes that had not reached
-a survivor are missing afterwards. See docs/operations/lost-majority.md.")]
+a surviving node are missing afterwards.")]
 pub(crate) struct Options {
-    /// The data directory of a stopped survivor, which is only read. With several, the newest replica of each partition is used.
+    /// Data directory of a stopped surviving node; it is not modified. If you specify several, the newest replica of each partition is used.
     #[arg(value_name = "OLD_DIR", required = true)]
     survivors: Vec<PathBuf>,
     /// The data directory to create. It must be empty or not exist.

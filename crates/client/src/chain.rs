@@ -99,7 +99,7 @@ impl Chain {
         let source =
             get("source_profile").ok_or_else(|| invalid("role_arn requires source_profile"))?;
         let source = Self::follow(profile, sections, &source, depth + 1)?
-            .ok_or_else(|| invalid("its source_profile has no credentials"))?;
+            .ok_or_else(|| invalid("the profile specified by source_profile has no credentials"))?;
         let mut role = section.clone();
         role.entry("role_session_name".to_owned())
             .or_insert_with(|| "levada".to_owned());

@@ -126,7 +126,7 @@ impl Profile {
             match read_text(path) {
                 Ok(text) => parse(&text, *kind, &mut sections).map_err(|line| {
                     failed(format!(
-                        "line {line}: expected `[section]`, or `key = value` below one"
+                        "line {line}: expected `[section]`, or `key = value` inside a section"
                     ))
                 })?,
                 Err(error)

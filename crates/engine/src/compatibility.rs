@@ -31,7 +31,7 @@ pub fn read_proposal(encoded: Bytes) -> Result<Proposal, NotKnown> {
     });
     if let Some(format) = raised {
         return Err(NotKnown(format!(
-            "the command enables data format {format}"
+            "the log entry upgrades the data format to version {format}"
         )));
     }
     if is_whole(&proposal, length) {

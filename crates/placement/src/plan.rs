@@ -155,7 +155,7 @@ impl Plan {
         let mut unhealthy = self.unhealthy.iter();
         if let Some((node, _)) = unhealthy.find(|(_, state)| **state == Liveness::Returning) {
             return Some(format!(
-                "{node} has returned, and receives replicas once it has stayed up"
+                "{node} is reachable again, and will receive replicas once it is stable"
             ));
         }
         let now = self.sets();

@@ -70,7 +70,7 @@ impl ReceiveLimit {
             let body = inbound.next().await?;
             let bytes = body.len();
             let (request, _) = network::append_from(body)
-                .inspect_err(|error| tracing::warn!(%partition, %error, "closed a peer's stream"))
+                .inspect_err(|error| tracing::warn!(%partition, %error, "closed a peer's replication stream after an invalid request"))
                 .ok()
                 .filter(|(_, to)| *to == node.0)?;
             // A leader finds the end of this log by probes that are rejected. Delaying those would look like a stall.

@@ -1,4 +1,4 @@
-//! The page of `/metrics`, in Prometheus's text format. Names and meanings: `docs/operations/configuration.md`.
+//! The page of `/metrics`, in Prometheus's text format. Names and meanings: `docs/reference/metrics.md`.
 //!
 //! A node reports the parts of queues that it leads: sum over nodes for the whole.
 

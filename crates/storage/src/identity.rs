@@ -455,7 +455,7 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<NodeFile, DataDirError> {
     let node: NodeFile = serde_json::from_slice(bytes).map_err(|e| damaged(e.to_string()))?;
     if node.format_version == 0 || node.node_id == 0 {
         return Err(damaged(
-            "the format version or the node id is zero".to_owned(),
+            "node.json has a format version or node ID of 0, which is invalid".to_owned(),
         ));
     }
     Ok(node)

@@ -108,7 +108,7 @@ impl OfflineDir {
         };
         let log = LogStore::open(&log_copy, log_options).map_err(|error| match error {
             crate::LogOpenError::Damaged { reason, .. } => io::Error::other(format!(
-                "the Raft log is corrupt ({reason}); use another survivor, or restore a backup"
+                "the Raft log is corrupt ({reason}); use another surviving node's data directory, or restore a backup"
             )),
             other => io::Error::other(other),
         })?;

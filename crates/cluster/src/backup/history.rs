@@ -135,7 +135,7 @@ impl Operator {
         {
             Ok(()) | Err(CatalogRefusal::Changed) => Ok(()),
             Err(_) => Err(OperationError::Refused(
-                "the catalog has no space for backup metadata".into(),
+                "the cluster's metadata catalog is full, so the backup cannot be recorded".into(),
             )),
         }
     }

@@ -150,7 +150,7 @@ impl Recovery<'_> {
         let Some(catalog) = state.catalog().filter(|_| report.source.is_some()).cloned() else {
             let reasons = report.warnings.iter().map(|warning| format!("\n{warning}"));
             return Err(failed(format!(
-                "found no readable replica of the catalog; use another survivor, or restore a backup{}",
+                "found no readable replica of the catalog; use another surviving node's data directory, or restore a backup{}",
                 reasons.collect::<Vec<_>>().concat()
             )));
         };

@@ -140,7 +140,7 @@ impl FifoQueue {
         };
         match self.groups.restore_place(name, place) {
             true => Ok(()),
-            false => Err(RestoreError::Row("place of a FIFO group")),
+            false => Err(RestoreError::Row("FIFO group position")),
         }
     }
 

@@ -55,7 +55,7 @@ pub enum SplitError {
     #[error("the video stream ended in the middle of a fragment")]
     Truncated,
     /// More than the splitter was made for.
-    #[error("a fragment has more than {bytes_max} bytes")]
+    #[error("a video fragment exceeds the limit of {bytes_max} bytes")]
     TooLarge {
         /// What would have been taken.
         bytes_max: usize,
@@ -106,7 +106,7 @@ impl SplitError {
 
 impl From<Malformed> for SplitError {
     fn from(_: Malformed) -> Self {
-        Self::Malformed("an element is malformed")
+        Self::Malformed("a Matroska element is malformed")
     }
 }
 
@@ -304,9 +304,9 @@ impl Splitter {
             id::TAGS => self.keep(head),
             // Places in a file, and what no player of a live stream needs.
             _ => {
-                let size = head
-                    .size
-                    .ok_or(SplitError::Malformed("an element has no size"))?;
+                let size = head.size.ok_or(SplitError::Malformed(
+                    "a Matroska element does not declare its size",
+                ))?;
                 self.next = Next::Skip(size);
                 Ok(())
             }
@@ -314,14 +314,14 @@ impl Splitter {
     }
 
     fn keep(&mut self, head: Head) -> Result<(), SplitError> {
-        let size = head
-            .size
-            .ok_or(SplitError::Malformed("an element has no size"))?;
+        let size = head.size.ok_or(SplitError::Malformed(
+            "a Matroska element does not declare its size",
+        ))?;
         let (held, bytes_max, error) = match &self.header {
             Some(header) => (
                 header.len(),
                 HEADER_BYTES_MAX,
-                SplitError::Malformed("the header is too large"),
+                SplitError::Malformed("the Matroska header is too large"),
             ),
             None => (self.tags.len(), TAGS_BYTES_MAX, SplitError::TooManyTags),
         };
@@ -377,7 +377,7 @@ impl Splitter {
             return Ok(false);
         };
         let size = head.size.ok_or(SplitError::Malformed(
-            "an element inside a Cluster element has no size",
+            "an element inside a Matroska Cluster does not declare its size",
         ))?;
         let wanted = match head.id {
             id::TIMESTAMP | id::BLOCK_DURATION => size.min(8),

@@ -105,7 +105,10 @@ pub async fn upload(
         for start in (0..bytes.len()).step_by(VERIFY_BYTES) {
             let range = start..bytes.len().min(start + VERIFY_BYTES);
             if store.get(&key, range.clone()).await? != bytes[range] {
-                return Err(ObjectError::Corrupt("it differs from the uploaded data").into());
+                return Err(ObjectError::Corrupt(
+                    "the stored object differs from the uploaded data",
+                )
+                .into());
             }
         }
         Ok(())

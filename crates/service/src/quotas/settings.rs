@@ -128,7 +128,7 @@ pub async fn change_limits(
             Err(CatalogRefusal::Changed) => {}
             Err(_) => {
                 return Err(ViewError::Malformed(
-                    "the catalog is full; delete unused resources".to_owned(),
+                    "the cluster's metadata catalog is full; delete unused resources".to_owned(),
                 ));
             }
         }

@@ -96,7 +96,7 @@ async fn forward(
         Some("plain") => true,
         Some(_) => {
             return Err(bad_request(
-                "the query parameter keys must be plain or encoded",
+                "the query parameter `keys` must be `plain` or `encoded`",
             ));
         }
     };

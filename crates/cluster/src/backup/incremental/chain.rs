@@ -70,8 +70,9 @@ pub(super) fn load(set: Set<'_>, packs: &Packs, links: &[Link]) -> Result<Bytes,
             .ok()
             .and_then(|delta| delta.apply(&state));
         let pack = link.blobs.first().map_or(0, |blob| blob.pack);
-        state =
-            applied.ok_or_else(|| packs.damage(set, pack, "the object holds an invalid delta"))?;
+        state = applied.ok_or_else(|| {
+            packs.damage(set, pack, "the backup object contains an invalid delta")
+        })?;
     }
     Ok(state)
 }

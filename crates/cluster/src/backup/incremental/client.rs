@@ -140,7 +140,7 @@ impl<'a> Snapshot<'a> {
         for &(offset, length) in ranges {
             let bytes = rest
                 .split_off(..length)
-                .ok_or_else(|| invalid_response("it is truncated"))?;
+                .ok_or_else(|| invalid_response("the response is truncated"))?;
             image[offset..offset + length].copy_from_slice(bytes);
         }
         Ok(())

@@ -148,9 +148,9 @@ impl Packs {
         let name = self.name(pack);
         match set.0.read_range(&name, range.clone()) {
             Ok(bytes) if bytes.len() as u64 == range.end - range.start => Ok(bytes),
-            Ok(_) => Err(self.damage(set, pack, "the object is truncated")),
+            Ok(_) => Err(self.damage(set, pack, "the backup object is truncated")),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Err(self.damage(set, pack, "the object is missing"))
+                Err(self.damage(set, pack, "the backup object is missing"))
             }
             Err(error) => Err(set.read_error(&name, error)),
         }
@@ -164,7 +164,7 @@ impl Packs {
                 .ok(),
             None => Some(bytes),
         });
-        opened.ok_or_else(|| self.damage(set, blob.pack, "the object is corrupt"))
+        opened.ok_or_else(|| self.damage(set, blob.pack, "the backup object is corrupt"))
     }
 
     /// Downloads a stored pack and checks its checksum.
@@ -172,7 +172,7 @@ impl Packs {
         if crc32c::crc32c(&self.read_range(set, id, 0..pack.bytes)?) == pack.crc32c {
             return Ok(());
         }
-        Err(self.damage(set, id, "the object is corrupt"))
+        Err(self.damage(set, id, "the backup object is corrupt"))
     }
 
     /// One error for each stored pack that a listing lacks or shows with another size.
@@ -182,12 +182,12 @@ impl Packs {
         listing: &BTreeMap<String, u64>,
     ) -> Vec<BackupError> {
         let check = |(id, pack): (&u64, &Pack)| match listing.get(&pack_name(*id, pack)) {
-            None => Some(self.damage(set, *id, "the object is missing")),
+            None => Some(self.damage(set, *id, "the backup object is missing")),
             Some(bytes) if *bytes < pack.bytes => {
-                Some(self.damage(set, *id, "the object is truncated"))
+                Some(self.damage(set, *id, "the backup object is truncated"))
             }
             Some(bytes) if *bytes > pack.bytes => {
-                Some(self.damage(set, *id, "the object is corrupt"))
+                Some(self.damage(set, *id, "the backup object is corrupt"))
             }
             Some(_) => None,
         };

@@ -103,7 +103,7 @@ pub fn restore(
             let (state, image) = State::parse(chain::load(set, &packs, &stored.links)?)?;
             let rows = image
                 .rows()
-                .ok_or_else(|| set.damaged(&name, "a partition's rows are invalid"))?;
+                .ok_or_else(|| set.damaged(&name, "the backup contains invalid partition state"))?;
             let mut partition = PartitionRestore::new(
                 new,
                 target,
@@ -121,8 +121,9 @@ pub fn restore(
             for batch in batches {
                 for payload in packs.read(set, batch)? {
                     let block = Block::decode(payload);
-                    partition
-                        .add(block.map_err(|_| set.damaged(&name, "a data block is invalid"))?)?;
+                    partition.add(block.map_err(|_| {
+                        set.damaged(&name, "the backup contains an invalid data block")
+                    })?)?;
                 }
             }
             partition.finish(stored.applied_index)

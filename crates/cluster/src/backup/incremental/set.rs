@@ -108,7 +108,7 @@ impl Set<'_> {
 
     pub(super) fn read_error(self, name: &str, error: io::Error) -> BackupError {
         match error.kind() {
-            ErrorKind::NotFound => self.damaged(name, "the object is missing"),
+            ErrorKind::NotFound => self.damaged(name, "the backup object is missing"),
             _ => BackupError::io(&self.path(name))(error),
         }
     }
@@ -211,7 +211,7 @@ impl Set<'_> {
                     .incompatible("was written by a newer version of levada; upgrade this command"))
             }
             Some(manifest) if manifest.id == id => Ok(manifest),
-            _ => Err(self.damaged(&name, "the object is truncated or corrupt")),
+            _ => Err(self.damaged(&name, "the backup object is truncated or corrupt")),
         }
     }
 
@@ -219,7 +219,7 @@ impl Set<'_> {
     pub(super) fn commit(self, manifest: &Manifest) -> Result<bool, BackupError> {
         let (name, bytes) = (manifest_name(manifest.id), manifest.to_bytes());
         if bytes.len() as u64 > MANIFEST_BYTES_MAX {
-            return Err(self.incompatible("cannot hold a backup with this many packs"));
+            return Err(self.incompatible("cannot store a backup with this many data objects"));
         }
         // A retried request may find the object that its first attempt created.
         if !self.create(&name, bytes.clone())? && self.read(&name)? != bytes {

@@ -120,7 +120,8 @@ impl Writer {
     pub fn back_up(&mut self, cx: &Context<'_>, began_ms: u64) -> Result<Summary, BackupError> {
         let mut reason = "";
         for _ in 0..ATTEMPTS_MAX {
-            reason = "another command keeps completing its backups first; stop one of them";
+            reason =
+                "another backup command is writing to the same destination; stop one of the two";
             match self.attempt(cx, began_ms) {
                 Ok(Some(summary)) => return Ok(summary),
                 Ok(None) => {}
@@ -225,7 +226,8 @@ impl Writer {
         }
         if base != self.base {
             let key = key.map(|hex| {
-                MasterKeys::data_key(&hex).ok_or_else(|| invalid_response("malformed key"))
+                MasterKeys::data_key(&hex)
+                    .ok_or_else(|| invalid_response("malformed encryption key"))
             });
             self.packs.reset(
                 base.packs.clone(),

@@ -109,7 +109,7 @@ impl Call<'_> {
             Err(DocumentError::Route(error)) => Err(error.into()),
             Err(DocumentError::Full) => fail(
                 ErrorKind::LimitExceeded,
-                "The dashboard and its tags exceed 256 KiB, or the cluster's catalog is full.",
+                "The dashboard and its tags exceed 256 KiB, or the cluster's metadata catalog is full.",
             ),
         }
     }

@@ -198,7 +198,9 @@ impl<'a> Parser<'a> {
             count = (count * total).div_ceil(100);
         }
         if !(1..=total).contains(&count) {
-            return Err(format!("AT_LEAST must require 1 to {total} alarms"));
+            return Err(format!(
+                "the AT_LEAST threshold must be from 1 to {total} alarms"
+            ));
         }
         let test = |child| Node::Is(child, state).negated_if(is_negated);
         Ok(Node::AtLeast(

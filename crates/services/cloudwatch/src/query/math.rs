@@ -263,7 +263,11 @@ impl Scope {
         let part = match part {
             None => "",
             Some(Expression::Text(text)) => text,
-            Some(_) => return fail("METRICS takes an optional quoted substring of ids"),
+            Some(_) => {
+                return fail(
+                    "METRICS takes one optional argument: a quoted string to match in query IDs",
+                );
+            }
         };
         let ids = self.metrics.iter().filter(|id| id.contains(part));
         let list = ids.filter_map(|id| match self.values.get(id) {

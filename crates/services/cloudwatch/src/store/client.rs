@@ -53,7 +53,7 @@ pub(crate) enum PutError {
     #[error(transparent)]
     Route(#[from] RouteError),
     #[error(
-        "The cluster has reached its limit of {SERIES_MAX} metrics or of their total name size. Use fewer distinct dimensions."
+        "The cluster has reached its limit of {SERIES_MAX} metrics, or its size limit for metric names and dimensions. Use fewer distinct dimensions."
     )]
     TooManyMetrics,
 }

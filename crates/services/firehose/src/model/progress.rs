@@ -157,7 +157,7 @@ impl Progress {
         match broker.set_values(vec![write]).await.map_err(|error| error.to_string())? {
             Ok(()) => Ok(true),
             Err(CatalogRefusal::Changed) => Ok(false),
-            Err(_) => Err("failed to store the delivery stream's progress because the catalog is full: delete unused resources, or shorten its configuration".to_owned()),
+            Err(_) => Err("failed to store the delivery stream's progress because the cluster's metadata catalog is full: delete unused resources, or shorten its configuration".to_owned()),
         }
     }
 

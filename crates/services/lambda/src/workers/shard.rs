@@ -556,7 +556,7 @@ impl Shard {
         let to = batch.records.last().map(|record| &*record.number);
         warn!(
             mapping = uuid,
-            shard, from, to, condition, "abandoned a batch"
+            shard, from, to, condition, "skipped a batch of unprocessed stream records"
         );
         Ok(settled)
     }

@@ -7,10 +7,12 @@ mod documents;
 mod http_requests;
 mod private;
 mod records;
+mod stored;
 
 pub use documents::{metric_math, policies, sql, text};
 pub use http_requests::{dynamodb, requests, signatures};
 pub use records::{agent, events, firehose, media};
+pub use stored::{backup_delta, tiered_object};
 
 // The paths under which the included modules import each other.
 use private as dispatch;

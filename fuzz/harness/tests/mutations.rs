@@ -88,6 +88,7 @@ macro_rules! targets {
 
 targets!(
     agent,
+    backup_delta,
     dynamodb,
     events,
     firehose,
@@ -97,5 +98,6 @@ targets!(
     requests,
     signatures,
     sql,
-    text
+    text,
+    tiered_object
 );

@@ -123,7 +123,7 @@ mod tests {
             let mut rng = StdRng::seed_from_u64(seed);
             let alphabet: u8 = [1, 2, 255][seed as usize % 3];
             let bytes = |rng: &mut StdRng| -> Vec<u8> {
-                let length_max = 1_usize << rng.random_range(0..13);
+                let length_max = 1_usize << rng.random_range(0..13_u32);
                 (0..rng.random_range(0..length_max))
                     .map(|_| rng.random_range(0..alphabet))
                     .collect()

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use levada_replica::Group;
-use levada_router::{DropReason, Dropped, Duties, RouteError, Router, Watcher};
+use levada_router::{DropReason, Dropped, RouteError, Router, Watcher};
 use levada_types::clock::Clock;
 use levada_types::{PartitionId, QueueId, boxed};
 
 use crate::counts::{Counted, CountedOf, Counts, Samples};
-use crate::usage::local::{self, LocalUsage};
-use crate::{dropped, homes, queues, streams, tables, tiering, topics};
+use crate::tiering::State as TieringState;
+use crate::usage::local::LocalUsage;
+use crate::{dropped, homes, queues, streams, tables, topics};
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
 #[derive(Clone)]
@@ -25,7 +26,7 @@ pub struct State {
     pub(crate) queues: queues::State,
     pub(crate) streams: streams::State,
     pub(crate) tables: tables::Tables,
-    pub(crate) tiering: tiering::State,
+    pub(crate) tiering: TieringState,
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) counts: Counts,
@@ -45,21 +46,6 @@ impl Watcher for State {
 
     fn taken_over(&self, router: &Router, group: &Group) {
         self.queues.take_over(router.catalog(), group);
-    }
-}
-
-impl State {
-    /// What every node runs for queues, streams, tables and topics.
-    pub fn duties(self: &Arc<Self>) -> Duties {
-        let mut duties = Duties::default();
-        queues::add_duties(&mut duties, self);
-        streams::add_duties(&mut duties, self);
-        tables::add_duties(&mut duties, self);
-        tiering::add_duties(&mut duties, self);
-        homes::add_duties(&mut duties, &self.homes);
-        local::add_duties(&mut duties, &self.usage);
-        duties.watchers.push(self.clone());
-        duties
     }
 }
 

@@ -10,6 +10,7 @@ mod checkpoints;
 mod counts;
 mod documents;
 mod dropped;
+mod duties;
 mod everything;
 mod home_calls;
 mod homes;

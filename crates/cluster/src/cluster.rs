@@ -11,7 +11,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::{self, Sessions, incremental};
-use crate::health::Health;
+use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_copies, membership, removal, report};
 
 /// A node's handle on the cluster that it is part of; cheap to clone.
@@ -120,5 +120,10 @@ impl Cluster {
             state.gone.cancelled().await;
             removal::farewell(node, state.removed.borrow().unwrap_or(0))
         }
+    }
+
+    /// The state of automatic repair. It lags by up to a few seconds, and needs no request.
+    pub fn repair_status(&self) -> RepairStatus {
+        self.state.health.repair_status(&self.router)
     }
 }

@@ -11,8 +11,6 @@ use levada_router::{Router, proto};
 use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
-use crate::Cluster;
-
 /// The state of automatic repair, as one node sees it.
 #[derive(Clone, Debug, Default)]
 pub struct RepairStatus {
@@ -109,6 +107,27 @@ impl Health {
             tracing::warn!(%node, "a member has been unreachable for peers.repair_after_secs and is considered dead");
         }
     }
+
+    pub(crate) fn repair_status(&self, router: &Router) -> RepairStatus {
+        let mut under_replicated: BTreeSet<PartitionId> = {
+            let rounds = self.lock();
+            let reported = rounds.remote.iter().chain(&rounds.local);
+            reported.copied().map(PartitionId).collect()
+        };
+        for route in router.routes() {
+            let mut live = router.set_of(route.partition());
+            live.retain(|node| router.is_healthy(Some(*node)));
+            if live.len() < replication_factor(router) {
+                under_replicated.insert(route.partition());
+            }
+        }
+        RepairStatus {
+            after: self.repair_after,
+            dead: self.dead(),
+            disk_full: router.full_members(),
+            under_replicated,
+        }
+    }
 }
 
 fn replication_factor(router: &Router) -> usize {
@@ -146,29 +165,4 @@ fn decode(gossip: &proto::HealthGossip) -> Observations {
         (NodeId(suspect.node), observation)
     });
     observations.collect()
-}
-
-impl Cluster {
-    /// The state of automatic repair. It lags by up to a few seconds, and needs no request.
-    pub fn repair_status(&self) -> RepairStatus {
-        let (router, health) = (&self.router, &self.state.health);
-        let mut under_replicated: BTreeSet<PartitionId> = {
-            let rounds = health.lock();
-            let reported = rounds.remote.iter().chain(&rounds.local);
-            reported.copied().map(PartitionId).collect()
-        };
-        for route in router.routes() {
-            let mut live = router.set_of(route.partition());
-            live.retain(|node| router.is_healthy(Some(*node)));
-            if live.len() < replication_factor(router) {
-                under_replicated.insert(route.partition());
-            }
-        }
-        RepairStatus {
-            after: health.repair_after,
-            dead: health.dead(),
-            disk_full: router.full_members(),
-            under_replicated,
-        }
-    }
 }

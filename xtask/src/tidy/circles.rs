@@ -24,11 +24,6 @@ const LARGER: &[(&str, usize, &str)] = &[
         "so is the cluster, whose operations begin what its tasks finish",
     ),
     (
-        "crates/storage/src/log/mod.rs",
-        7,
-        "the log is one type, and its files the steps of a write",
-    ),
-    (
         "crates/wire/src/dynamodb/value.rs",
         9,
         "items stand in expressions, expressions in requests, and refusals quote both",

@@ -14,8 +14,6 @@ use levada_storage::blocks::BlockId;
 use levada_types::QueueId;
 use tokio::sync::Mutex;
 
-use crate::operations::OperationError;
-
 /// Real positions start at 1.
 pub(super) const PIECE_POSITION: u64 = 0;
 /// Small enough for one response between nodes.
@@ -70,7 +68,7 @@ impl Payloads {
         router: &Router,
         group: &Group,
         id: PayloadId,
-    ) -> Result<proto::Block, OperationError> {
+    ) -> Result<proto::Block, String> {
         let records = match id.piece {
             0 => read_block(router, group, id).await,
             _ => self
@@ -78,9 +76,7 @@ impl Payloads {
                 .await
                 .map(|piece| Arc::from([(PIECE_POSITION, piece)])),
         };
-        let records = records.map_err(|error| {
-            OperationError::Refused(format!("failed to read {}: {error}", group.id()))
-        })?;
+        let records = records.map_err(|error| format!("failed to read {}: {error}", group.id()))?;
         let records = records.iter().cloned();
         Ok(proto::Block {
             name: Some(proto::BlockName {

@@ -257,7 +257,10 @@ pub(super) async fn read_session(
         if bytes >= CHUNK_BYTES {
             break;
         }
-        let block = payloads.read(router, &group, *id).await?;
+        let block = payloads
+            .read(router, &group, *id)
+            .await
+            .map_err(OperationError::Refused)?;
         bytes += block.encoded_len();
         part.blocks.push(block);
         if id.piece > 0 {

@@ -16,6 +16,7 @@
 mod appender;
 mod engine_disk;
 mod entry;
+mod error;
 mod files;
 mod memory;
 mod open;
@@ -38,7 +39,7 @@ use bytes::Bytes;
 use levada_types::PartitionId;
 use raft_engine::Engine;
 
-pub use open::LogOpenError;
+pub use error::LogOpenError;
 pub use pace::Slowness;
 pub use stats::{LogStats, SYNC_BUCKETS_US};
 

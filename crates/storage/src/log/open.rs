@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Condvar, Mutex};
 
@@ -13,6 +13,7 @@ use raft_engine::{Command, Config, Engine, LogBatch, ReadableSize, RecoveryMode}
 
 use super::engine_disk::EngineDisk;
 use super::entry::{Record, Records};
+use super::error::LogOpenError;
 use super::memory::{Memory, PartitionLog};
 use super::rewrite::SyncedLength;
 use crate::fatal::panic_text;
@@ -28,48 +29,6 @@ const RECOVERY_THREADS: usize = 2;
 /// Bytes and entries that are in memory at one time while the log is read through.
 const READ_THROUGH_BYTES: usize = 1 << 20;
 const READ_THROUGH_ENTRIES: u64 = 1_024;
-
-/// Why the log can't be opened. Each sentence says what to do.
-#[derive(Debug, thiserror::Error)]
-pub enum LogOpenError {
-    /// The operating system refused.
-    #[error("Raft log directory {path}: {source}")]
-    Io {
-        /// What was touched.
-        path: PathBuf,
-        /// What the operating system said.
-        source: io::Error,
-    },
-    /// A thread could not be started.
-    #[error("failed to start the Raft log threads: {0}")]
-    Thread(io::Error),
-    /// The path can't be given to raft-engine.
-    #[error(
-        "the path of the Raft log directory {0} is not valid UTF-8; choose a data directory with a UTF-8 path"
-    )]
-    Path(PathBuf),
-    /// raft-engine gave up in the middle, on a disk that fails or on a state that it holds to be
-    /// impossible.
-    #[error(
-        "failed to read the Raft log in {path} ({reason}); check the disk for errors and free space, then try again. If the error persists, move the data directory aside and restart with an empty one to join as a new node"
-    )]
-    Failed {
-        /// The directory.
-        path: PathBuf,
-        /// What raft-engine said.
-        reason: String,
-    },
-    /// What was acknowledged is damaged or gone.
-    #[error(
-        "the Raft log in {path} is damaged: {reason}. Acknowledged writes may be missing on this node. In a cluster, move the data directory aside and restart with an empty one to replicate from the other nodes; restore a single node from a backup"
-    )]
-    Damaged {
-        /// The directory or file.
-        path: PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
-}
 
 pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenError> {
     let name = dir

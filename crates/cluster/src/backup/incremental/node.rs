@@ -236,8 +236,9 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
             let (snapshot, group) = (snapshot()?, group()?);
             for index in indexes {
                 let id = *snapshot.payloads.ids.get(index).ok_or_else(invalid)?;
+                let block = snapshot.payloads.read(router, &group, id).await;
                 let part = SnapshotPart {
-                    blocks: vec![snapshot.payloads.read(router, &group, id).await?],
+                    blocks: vec![block.map_err(refused)?],
                     ..SnapshotPart::default()
                 };
                 // Concatenated messages decode as one.

@@ -1,0 +1,24 @@
+//! Collects the broker's background tasks and handlers of peer requests.
+
+use std::sync::Arc;
+
+use levada_router::Duties;
+
+use crate::broker::State;
+use crate::usage::local;
+use crate::{homes, queues, streams, tables, tiering};
+
+impl State {
+    /// What every node runs for queues, streams, tables and topics.
+    pub fn duties(self: &Arc<Self>) -> Duties {
+        let mut duties = Duties::default();
+        queues::add_duties(&mut duties, self);
+        streams::add_duties(&mut duties, self);
+        tables::add_duties(&mut duties, self);
+        tiering::add_duties(&mut duties, self);
+        homes::add_duties(&mut duties, &self.homes);
+        local::add_duties(&mut duties, &self.usage);
+        duties.watchers.push(self.clone());
+        duties
+    }
+}

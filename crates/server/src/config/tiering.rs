@@ -136,21 +136,10 @@ fn bucket_url(text: &str) -> Meaning<String> {
     parse_url(text).map(|(bucket, prefix)| format!("s3://{bucket}/{prefix}"))
 }
 
-/// A whole number with an optional decimal or binary unit.
+/// A number with an optional decimal or binary unit.
 fn size(text: &str) -> Meaning<u64> {
-    let text = text.trim().to_ascii_lowercase();
-    let number = text.trim_end_matches(char::is_alphabetic);
-    let unit = &text[number.len()..];
-    let unit = unit.strip_suffix('b').unwrap_or(unit);
-    let factors = [
-        (1_000_u64, ["", "k", "m", "g", "t"]),
-        (1_024, ["", "ki", "mi", "gi", "ti"]),
-    ];
-    let factor = factors.iter().find_map(|(base, units)| {
-        Some(base.pow(units.iter().position(|known| *known == unit)? as u32))
-    });
-    let bytes = factor.and_then(|factor| factor.checked_mul(number.trim().parse().ok()?));
-    bytes.ok_or_else(|| "a whole number of bytes, or a size such as 500MB or 20GiB".to_owned())
+    parse_size::parse_size(text.trim())
+        .map_err(|_| "a number of bytes, or a size such as 500MB or 20GiB".to_owned())
 }
 
 fn cache_size(text: &str) -> Meaning<u64> {

@@ -5,7 +5,7 @@
 //! each to [`Couriers`], and reports the outcome to the queue. This crate must not know the engine, the cluster or the
 //! gateway, and it does not decide who gets what: filters are applied and texts chosen before a message comes here.
 //!
-//! [ADR 32](https://github.com/levada-mq/levada/blob/main/docs/internals/adr/0032-delivery.md)
+//! See `docs/internals/adr/0032-delivery.md`.
 
 mod client;
 mod courier;

@@ -53,7 +53,6 @@ pub(crate) fn page(
         .replace("{credentials}", credentials)
         .replace("{keys}", keys)
         .replace("{version}", env!("CARGO_PKG_VERSION"))
-        .replace("{repository}", env!("CARGO_PKG_REPOSITORY"))
         .replace("{account}", &options.shared.default_account.to_string())
         .replace("{region}", options.shared.default_region.as_str())
         .replace("{state}", state)

@@ -125,9 +125,7 @@ impl Signer {
         })
     }
 
-    /// The signature of a string, in base64. It takes about half a millisecond of CPU time; [ADR 32] has the figures.
-    ///
-    /// [ADR 32]: https://github.com/levada-mq/levada/blob/main/docs/internals/adr/0032-delivery.md
+    /// The signature of a string, in base64. It takes about half a millisecond of CPU time; ADR 32 has the figures.
     pub fn sign(&self, text: &str, version: SignatureVersion) -> Result<String, Unsigned> {
         let signature = match version {
             SignatureVersion::V1 => self.sha1.sign(text.as_bytes()).ok_or(Unsigned)?,

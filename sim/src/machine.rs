@@ -135,7 +135,7 @@ pub(crate) struct Machine {
     stopped: bool,
     boots: u64,
     /// Its connections are encrypted by this, and its disk as well.
-    tls: Option<PeerTls>,
+    pub(crate) tls: Option<PeerTls>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -152,7 +152,6 @@ impl Machine {
         network: Arc<Network>,
         trace: Arc<Trace>,
         seed: u64,
-        tls: Option<PeerTls>,
     ) -> Self {
         let mut random = Random::of(seed, &format!("disk of machine {id}"));
         let disk = FaultDisk::new(random.within(0..=u64::MAX));
@@ -176,7 +175,7 @@ impl Machine {
             process: None,
             stopped: false,
             boots: 0,
-            tls,
+            tls: None,
         }
     }
 

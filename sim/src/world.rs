@@ -150,7 +150,7 @@ impl World {
         };
         let machines = (0..machine_count).map(|id| {
             let dir = dir.join(format!("n{id}"));
-            Machine::new(
+            let mut machine = Machine::new(
                 id,
                 if id < first_members {
                     first_members
@@ -162,8 +162,9 @@ impl World {
                 network.clone(),
                 trace.clone(),
                 seed,
-                tls.clone(),
-            )
+            );
+            machine.tls.clone_from(&tls);
+            machine
         });
         let access = Access::new(machine_count);
         Ok(Self {

@@ -142,7 +142,7 @@ fn disks_are_replaced_one_after_the_other_as_soon_as_the_last_is_ready() {
 
 #[test]
 fn a_cluster_without_repair_is_detected() {
-    let ran = simulate(&["--canary", "no-repair", "--seed", "1", "--fault-secs", "0"]);
+    let ran = simulate(&["--canary", "no-repair", "--seed", "3", "--fault-secs", "0"]);
     let violation = "broken: every partition regains three live replicas";
     assert!(ran.said.contains(violation), "{}", ran.said);
 }
@@ -179,7 +179,7 @@ fn tiering_is_deterministic() {
     let ran = simulate(&[
         "--tiering",
         "--seed",
-        "1",
+        "3",
         "--fault-secs",
         "5",
         "--check-determinism",
@@ -193,7 +193,7 @@ fn an_unverified_upload_is_detected_in_the_store_and_by_readers() {
         "--canary",
         "unverified-upload",
         "--seed",
-        "1",
+        "3",
         "--fault-secs",
         "3",
     ]);
@@ -212,7 +212,7 @@ fn objects_that_are_never_deleted_are_detected() {
         "--canary",
         "ignored-delete",
         "--seed",
-        "1",
+        "3",
         "--fault-secs",
         "3",
     ]);

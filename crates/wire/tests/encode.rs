@@ -543,7 +543,7 @@ fn clients_of_absent_services_read_why_in_their_own_form() {
     ] {
         let (got, kind, body) = answered_to(method, uri, service);
         assert_eq!((got, kind), (status, content_type), "{service}: {body}");
-        let words = format!("Levada does not serve {service}. Give clients");
+        let words = format!("Levada does not serve {service}. Set Levada's endpoint");
         assert!(body.contains(&words), "{service}: {body}");
     }
     let (status, _, body) = answered_to(Method::POST, "/?Action=Fly", "sqs");
@@ -572,7 +572,7 @@ fn who_wants_a_service_of_another_server_is_told_how() {
         "Logs_20140328.DescribeLogGroups",
     );
     assert_eq!(status, 400);
-    assert!(body.contains("Levada does not serve Logs_20140328. Give clients"));
+    assert!(body.contains("Levada does not serve Logs_20140328. Set Levada's endpoint"));
     let scope = "AWS4-HMAC-SHA256 Credential=any/20260101/eu-west-3/s3/aws4_request, SignedHeaders=host, Signature=00";
     let (status, body) = said(Method::GET, "/photos", "authorization", scope);
     assert_eq!(status, 501);

@@ -243,8 +243,8 @@ fn the_broker_is_where_the_flows_of_amazons_agent_go() {
 #[test]
 fn what_is_not_understood_of_amazons_agent_is_named() {
     for (from, to, why) in [
-        ("SINGLELINE", "GZIP", "optionName is GZIP"),
-        ("START_OF_FILE", "MIDDLE", "initialPosition is MIDDLE"),
+        ("SINGLELINE", "GZIP", "optionName: GZIP"),
+        ("START_OF_FILE", "MIDDLE", "initialPosition: MIDDLE"),
         ("\"1000\"", "\"soon\"", "maxBufferAgeMillis"),
         ("\\\\d", "(?=x)", "multiline_start"),
         ("\"awsAccessKeyId\"", "\"assumeRoleARN\"", "assumeRoleARN"),

@@ -143,7 +143,10 @@ fn errors_report_their_position() {
             "m1 +",
             "expected a number, an id or a function (at character 5)",
         ),
-        ("m1 m1", "expected an operator or the end (at character 4)"),
+        (
+            "m1 m1",
+            "expected an operator or the end of the expression (at character 4)",
+        ),
         ("(m1", "expected ) (at character 4)"),
         ("SUM([m1)", "expected , or ] (at character 8)"),
         ("SUMM(m1)", "unknown function SUMM (at character 1)"),

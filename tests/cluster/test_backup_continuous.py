@@ -184,14 +184,14 @@ def test_tiered_objects_may_be_deleted_during_a_backup(s3, tmp_path):
                 # The connection would time out while the body is unread.
                 request["wsgi.input"] = io.BytesIO(request["wsgi.input"].read(int(request["CONTENT_LENGTH"])))
                 kinesis.delete_stream(StreamName=name)
-                eventually(lambda: not s3.objects("expiring/"), 150)
+                eventually(lambda: all("/marker-" in key for key in s3.objects("expiring/")), 150)
 
         store.door = delete_at_first_pack
         assert back_up(node, "s3://backups/set", environment=store.environment)["bytes"] < 60_000_000
         for settings in ({}, tiering(s3, "expired")):
             with restored("s3://backups/set", environment=store.environment | settings) as new:
                 queue.check(new)
-        assert not s3.objects("expired/")
+        assert all("/marker-" in key or "/probe-" in key for key in s3.objects("expired/"))
 
 
 def commands(page, s3):

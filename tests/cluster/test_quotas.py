@@ -67,7 +67,9 @@ def test_data_of_the_previous_release_counts(released_node):
         tenant("sqs").send_message(QueueUrl=url, MessageBody=BODY)
     released_node.upgrade()
     tenant.limit(stored_bytes="2MB")
+    assert throttled(tenant("sqs").send_message, QueueUrl=url, MessageBody="x")
     released_node.stop()
     released_node.start()
-    assert throttled(tenant("sqs").send_message, QueueUrl=url, MessageBody="x")
+    # Enforcement resumes about a second after a start.
+    eventually(lambda: throttled(tenant("sqs").send_message, QueueUrl=url, MessageBody="x"))
     assert 2_000_000 < tenant.stored() < 2_010_000

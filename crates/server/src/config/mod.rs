@@ -1,6 +1,6 @@
 //! The configuration of a node: a TOML file, what the environment sets instead, and the defaults.
 //!
-//! `docs/reference/settings.md` describes every key. A mistake is told with its line and what was expected.
+//! `docs/reference/settings.md` describes every key. Errors report the line number and the expected value.
 
 mod delivery;
 mod encryption;

@@ -292,6 +292,7 @@ impl Machine {
             space: Arc::new(space),
             master_keys: self.tls.is_some().then_some(master_keys),
             tier: self.tier.clone(),
+            on_start_phase: Arc::new(|_| {}),
         }
     }
 

@@ -14,6 +14,8 @@ use levada_storage::{
     Space,
 };
 
+use crate::start_phase::StartPhase;
+
 /// Parts of the errors by which raft-engine and sled report that their lock is held.
 const LOCKED: [&str; 2] = ["Failed to lock file", "could not acquire lock"];
 /// Attempts to get a lock, which take 10 s in all.
@@ -73,6 +75,8 @@ pub struct Environment {
     pub master_keys: Option<MasterKeys>,
     /// The object store and settings of tiered storage, if it is enabled.
     pub tier: Option<TierOptions>,
+    /// Called when startup enters a phase or makes progress in it.
+    pub on_start_phase: Arc<dyn Fn(StartPhase) + Send + Sync>,
 }
 
 impl Default for Environment {
@@ -84,6 +88,7 @@ impl Default for Environment {
             space: Arc::new(Space::of),
             master_keys: None,
             tier: None,
+            on_start_phase: Arc::new(|_| {}),
         }
     }
 }

@@ -12,6 +12,7 @@ mod node;
 mod options;
 mod peer_server;
 mod start;
+mod start_phase;
 mod status;
 
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
@@ -20,4 +21,5 @@ pub use levada_cluster::{RepairStatus, StartError};
 pub use levada_router::AskSpace;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};
+pub use start_phase::StartPhase;
 pub use status::{ChangeStatus, ClusterStatus, CopyStatus, MemberStatus, PartitionStatus};

@@ -30,6 +30,7 @@ use crate::environment::{Environment, LOCK_PAUSE, LOCK_TRIES_MAX, StorePaths, St
 use crate::node::{Node, Storage};
 use crate::options::NodeOptions;
 use crate::peer_server::Handler;
+use crate::start_phase::StartPhase;
 
 /// Time-out of asking another member whether there is a majority without this node.
 const SPARE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -48,6 +49,7 @@ pub(crate) async fn start(
     match start_once(environment, &options).await {
         Err(StartError::Damaged(damage)) if !options.members.is_empty() => {
             tracing::error!(damage, "this node's data directory is damaged");
+            (environment.on_start_phase)(StartPhase::WaitingForPeers);
             if !can_be_spared(environment, &options).await {
                 return Err(StartError::Damaged(format!(
                     "{damage}; automatic recovery was not attempted because the other members did not confirm within {} s that they have a majority without this node",
@@ -152,6 +154,9 @@ struct EarlyParts {
 
 async fn start_once(environment: &Environment, options: &NodeOptions) -> Result<Node, StartError> {
     let early = open_early_parts(environment, options).await?;
+    if !options.members.is_empty() {
+        (environment.on_start_phase)(StartPhase::WaitingForPeers);
+    }
     let belonged = early
         .bootstrap
         .belong(&options.members, options.partitions + 1)
@@ -164,6 +169,7 @@ async fn start_once(environment: &Environment, options: &NodeOptions) -> Result<
         let error = StartError::Removed(farewell(early.bootstrap.node(), removed_at));
         return Err(close(early, error).await);
     }
+    (environment.on_start_phase)(StartPhase::Loading);
     let (opened, storage) =
         match open_node(environment, &early, cluster, &membership, options).await {
             Ok(opened) => opened,
@@ -208,10 +214,12 @@ async fn open_early_parts(
     options: &NodeOptions,
 ) -> Result<EarlyParts, StartError> {
     let (path, keys) = (options.data_dir.clone(), environment.master_keys.clone());
+    let on_phase = environment.on_start_phase.clone();
     let open = move || {
         let mut dir = DataDir::open(&path)?;
         // This takes long if there is much to be encrypted.
-        dir.unlock(keys.as_ref())?;
+        let progress = |percent: usize| on_phase(StartPhase::Encrypting { percent });
+        dir.unlock_with_progress(keys.as_ref(), &progress)?;
         Ok::<_, DataDirError>(dir)
     };
     let opened = environment.host.blocking.run(open).await;
@@ -404,4 +412,35 @@ async fn open_copies(
         router.add_route(partition);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_storage::{LocalKey, LogOptions, LogStore, MasterKeys};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_single_node_reports_encryption_and_never_waits_for_peers() {
+        let dir = tempfile::tempdir().unwrap();
+        let log_path = DataDir::open(dir.path()).unwrap().log_path();
+        drop(LogStore::open(&log_path, LogOptions::default()).unwrap());
+        let (sender, phases) = std::sync::mpsc::channel::<StartPhase>();
+        let environment = Environment {
+            master_keys: Some(MasterKeys {
+                current: Arc::new(LocalKey::new(&[1; 32])),
+                old: None,
+            }),
+            on_start_phase: Arc::new(move |phase| sender.send(phase).unwrap()),
+            ..Environment::default()
+        };
+        let node = Node::start_in(environment, NodeOptions::alone(dir.path(), 1))
+            .await
+            .unwrap();
+        assert_eq!(
+            phases.try_iter().collect::<Vec<_>>(),
+            [StartPhase::Encrypting { percent: 0 }, StartPhase::Loading]
+        );
+        node.shutdown().await;
+    }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use levada_admin_model::status::{Readiness, Status};
 use levada_cluster::master::MasterKeys;
 use levada_gateway::{Admin, AdminAnswer, AuthMode, Operation, RequestMetrics};
-use levada_node::Node;
+use levada_node::{Node, StartPhase};
 use levada_service::Host;
 use levada_types::AccountId;
 use serde_json::json;
@@ -19,6 +19,8 @@ use crate::{auth, doctor, operations, prometheus, status, tiering};
 pub(crate) struct Pages {
     /// Put in when it has joined its cluster, taken out when the process stops.
     node: RwLock<Option<Node>>,
+    /// The reason for not being ready until `node` is set.
+    start_phase: RwLock<StartPhase>,
     /// Set with the node.
     host: OnceLock<Arc<Host>>,
     /// Whether callers must prove who they are, once that is known. What the cluster was given since counts before it.
@@ -41,6 +43,7 @@ impl Pages {
     ) -> Self {
         Self {
             node: RwLock::new(None),
+            start_phase: RwLock::new(StartPhase::Loading),
             host: OnceLock::new(),
             settled: OnceLock::new(),
             stopping: AtomicBool::new(false),
@@ -49,6 +52,20 @@ impl Pages {
             master_keys,
             started: Instant::now(),
         }
+    }
+
+    pub(crate) fn start_phase(&self) -> StartPhase {
+        *self
+            .start_phase
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_start_phase(&self, phase: StartPhase) {
+        *self
+            .start_phase
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = phase;
     }
 
     /// The node is there.
@@ -161,7 +178,7 @@ impl Admin for Pages {
             return Err("stopping".to_owned());
         }
         self.with_node(Node::ready)
-            .unwrap_or_else(|| Err("waiting for the other nodes of the cluster".to_owned()))?;
+            .unwrap_or_else(|| Err(self.start_phase().to_string()))?;
         if self.settled.get().is_some() {
             Ok(())
         } else {

@@ -14,7 +14,7 @@ use levada_broker::tier::TierOptions;
 use levada_cluster::master::MasterKeys;
 use levada_gateway::{Admin as _, Gateway, GatewayOptions, Listening, ModeSetting, RequestMetrics};
 use levada_identity::Identity;
-use levada_node::{Environment, Node, NodeOptions, StartError};
+use levada_node::{Environment, Node, NodeOptions, StartError, StartPhase};
 use levada_service::{Host, Options};
 use levada_sns::deliver::NodeSigner;
 use thiserror::Error;
@@ -170,7 +170,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let name = tokio::select! {
         never = following => match never {},
         never = follow_peers(peer_tls.clone()) => match never {},
-        failed = run(&pages, &gateway, &config, http, (&ways, environment(peer_tls, master_keys, tier)), audit_records, begun) => {
+        failed = run(&pages, &gateway, &config, http, (&ways, environment(peer_tls, master_keys, tier, pages.clone())), audit_records, begun) => {
             if matches!(failed, ServeError::Removed(_)) {
                 stop(listening, &pages).await;
             }
@@ -216,7 +216,7 @@ async fn run(
     audit_records: Option<mpsc::Receiver<Bytes>>,
     begun: Instant,
 ) -> ServeError {
-    let node = match say_if_it_waits(config, start(config, environment)).await {
+    let node = match say_if_it_waits(config, pages, start(config, environment)).await {
         Ok(node) => node,
         Err(StartError::Listen { address, error }) => {
             return cannot_listen(address, error, "peers.listen");
@@ -286,13 +286,18 @@ async fn run(
 }
 
 /// Says once what a start waits for, if it takes long: a person would think that it hangs.
-async fn say_if_it_waits<T>(config: &Config, start: impl Future<Output = T>) -> T {
+async fn say_if_it_waits<T>(config: &Config, pages: &Pages, start: impl Future<Output = T>) -> T {
     let Some(peers) = &config.peers else {
         return start.await;
     };
     let mut start = std::pin::pin!(start);
-    if let Ok(started) = tokio::time::timeout(WAIT_UNSAID_MAX, &mut start).await {
-        return started;
+    loop {
+        if let Ok(started) = tokio::time::timeout(WAIT_UNSAID_MAX, &mut start).await {
+            return started;
+        }
+        if pages.start_phase() == StartPhase::WaitingForPeers {
+            break;
+        }
     }
     info!(
         members = peers.members.join(","),
@@ -306,11 +311,13 @@ fn environment(
     peer_tls: Option<Arc<PeerTlsFiles>>,
     master_keys: Option<MasterKeys>,
     tier: Option<TierOptions>,
+    pages: Arc<Pages>,
 ) -> Environment {
     Environment {
         transport: peer_tls.map(|tls| Arc::new(TlsTransport(tls)) as _),
         master_keys,
         tier,
+        on_start_phase: Arc::new(move |phase| pages.set_start_phase(phase)),
         ..Environment::default()
     }
 }

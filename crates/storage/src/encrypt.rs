@@ -30,7 +30,15 @@ const SAY_EVERY: Duration = Duration::from_secs(10);
 const MIB: u64 = 1 << 20;
 
 /// Makes encrypted copies of the parts of a directory: its log, its blocks, its checkpoints.
-pub(crate) fn copy(dir: &Path, parts: &[PathBuf; 3], seal: &Arc<Seal>) -> io::Result<()> {
+///
+/// Calls `progress` with the percentage of blocks copied. They make up most of a large directory.
+pub(crate) fn copy(
+    dir: &Path,
+    parts: &[PathBuf; 3],
+    seal: &Arc<Seal>,
+    progress: &dyn Fn(usize),
+) -> io::Result<()> {
+    progress(0);
     clear(dir)?;
     let used = parts
         .iter()
@@ -54,7 +62,7 @@ pub(crate) fn copy(dir: &Path, parts: &[PathBuf; 3], seal: &Arc<Seal>) -> io::Re
     };
     let [log, blocks, checkpoints] = parts;
     copy_log(log, &to(log)?, seal)?;
-    copy_blocks(blocks, &to(blocks)?, seal)?;
+    copy_blocks(blocks, &to(blocks)?, seal, progress)?;
     copy_checkpoints(checkpoints, &to(checkpoints)?, seal)?;
     sync_dir(&work)
 }
@@ -136,7 +144,12 @@ fn copy_log(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
     failures.try_recv().map_or(Ok(()), Err)
 }
 
-fn copy_blocks(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
+fn copy_blocks(
+    from: &Path,
+    to: &Path,
+    seal: &Arc<Seal>,
+    progress: &dyn Fn(usize),
+) -> io::Result<()> {
     let old = BlockOptions {
         cache_bytes: 0,
         ..BlockOptions::default()
@@ -165,6 +178,7 @@ fn copy_blocks(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {
         if new.unwritten_bytes() > UNWRITTEN_BYTES_MAX {
             new.sync_all()?;
         }
+        progress((done + 1) * 100 / ids.len());
         if said.elapsed() > SAY_EVERY {
             said = Instant::now();
             tracing::info!(blocks = done + 1, of = ids.len(), "encrypting");

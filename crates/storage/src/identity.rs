@@ -181,6 +181,15 @@ impl DataDir {
     /// Opens the key of an encrypted directory. Where master keys are given and the directory is not encrypted yet, it is now: that
     /// takes as long as writing all of it. To be called before any store is opened.
     pub fn unlock(&mut self, keys: Option<&MasterKeys>) -> Result<(), DataDirError> {
+        self.unlock_with_progress(keys, &|_| {})
+    }
+
+    /// Like [`Self::unlock`], but calls `progress` with a percentage while existing data is being encrypted.
+    pub fn unlock_with_progress(
+        &mut self,
+        keys: Option<&MasterKeys>,
+        progress: &dyn Fn(usize),
+    ) -> Result<(), DataDirError> {
         let io = |source| DataDirError::Io {
             path: self.path.clone(),
             source,
@@ -197,7 +206,8 @@ impl DataDir {
                 let (key, wrapped) = keys.make().map_err(locked)?;
                 let is_new = std::fs::read_dir(&parts[0]).map_err(io)?.next().is_none();
                 if !is_new {
-                    encrypt::copy(&self.path, &parts, &Arc::new(Seal::new(&key))).map_err(io)?;
+                    encrypt::copy(&self.path, &parts, &Arc::new(Seal::new(&key)), progress)
+                        .map_err(io)?;
                 }
                 node.encryption = Some(wrapped);
                 node.format_version |= ENCRYPTED;

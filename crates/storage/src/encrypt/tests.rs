@@ -135,7 +135,16 @@ fn what_is_there_is_encrypted_in_place_even_if_that_is_cut_off() {
     assert!(shows(dir.path(), SECRET));
     // Cut off while copies are made: the old are good.
     let parts = DataDir::parts(dir.path());
-    copy(dir.path(), &parts, &Arc::new(Seal::new(&[9; 32]))).unwrap();
+    let reported = std::cell::RefCell::new(Vec::new());
+    let progress = |percent: usize| reported.borrow_mut().push(percent);
+    copy(
+        dir.path(),
+        &parts,
+        &Arc::new(Seal::new(&[9; 32])),
+        &progress,
+    )
+    .unwrap();
+    assert_eq!(reported.take(), [0, 100]);
     drop(data);
     let mut data = DataDir::open(dir.path()).unwrap();
     data.unlock(None).unwrap();

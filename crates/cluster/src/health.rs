@@ -140,9 +140,21 @@ fn under_replicated(router: &Router, live: &BTreeSet<NodeId>) -> Vec<u32> {
     let groups = routes.iter().filter_map(|route| route.serving_group());
     groups
         .filter(|group| router.is_assigned(group.id()) != Some(false))
-        .filter(|g| g.status().voters.intersection(live).count() < replication_factor(router))
+        .filter(|group| {
+            let (purged, status) = (group.purged_index(), group.status());
+            let voters = status.voters.intersection(live);
+            let current =
+                voters.filter(|node| !needs_snapshot(status.matched.get(*node).copied(), purged));
+            current.count() < replication_factor(router)
+        })
         .map(|group| group.id().0)
         .collect()
+}
+
+/// Whether a voter's log is known to end before the leader's starts, as after a long snapshot transfer under writes. Such a
+/// voter cannot acknowledge writes. `matched` is `None` on a follower, and 0 until the voter has responded to a new leader.
+fn needs_snapshot(matched: Option<u64>, purged: u64) -> bool {
+    matched.is_some_and(|index| (1..purged).contains(&index))
 }
 
 fn encode((node, observation): (&NodeId, &Observation)) -> proto::Suspect {
@@ -165,4 +177,17 @@ fn decode(gossip: &proto::HealthGossip) -> Observations {
         (NodeId(suspect.node), observation)
     });
     observations.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_voter_needs_a_snapshot_only_if_its_next_entry_was_purged() {
+        assert!(needs_snapshot(Some(99), 100));
+        for matched in [None, Some(0), Some(100), Some(101)] {
+            assert!(!needs_snapshot(matched, 100), "{matched:?}");
+        }
+    }
 }

@@ -45,6 +45,13 @@ impl Group {
         self.raft.is_initialized().await.unwrap_or(false)
     }
 
+    /// The index of the last purged log entry, or 0. A member whose log ends before it needs a snapshot.
+    pub fn purged_index(&self) -> u64 {
+        let metrics = self.raft.metrics();
+        let purged = metrics.borrow_watched().purged;
+        purged.map_or(0, |id| id.index)
+    }
+
     /// Adds a member without a vote. Returns when it has all that was in the log at the call. At the leader.
     #[boxed]
     pub async fn learn(&self, new: NodeId, address: &str) -> Result<(), ProposeError> {

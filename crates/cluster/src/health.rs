@@ -104,7 +104,13 @@ impl Health {
         let local = under_replicated(router, &live);
         self.lock().local = local;
         for node in self.dead().difference(&dead_before) {
-            tracing::warn!(%node, "a member has been unreachable for peers.repair_after_secs and is considered dead");
+            if *node == router.node() {
+                tracing::info!(
+                    "this node was unavailable for peers.repair_after_secs, so its replicas may have been rebuilt on other nodes"
+                );
+            } else {
+                tracing::warn!(%node, "a member has been unreachable for peers.repair_after_secs and is considered dead");
+            }
         }
     }
 

@@ -59,6 +59,14 @@ def test_defaults_do_not_override_the_configuration_file():
     assert storage_variables({}) == {}
 
 
+def test_zone_is_read_from_a_pod_label():
+    def zone_sources(values):
+        return [v["valueFrom"] for v in container(render(values)["StatefulSet"])["env"] if v["name"] == "LEVADA_PEERS_ZONE"]
+
+    assert zone_sources({}) == []
+    assert zone_sources({"zoneLabel": "example.com/rack"}) == [{"fieldRef": {"fieldPath": "metadata.labels['example.com/rack']"}}]
+
+
 def test_settings_preserve_zero_and_large_numbers():
     tiering = TIERING | {"region": "r", "secret": "keys", "localSeconds": 2_592_000, "localSize": 10**10, "cacheSize": "32Mi"}
     assert storage_variables({"repair": {"afterSeconds": 0, "mibPerSecond": 8}, "tiering": tiering}) == {
@@ -79,6 +87,7 @@ def test_settings_preserve_zero_and_large_numbers():
     ("values", "cause"),
     [
         ({"repair": {"mibPerSecond": 0}}, "mibPerSecond"),
+        ({"zoneLabel": "zone=a"}, "zoneLabel"),
         ({"tiering": {"localSize": 0}}, "tiering.url"),
         ({"tiering": {"url": "s3://streams"}}, "tiering.endpoint"),
         ({"tiering": TIERING | {"localSize": "1.5Gi"}}, "localSize"),
@@ -95,7 +104,7 @@ def test_invalid_values_are_rejected(values, cause):
 def test_values_reused_from_an_older_release_still_render(tmp_path):
     chart = shutil.copytree(CHART, tmp_path / "chart")
     values = yaml.safe_load((chart / "values.yaml").read_text())
-    del values["repair"], values["tiering"], values["backup"]["continuous"]
+    del values["zoneLabel"], values["repair"], values["tiering"], values["backup"]["continuous"]
     (chart / "values.yaml").write_text(yaml.safe_dump(values))
     assert render({}, chart) == render({})
 

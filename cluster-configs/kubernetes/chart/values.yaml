@@ -92,6 +92,9 @@ publicUrl: ""
 # Pod anti-affinity: `required` never schedules two pods on one Kubernetes node, `preferred` avoids it if possible, and
 # `none` sets no rule. Pods are also spread across zones if the nodes have zone labels.
 antiAffinity: required
+# Pod label whose value sets peers.zone, so that each partition's replicas are spread across zones. Kubernetes 1.35 and
+# later copy topology.kubernetes.io/zone from the node to the pod. A pod without the label has no zone.
+zoneLabel: ""
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

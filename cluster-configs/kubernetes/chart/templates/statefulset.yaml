@@ -120,6 +120,12 @@ spec:
             - name: LEVADA_PUBLIC_URL
               value: {{ . | quote }}
             {{- end }}
+            {{- with .Values.zoneLabel }}
+            - name: LEVADA_PEERS_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['{{ . }}']
+            {{- end }}
             {{- with include "levada.storageEnv" . }}{{ trim . | nindent 12 }}{{ end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:

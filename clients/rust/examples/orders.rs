@@ -90,7 +90,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         seen: seen.clone(),
     });
     for _ in 0..3 {
-        let order = orders.recv().await.ok_or("the consumer ended")?;
+        let order = orders.recv().await.ok_or("the consumer has stopped")?;
         writeln!(std::io::stdout(), "{order}")?;
     }
     consumer.shutdown().await?;

@@ -44,7 +44,7 @@ pub(crate) fn add_duties(duties: &mut Duties, homes: &Arc<Homes>) {
         let mut body = question.body;
         if body.is_empty() {
             return Err(malformed(
-                "the request to a resource's owner node has an empty body",
+                "a request forwarded from another node has an empty body",
             ));
         }
         let kind = body.split_to(1)[0];

@@ -256,7 +256,7 @@ impl Sending<'_> {
         }
         if lost_ms > 0 {
             (self.say)(&format!(
-                "dropped {} s of video that no node accepted in time",
+                "dropped {} s of video because the upload fell too far behind",
                 lost_ms.div_ceil(1000)
             ));
         }

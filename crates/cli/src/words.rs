@@ -49,7 +49,7 @@ pub(crate) fn printable(text: &str, chars_max: usize) -> String {
     let left = chars.as_str().len();
     if left > 0 {
         // Writing to a String does not fail.
-        let _ = write!(out, "\n... and {left} bytes more, which --json shows");
+        let _ = write!(out, "\n... and {left} more bytes; use --json to show them");
     }
     out
 }
@@ -89,7 +89,7 @@ mod tests {
         let shown = printable("a\tb\n\u{1b}[2J\r\u{202e}grüezi", 100);
         assert_eq!(shown, "a\tb\n\\u{1b}[2J\\u{d}\\u{202e}grüezi");
         let shown = printable("äöü", 2);
-        assert_eq!(shown, "äö\n... and 2 bytes more, which --json shows");
+        assert_eq!(shown, "äö\n... and 2 more bytes; use --json to show them");
         assert_eq!(one_line("a\nb", 9), "a\\nb");
     }
 }

@@ -24,7 +24,7 @@ pub async fn answer_join(
     let request = proto::JoinRequest::decode(body).map_err(malformed)?;
     let reply = match router {
         Some(router) => admit(bootstrap, router, request).await,
-        None => refused("the contacted member is still starting"),
+        None => refused("the node that received the join request is still starting"),
     };
     Ok(reply.encode_to_vec().into())
 }
@@ -90,7 +90,9 @@ async fn admit(
         }
     }
     if router.catch_up_catalog().await.is_err() {
-        return refused("the membership change has not been applied on the contacted member yet");
+        return refused(
+            "the membership change has not been applied yet on the node that received the join request",
+        );
     }
     let rows: BTreeMap<u64, String> = router.catalog().read(|c| {
         c.members()

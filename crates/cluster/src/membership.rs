@@ -77,7 +77,7 @@ pub async fn see_changes_through(cluster: Cluster) {
             continue;
         };
         let Some(step) = next_step(&change, &report) else {
-            tracing::debug!(left = ?report.unfinished(), members = ?report.members.keys(), "the membership change is not ready for its next step");
+            tracing::debug!(left = ?report.unfinished(), members = ?report.members.keys(), "waiting to continue the membership change");
             continue;
         };
         tracing::info!(?step, "starting the next step of the membership change");

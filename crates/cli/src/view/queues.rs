@@ -291,7 +291,7 @@ fn page(description: &Description) -> String {
         };
         let _ = writeln!(
             out,
-            "after {} receives a message goes to {}, {there}",
+            "after {} receives, a message moves to the dead-letter queue {}, {there}",
             dead_letters.receive_count_max, dead_letters.queue
         );
     }
@@ -505,7 +505,7 @@ More messages are available; continue with --after 3:8
 orders, a standard queue of account 000000000000 in us-east-1
 created 100 s ago, modified 10 s ago
 2 waiting, the oldest for 5000 ms; 1 in flight, 0 delayed
-after 5 receives a message goes to dead, which holds 4
+after 5 receives, a message moves to the dead-letter queue dead, which holds 4
 
 partition  leader  waiting  in flight  delayed  oldest   total sent
 3          n1      2        1          0        5000 ms  9

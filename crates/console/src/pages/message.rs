@@ -68,7 +68,7 @@ pub(crate) async fn page(view: &View<'_>, queue: &str, at: &str) -> Result<Page,
         (shown(view, queue, at, body))
         dl.facts {
             dt { "Sent" } dd { @if let Some(at) = message.sent_at_ms { (time(at)) ", " (words::age(view.now_ms.saturating_sub(at))) " ago" } }
-            dt { "Received" } dd { (times(received)) @if let Some(at) = message.first_received_at_ms { ", first at " (time(at)) } }
+            dt { "Received" } dd { (times(received)) @if let Some(at) = message.first_received_at_ms { ", first received " (time(at)) } }
             @for (name, value) in [("Message group ID", &message.group), ("Message deduplication ID", &message.deduplication_id), ("Sequence number", &message.sequence_number), ("Sender ID", &message.sender_id), ("Trace header", &message.trace_header)] {
                 @if let Some(value) = value { dt { (name) } dd { bdi { (value) } } }
             }

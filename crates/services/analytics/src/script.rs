@@ -28,7 +28,7 @@ pub(crate) fn fill(script: &str, properties: &Properties) -> Result<String, Stri
         filled.push_str(before);
         let (name, after) = after
             .split_once('}')
-            .ok_or("a ${ placeholder lacks its closing }")?;
+            .ok_or("a ${ placeholder in the SQL has no closing brace")?;
         let value = name
             .split_once('.')
             .and_then(|(group, key)| properties.get(group)?.get(key));
@@ -74,7 +74,7 @@ pub(crate) fn job(script: &str) -> Result<Job<'_>, String> {
             text: one.text.to_owned(),
             parts: vec![(1, *one)],
         }),
-        ([], []) => Err("the SQL writes nothing: it has no INSERT INTO".to_owned()),
+        ([], []) => Err("the application's SQL has no INSERT INTO statement".to_owned()),
         (_, []) => {
             let (mut text, mut parts, mut line) = (SET_BEGIN.to_owned(), Vec::new(), 2);
             for write in writes {
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn rejects_scripts_that_are_not_one_job() {
         for (script, reason) in [
-            ("SET 'a' = 'b'", "the SQL writes nothing"),
+            ("SET 'a' = 'b'", "the application's SQL has no INSERT INTO"),
             ("\nselect 1", "line 2: a query needs a sink"),
             (
                 "INSERT INTO a SELECT 1; EXECUTE STATEMENT SET BEGIN INSERT INTO a SELECT 1; END",

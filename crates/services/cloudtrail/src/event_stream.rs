@@ -70,7 +70,7 @@ async fn put_events(host: &Host, name: &str, batch: &mut Vec<Bytes>) -> Result<(
     if batch.is_empty() {
         Ok(())
     } else {
-        Err(format!("{} events were not stored", batch.len()))
+        Err(format!("failed to store {} audit events", batch.len()))
     }
 }
 
@@ -123,7 +123,7 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
         }
     };
     let found = tokio::time::timeout(READY_MAX, ready).await;
-    found.unwrap_or_else(|_| Err("the stream is not ready".to_owned()))
+    found.unwrap_or_else(|_| Err("the audit stream is not ready".to_owned()))
 }
 
 async fn find_audit_stream(host: &Host, name: &str) -> Result<Option<Arc<Stream>>, Failure> {

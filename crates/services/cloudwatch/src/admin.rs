@@ -129,7 +129,7 @@ async fn create_queue_alarms(scope: &Scope, alarms: Alarms<'_>, request: &Reques
     if planned.is_empty() {
         return Err(match &request.name {
             Some(name) => scope.missing("queue", name),
-            None => ViewError::Unknown("no queues exist to create alarms for".to_owned()),
+            None => ViewError::Unknown("cannot create queue alarms: no queues exist".to_owned()),
         });
     }
     let mut created = Vec::new();

@@ -70,7 +70,7 @@ pub(crate) async fn find_buffer(
 pub(crate) enum PutError {
     #[error("the delivery stream does not exist, or is still being created")]
     NotFound,
-    #[error("the delivery stream has a Kinesis source, and accepts no direct puts")]
+    #[error("the delivery stream has a Kinesis source and does not support Direct PUT")]
     HasSource,
     #[error(transparent)]
     Route(#[from] RouteError),

@@ -102,7 +102,7 @@ impl Chart {
         let points = || self.series.values().flatten();
         let times = || points().map(|(time, _)| *time);
         let (Some(first), Some(last)) = (times().min(), times().max()) else {
-            out.push_str("nothing to draw: a chart needs a column of numbers\n");
+            out.push_str("cannot draw a chart: the result has no numeric column\n");
             self.drawn = 1;
             return out;
         };
@@ -259,7 +259,7 @@ mod tests {
             &[row(Change::Insert, json!(["a"]))],
             5,
         );
-        assert!(drawn(&mut chart).contains("needs a column of numbers"));
+        assert!(drawn(&mut chart).contains("has no numeric column"));
         let columns = columns(&[("k", "VARCHAR"), ("n", "DOUBLE")]);
         for n in 0..SERIES_MAX + 3 {
             chart.take(

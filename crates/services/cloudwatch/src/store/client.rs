@@ -99,7 +99,9 @@ impl Metrics {
             Box::pin(async move {
                 let reply = match (owner, Request::decode(body)) {
                     (Some(owner), Ok(request)) => handle_peer(&owner, &readers, request).await,
-                    _ => error_reply("malformed request, or the node is stopping"),
+                    _ => error_reply(
+                        "the node that stores the metrics is shutting down or could not decode the request",
+                    ),
                 };
                 reply.encode_to_vec().into()
             })

@@ -26,7 +26,7 @@ const ENTRY_WAIT_MAX: Duration = Duration::from_secs(1);
 pub(crate) enum RecordError {
     #[error("the Matroska header exceeds {HEADER_BYTES_MAX} bytes")]
     HeaderTooLong,
-    #[error("media data arrived before its header")]
+    #[error("media data arrived before the Matroska header")]
     NoHeader,
     #[error(transparent)]
     Route(#[from] RouteError),

@@ -25,8 +25,8 @@ Examples:
     /// Show the usage and limits of one account.
     #[command(after_help = "\
 Examples:
-  levada quotas show                 your own account
-  levada quotas show 111122223333    another account (operators only)")]
+  levada quotas show                 # your own account
+  levada quotas show 111122223333    # another account (operators only)")]
     Show {
         /// The 12-digit account ID [default: the account of your access key]
         #[arg(value_parser = |text: &str| text.trim().replace('-', "").parse::<AccountId>())]
@@ -53,9 +53,9 @@ Examples:
     /// Remove an account's overrides, or the default limits.
     #[command(after_help = "\
 Examples:
-  levada quotas unset 111122223333 --connections    use the default connection limit
-  levada quotas unset 111122223333                  use all default limits
-  levada quotas unset default                       remove all default limits")]
+  levada quotas unset 111122223333 --connections    # use the default connection limit
+  levada quotas unset 111122223333                  # use all default limits
+  levada quotas unset default                       # remove all default limits")]
     Unset {
         /// The 12-digit account ID, or `default`.
         account: String,

@@ -313,3 +313,18 @@ def test_a_recovered_cluster_reads_inherited_objects_and_never_deletes_them(s3, 
     stream.kinesis.delete_stream(StreamName=stream.name)
     eventually(lambda: metric(node, "objects") == 0 and metric(node, "pending_deletes") == 0, TIMEOUT_S)
     assert list(cluster.objects()) == inherited
+
+
+def test_a_damaged_chunk_of_a_prefetched_object_does_not_hide_earlier_records(s3, cluster):
+    (node,) = cluster.nodes
+    stream = Stream(node)
+    *_, last = put_objects(cluster, stream, 8, 8, 8)
+    body = s3.get(last)
+    s3.put(last, body[:-1] + bytes([body[-1] ^ 1]))
+    # Each object has two chunks of four records.
+    records, response = read(stream.kinesis, iterator(stream.kinesis, stream.name), 20, TIMEOUT_S)
+    assert numbers(records) == list(range(20))
+    with pytest.raises(ClientError, match=last):
+        stream.kinesis.get_records(ShardIterator=response["NextShardIterator"])
+    s3.put(last, body)
+    stream.check(node)

@@ -4,6 +4,7 @@
 
 mod cache;
 mod objects;
+mod part;
 mod reader;
 mod store;
 

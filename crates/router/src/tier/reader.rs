@@ -8,18 +8,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, FutureExt as _, Shared};
+use futures::future::{BoxFuture, FutureExt as _, OptionFuture, Shared};
 use levada_engine::ObjectKey;
 use levada_engine::proto::{ShardRow, StreamRow, TieredObject};
 use levada_replica::{Blocking, Group};
 use levada_storage::BlockRecords;
-use levada_storage::object::{CHUNK_BYTES, Chunk, HEADER_BYTES};
+use levada_storage::object::{CHUNK_BYTES, Chunk};
 use levada_types::{QueueId, boxed};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::cache::{Cache, Key};
-use super::objects::{TRANSFER_TIMEOUT, decode_chunk, decode_header, verified_chunks};
+use super::cache::Cache;
+use super::objects::{TRANSFER_TIMEOUT, verified_chunks};
+use super::part::{Content, Part, Span};
 use super::store::{StoreError, TierError, TierStore};
 
 /// Range requests in flight on a node. Read-ahead may use half of them.
@@ -27,8 +28,9 @@ const DOWNLOADS_MAX: usize = 32;
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(20);
 /// Chunks that are read ahead of one reader: a little more than the largest response.
 const READ_AHEAD_CHUNKS_MAX: usize = 12;
-/// The least that an entry counts towards the cache's size, which limits the number of entries.
-const ENTRY_BYTES_MIN: usize = 64 << 10;
+/// An object is prefetched in one request if it is at most this many times the size of the read-ahead. Some stores
+/// decompress much of an object for every range.
+const WHOLE_OBJECT_RATIO_MAX: usize = 4;
 
 /// The settings of tiered storage.
 #[derive(Clone)]
@@ -54,44 +56,6 @@ pub struct ReadStats {
     pub errors: AtomicU64,
     /// Those of them that found an object missing, truncated or corrupt.
     pub damaged: AtomicU64,
-}
-
-/// A range of an object: a chunk, or else the header.
-struct Part {
-    object: TieredObject,
-    key: Option<ObjectKey>,
-    chunk: Option<Chunk>,
-}
-
-impl Part {
-    fn cache_key(&self) -> Key {
-        (
-            self.object.id,
-            self.chunk.as_ref().map_or(0, |chunk| chunk.range.start),
-        )
-    }
-
-    fn memory_bytes(&self) -> usize {
-        let bytes =
-            |chunk: &Chunk| chunk.range.len() + chunk.records as usize * size_of::<(u64, Bytes)>();
-        self.chunk.as_ref().map_or(0, bytes).max(ENTRY_BYTES_MIN)
-    }
-
-    fn decode(&self, bytes: Bytes) -> Result<Content, StoreError> {
-        let mut content = Content::default();
-        match &self.chunk {
-            Some(chunk) => content.records = decode_chunk(&self.object, self.key, chunk, bytes)?,
-            None => content.chunks = decode_header(&self.object, &bytes)?.into(),
-        }
-        Ok(content)
-    }
-}
-
-/// A decoded [`Part`]: the header's chunks, or a chunk's records.
-#[derive(Clone, Default)]
-struct Content {
-    chunks: Arc<[Chunk]>,
-    records: BlockRecords,
 }
 
 type Download = Shared<BoxFuture<'static, Result<Content, StoreError>>>;
@@ -168,35 +132,34 @@ impl Tier {
         let log = QueueId(object.log);
         let (key, next) =
             group.read(|p| (p.object_key(log), p.tiered_object(log, object.last + 1)));
-        let part = |object, chunk: Option<&Chunk>| Part {
-            object,
-            key,
-            chunk: chunk.cloned(),
-        };
+        let part = |object, span| Part { object, key, span };
         let read = async {
-            let chunks = self.fetch(part(object, None)).await?.await?.chunks;
-            let index = chunks
+            let whole = lock(&self.cache).get(part(object, Span::Whole).cache_key());
+            let content = match OptionFuture::from(whole).await {
+                Some(Ok(content)) => content,
+                // Also after a failure: the other chunks of a damaged object remain readable.
+                _ => self.fetch(part(object, Span::Header)).await?.await?,
+            };
+            let index = content
+                .chunks
                 .partition_point(|chunk| chunk.first <= position)
                 .saturating_sub(1);
-            let download = self.fetch(part(object, Some(&chunks[index]))).await?;
-            if ahead_bytes > 0 {
-                let header =
-                    next.and_then(|next| self.prefetch(part(next, None))?.now_or_never()?.ok());
-                let header = header.unwrap_or_default();
-                let here = chunks[index + 1..]
-                    .iter()
-                    .map(|chunk| part(object, Some(chunk)));
-                let there = header
-                    .chunks
-                    .iter()
-                    .filter_map(|chunk| Some(part(next?, Some(chunk))));
-                let count = ahead_bytes.div_ceil(CHUNK_BYTES).min(READ_AHEAD_CHUNKS_MAX);
-                here.chain(there)
-                    .take(count)
-                    .map_while(|part| self.prefetch(part))
-                    .for_each(drop);
+            let ahead_chunks = ahead_bytes.div_ceil(CHUNK_BYTES).min(READ_AHEAD_CHUNKS_MAX);
+            let rest = &content.chunks[index + 1..];
+            let prefetch_next = || {
+                if let Some(next) = next.filter(|_| ahead_chunks > rest.len()) {
+                    self.prefetch_object(next, key, ahead_bytes, ahead_chunks - rest.len());
+                }
+            };
+            if let Some(records) = content.records.get(index) {
+                prefetch_next();
+                return Ok(records.clone());
             }
-            Ok(download.await?.records)
+            let chunk = Span::Chunk(content.chunks[index].clone());
+            let download = self.fetch(part(object, chunk)).await?;
+            self.prefetch_chunks(object, key, rest, ahead_chunks);
+            prefetch_next();
+            Ok(download.await?.records[0].clone())
         };
         let result = timeout_at(deadline, read).await;
         result
@@ -241,6 +204,42 @@ impl Tier {
         Ok(started.unwrap_or_else(|| self.start(&mut cache, part, permit, false)))
     }
 
+    /// Prefetches all of an object for a fast reader if the cache has space, or else its first `chunks_max` chunks.
+    fn prefetch_object(
+        self: &Arc<Self>,
+        object: TieredObject,
+        key: Option<ObjectKey>,
+        ahead_bytes: usize,
+        chunks_max: usize,
+    ) {
+        let part = |span| Part { object, key, span };
+        let whole = if ahead_bytes >= object.bytes as usize / WHOLE_OBJECT_RATIO_MAX {
+            self.prefetch(part(Span::Whole))
+        } else {
+            lock(&self.cache).peek(part(Span::Whole).cache_key())
+        };
+        if whole.is_none()
+            && let Some(header) = self.prefetch(part(Span::Header))
+            && let Some(Ok(header)) = header.now_or_never()
+        {
+            self.prefetch_chunks(object, key, &header.chunks, chunks_max);
+        }
+    }
+
+    fn prefetch_chunks(
+        self: &Arc<Self>,
+        object: TieredObject,
+        key: Option<ObjectKey>,
+        chunks: &[Chunk],
+        chunks_max: usize,
+    ) {
+        for span in chunks.iter().take(chunks_max).cloned().map(Span::Chunk) {
+            if self.prefetch(Part { object, key, span }).is_none() {
+                break;
+            }
+        }
+    }
+
     /// Like `fetch`, but returns `None` if read-ahead has used up its share of the cache or of the permits.
     fn prefetch(self: &Arc<Self>, part: Part) -> Option<Download> {
         let mut cache = lock(&self.cache);
@@ -278,11 +277,7 @@ impl Tier {
     }
 
     async fn download_part(&self, part: Part) -> Result<Content, StoreError> {
-        let range = part
-            .chunk
-            .as_ref()
-            .map_or(0..HEADER_BYTES, |chunk| chunk.range.clone());
-        let key = part.object.key();
+        let (key, range) = (part.object.key(), part.range());
         let response = timeout(DOWNLOAD_TIMEOUT, self.store()?.get(&key, range)).await;
         let bytes = response.unwrap_or(Err(StoreError::TimedOut))?;
         self.stats

@@ -13,7 +13,7 @@ use crate::tiering::{applies_to, open_tier_store, parse_url};
 
 /// Kinesis's default retention, so that only streams with extended retention are tiered.
 const LOCAL_SECS_DEFAULT: u32 = 86_400;
-const CACHE_BYTES_DEFAULT: u64 = 64 << 20;
+const CACHE_BYTES_DEFAULT: u64 = 128 << 20;
 /// The cache must hold the largest record.
 const CACHE_BYTES_MIN: u64 = 16 << 20;
 /// Eviction scans the cache's entries.

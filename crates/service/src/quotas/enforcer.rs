@@ -9,6 +9,7 @@ use std::time::Duration;
 use levada_admin_model::quotas::{Limits, PerQuota, Quota, QuotaStatus};
 use levada_broker::Broker;
 use levada_types::{AccountId, boxed};
+use levada_wire::AwsError;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -222,15 +223,17 @@ impl Quotas {
     /// acknowledged.
     ///
     /// # Errors
-    /// The owner has reached its storage quota.
+    /// The owner has reached its storage quota. The error is that of the service with the signing name `service`.
     pub async fn admit_write(
         &self,
+        service: &str,
         caller: &Caller,
         owner: AccountId,
         bytes: usize,
-    ) -> Result<(), QuotaExceeded> {
+    ) -> Result<(), AwsError> {
         if self.applies_to(caller) && !self.try_store(owner, bytes).await {
-            return Err(self.reject_write(owner));
+            // The action selects the error for records in Kinesis and Firehose.
+            return Err(self.reject_write(owner).error(service, "PutRecord"));
         }
         Ok(())
     }

@@ -85,7 +85,10 @@ impl Call<'_> {
             return Err(ErrorKind::LimitExceeded.error(message).into());
         }
         if let Some((code, content)) = row.code.as_ref().zip(content) {
-            self.admit_write(key.account, content.len()).await?;
+            self.host
+                .quotas
+                .admit_write("kinesisanalytics", self.caller, key.account, content.len())
+                .await?;
             code.store(self.broker, key, content).await?;
         }
         let inserted = Application::change(self.broker, key, |stored| match stored {
@@ -171,7 +174,10 @@ impl Call<'_> {
         let role = role.unwrap_or(&previous.role_arn);
         code_access::permit(self.host, self.caller, code, role)?;
         if let Some((code, content)) = new_code.as_ref().zip(content) {
-            self.admit_write(key.account, content.len()).await?;
+            self.host
+                .quotas
+                .admit_write("kinesisanalytics", self.caller, key.account, content.len())
+                .await?;
             code.store(self.broker, &key, content).await?;
         }
 

@@ -4,7 +4,6 @@ use levada_broker::{Broker, DocumentError};
 use levada_service::auth::access::AccessRequest;
 use levada_service::{Caller, Failure, Host};
 use levada_shapes::Timestamp;
-use levada_types::AccountId;
 use levada_wire::AwsError;
 
 use super::describe;
@@ -22,20 +21,6 @@ pub(super) struct Call<'a> {
 }
 
 impl Call<'_> {
-    /// Checks the storage quota of `owner` before `bytes` are stored.
-    pub(super) async fn admit_write(&self, owner: AccountId, bytes: usize) -> Result<(), Failure> {
-        let admitted = self
-            .host
-            .quotas
-            .admit_write(self.caller, owner, bytes)
-            .await;
-        admitted.map_err(|exceeded| {
-            exceeded
-                .error("kinesisanalytics", self.action.name())
-                .into()
-        })
-    }
-
     /// The key of an application in the caller's account and region.
     pub(super) fn key(&self, name: &str) -> ApplicationKey {
         ApplicationKey {

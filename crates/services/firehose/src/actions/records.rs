@@ -53,9 +53,8 @@ async fn store(call: &Call<'_>, records: Vec<Bytes>) -> Result<Ingested, Failure
     }
     call.host
         .quotas
-        .admit_write(call.caller, call.key.account, bytes)
-        .await
-        .map_err(|exceeded| exceeded.error("firehose", "PutRecord"))?;
+        .admit_write("firehose", call.caller, call.key.account, bytes)
+        .await?;
     let result = ingest::put(call.broker, &call.key, records).await;
     let mut ingested = result.map_err(|error| match error {
         PutError::NotFound => call.not_found(),

@@ -32,9 +32,8 @@ pub(super) async fn call(
     end_dry_run(cx, request.dry_run)?;
     cx.host
         .quotas
-        .admit_write(cx.caller, stream.account, record.data.len())
-        .await
-        .map_err(|exceeded| exceeded.error("kinesis", "PutRecord"))?;
+        .admit_write("kinesis", cx.caller, stream.account, record.data.len())
+        .await?;
     let hash = record.hash;
     let put = cx.broker.put_records(&stream, vec![record]).await;
     let put = put.map_err(|error| refusal::of_route(error, &stream))?;

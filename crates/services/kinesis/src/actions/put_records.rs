@@ -30,9 +30,8 @@ pub(super) async fn call(
     let bytes = records.iter().map(|record| record.data.len()).sum();
     cx.host
         .quotas
-        .admit_write(cx.caller, stream.account, bytes)
-        .await
-        .map_err(|exceeded| exceeded.error("kinesis", "PutRecords"))?;
+        .admit_write("kinesis", cx.caller, stream.account, bytes)
+        .await?;
     let hashes: Vec<u128> = records.iter().map(|record| record.hash).collect();
     let puts = cx.broker.put_records(&stream, records).await;
     let puts = puts.map_err(|error| refusal::of_route(error, &stream))?;

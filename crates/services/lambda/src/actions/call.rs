@@ -3,7 +3,6 @@
 use levada_broker::{Broker, Document};
 use levada_service::tags::Tags;
 use levada_service::{Caller, Context, Failure, Host, tags};
-use levada_types::AccountId;
 use levada_wire::AwsError;
 
 use crate::actions::authorization::Authorizer;
@@ -132,16 +131,6 @@ impl<'a> Call<'a> {
         target: &FunctionRef,
     ) -> Result<Option<Resolved>, Failure> {
         Ok(Resolved::load(self.broker, target, Routing::Primary).await?)
-    }
-
-    /// Checks the storage quota of `owner` before `bytes` are stored.
-    pub(super) async fn admit_write(&self, owner: AccountId, bytes: usize) -> Result<(), Failure> {
-        let admitted = self
-            .host
-            .quotas
-            .admit_write(self.caller, owner, bytes)
-            .await;
-        admitted.map_err(|exceeded| exceeded.error("lambda", self.action.name()).into())
     }
 
     pub(super) async fn resolve(&self, target: &FunctionRef) -> Result<Resolved, Failure> {

@@ -56,7 +56,10 @@ pub(super) async fn create(
     function.settings = settings::prepare(call, input.convert()).await?;
     let package = Package::new(&input.code)?;
     if !package.zip.is_empty() {
-        call.admit_write(key.account, package.zip.len()).await?;
+        call.host
+            .quotas
+            .admit_write("lambda", call.caller, key.account, package.zip.len())
+            .await?;
     }
     set_code(&mut function, &input.code, &package);
     function.tags = input.tags.unwrap_or_default();
@@ -270,7 +273,10 @@ pub(super) async fn update_code(
         ));
     }
     if !package.zip.is_empty() {
-        call.admit_write(key.account, package.zip.len()).await?;
+        call.host
+            .quotas
+            .admit_write("lambda", call.caller, key.account, package.zip.len())
+            .await?;
     }
     if input.dry_run == Some(true) {
         check_revision(revision, &current.revision, FUNCTION_GETTERS)?;

@@ -80,7 +80,10 @@ async fn enqueue(
     payload: Bytes,
     client_context: Option<String>,
 ) -> Result<(), Failure> {
-    call.admit_write(target.key.account, payload.len()).await?;
+    call.host
+        .quotas
+        .admit_write("lambda", call.caller, target.key.account, payload.len())
+        .await?;
     let event = StoredEvent {
         id: call.request_id.to_owned(),
         client_context,

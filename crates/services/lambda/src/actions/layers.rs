@@ -104,7 +104,10 @@ pub(super) async fn publish(
     call.auth.resource(&layer.arn_of("layer"))?;
     let package = Package::new(&input.content.convert())?;
     if !package.zip.is_empty() {
-        call.admit_write(layer.account, package.zip.len()).await?;
+        call.host
+            .quotas
+            .admit_write("lambda", call.caller, layer.account, package.zip.len())
+            .await?;
     }
     if call.rows::<LayerVersion>().len() >= LAYER_VERSIONS_MAX {
         let message =

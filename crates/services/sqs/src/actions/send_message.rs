@@ -23,9 +23,8 @@ pub(super) async fn call(
         outgoing::new_message(&queue, stored, delay_seconds, system_attributes);
     cx.host
         .quotas
-        .admit_write(cx.caller, queue.account, message.payload.len())
-        .await
-        .map_err(|exceeded| exceeded.error("sqs", "SendMessage"))?;
+        .admit_write("sqs", cx.caller, queue.account, message.payload.len())
+        .await?;
     let sent = cx.broker.send(&queue, vec![message]).await?;
     let sent = sent.first().ok_or_else(AwsError::internal_failure)?;
     cx.broker.count(Counted::SentBytes, queue.id.0, bytes);

@@ -42,9 +42,8 @@ pub(super) async fn call(
     let bytes = messages.iter().map(|message| message.payload.len()).sum();
     cx.host
         .quotas
-        .admit_write(cx.caller, queue.account, bytes)
-        .await
-        .map_err(|exceeded| exceeded.error("sqs", "SendMessageBatch"))?;
+        .admit_write("sqs", cx.caller, queue.account, bytes)
+        .await?;
     let sent = cx.broker.send(&queue, messages).await?;
     if sent.len() != accepted.len() {
         return Err(AwsError::internal_failure().into());

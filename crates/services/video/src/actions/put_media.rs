@@ -79,9 +79,8 @@ impl Call<'_> {
         let recording = self.open(input.stream_name, input.stream_arn).await?;
         self.host
             .quotas
-            .admit_write(self.caller, recording.key.account, 0)
-            .await
-            .map_err(|exceeded| exceeded.error("kinesisvideo", "PutMedia"))?;
+            .admit_write("kinesisvideo", self.caller, recording.key.account, 0)
+            .await?;
         let permit = self.store.producer_permit().ok_or_else(|| {
             ErrorKind::ConnectionLimitExceeded
                 .error("This node has too many producers. Retry, or use another node.")

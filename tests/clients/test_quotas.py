@@ -193,6 +193,17 @@ def test_a_full_account_can_drain_its_queue(tenant, server):
     eventually(lambda: not throttled(sqs.send_message, QueueUrl=url, MessageBody=BODY))
 
 
+def test_a_storage_quota_applies_immediately_after_a_restart():
+    with Cluster(1) as cluster:
+        tenant = Tenant(cluster.nodes[0])
+        sqs, (url, _) = tenant("sqs"), new_queue(tenant)
+        fill(tenant)
+        for stop in (tenant.node.kill, tenant.node.stop):
+            stop()
+            tenant.node.start()
+            assert throttled(sqs.send_message, QueueUrl=url, MessageBody="x")
+
+
 @pytest.mark.slow
 def test_expiry_frees_storage(tenant):
     sqs, (url, _) = tenant("sqs"), new_queue(tenant, MessageRetentionPeriod="60")

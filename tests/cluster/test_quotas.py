@@ -51,8 +51,8 @@ def test_storage_and_connections_across_a_failure(five):
     eventually(lambda: not throttled(sixth.get_caller_identity))
     tenant.limit(connections="unlimited")
     five[4].start()
+    assert throttled(clients[4].send_message, QueueUrl=urls[0], MessageBody="x")
     eventually(lambda: all(map(is_exact, five)))
-    eventually(lambda: throttled(clients[4].send_message, QueueUrl=urls[0], MessageBody="x"))
     for url in urls:
         clients[0].purge_queue(QueueUrl=url)
     eventually(lambda: tenant.stored() == 0)
@@ -70,6 +70,5 @@ def test_data_of_the_previous_release_counts(released_node):
     assert throttled(tenant("sqs").send_message, QueueUrl=url, MessageBody="x")
     released_node.stop()
     released_node.start()
-    # Enforcement resumes about a second after a start.
-    eventually(lambda: throttled(tenant("sqs").send_message, QueueUrl=url, MessageBody="x"))
+    assert throttled(tenant("sqs").send_message, QueueUrl=url, MessageBody="x")
     assert 2_000_000 < tenant.stored() < 2_010_000

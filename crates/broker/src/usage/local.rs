@@ -1,13 +1,16 @@
 //! Measures the partitions that this node leads, and handles the usage requests of peers.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::{BlockRef, Catalog};
 use levada_replica::{Group, block_id};
 use levada_router::{Duties, Router, method};
 use levada_types::{AccountId, LogId, NodeId, PartitionId, QueueId};
+use tokio::time::timeout;
 
 use super::block_sizes::BlockSizes;
 
@@ -15,6 +18,8 @@ use super::block_sizes::BlockSizes;
 const METRICS_REGION: &str = "us-east-1-metrics";
 /// The region of the internal table that holds uploaded code, under hash keys of the form `KIND-code/ACCOUNT/...`.
 const CODE_REGION: &str = "checkpoints";
+/// How long a measurement waits for the catalog to catch up after a start.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Bytes by account number.
 type ByAccount = BTreeMap<u64, u64>;
@@ -27,6 +32,8 @@ pub type TrafficListener = Box<dyn Fn(NodeId, &[u8]) + Send + Sync>;
 #[derive(Default)]
 pub(crate) struct LocalUsage {
     pub(super) listener: OnceLock<TrafficListener>,
+    /// Whether the catalog has caught up since the node started.
+    has_caught_up: AtomicBool,
     caches: Mutex<BTreeMap<PartitionId, Cache>>,
     /// The latest measurement of every partition in the cluster.
     latest: Mutex<ByPartition>,
@@ -48,7 +55,25 @@ enum Owner {
 }
 
 impl LocalUsage {
-    pub(super) fn measure(&self, router: &Router) -> ByPartition {
+    /// None until the catalog has caught up, because a restarted node does not know the owners of recent resources.
+    pub(super) async fn measure(&self, router: &Router) -> Option<ByPartition> {
+        if !self.has_caught_up.load(Ordering::Relaxed) {
+            timeout(CATCH_UP_TIMEOUT, router.catch_up_catalog())
+                .await
+                .ok()?
+                .ok()?;
+            self.has_caught_up.store(true, Ordering::Relaxed);
+        }
+        Some(self.measure_led(router))
+    }
+
+    /// Whether this node has ever recorded a measurement of the partition.
+    pub(super) fn is_known(&self, partition: PartitionId) -> bool {
+        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.contains_key(&partition.0)
+    }
+
+    fn measure_led(&self, router: &Router) -> ByPartition {
         let mut caches = self.caches.lock().unwrap_or_else(PoisonError::into_inner);
         let mut previous = std::mem::take(&mut *caches);
         let mut measured = ByPartition::new();
@@ -174,7 +199,8 @@ fn code_owner(hash_key: &[u8]) -> Option<AccountId> {
 
 pub(crate) fn add_duties(duties: &mut Duties, usage: &Arc<LocalUsage>) {
     duties.answer(method::STORED_BYTES, usage, |router, usage, _| async move {
-        let encoded = serde_json::to_vec(&usage.measure(&router));
+        let measured = usage.measure(&router).await.unwrap_or_default();
+        let encoded = serde_json::to_vec(&measured);
         encoded.map(Bytes::from).map_err(method::malformed)
     });
     duties.answer(method::TRAFFIC, usage, |_, usage, request| async move {

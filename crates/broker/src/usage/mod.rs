@@ -25,6 +25,8 @@ pub struct StoredBytes {
     pub accounts: BTreeMap<AccountId, u64>,
     /// Partitions whose leader did not respond. Their last known sizes are included.
     pub unmeasured_partitions: usize,
+    /// Partitions that have no last known size and count as empty. None until the catalog has caught up after a start.
+    pub unknown_partitions: Option<usize>,
 }
 
 impl Broker {
@@ -42,15 +44,23 @@ impl Broker {
             serde_json::from_slice::<ByPartition>(&call.await.ok()?).ok()
         });
         let responses = join_all(requests).await;
-        let mut measured = self.state.usage.measure(&self.router);
+        let usage = &self.state.usage;
+        let local = usage.measure(&self.router).await;
+        let has_caught_up = local.is_some();
+        let mut measured = local.unwrap_or_default();
         measured.extend(responses.into_iter().flatten().flatten());
         let routes = self.router.routes();
         let unmeasured = routes
             .iter()
             .filter(|route| !measured.contains_key(&route.partition().0));
+        let unknown = unmeasured
+            .clone()
+            .filter(|route| !usage.is_known(route.partition()))
+            .count();
         StoredBytes {
             unmeasured_partitions: unmeasured.count(),
-            accounts: self.state.usage.merge(measured),
+            unknown_partitions: has_caught_up.then_some(unknown),
+            accounts: usage.merge(measured),
         }
     }
 

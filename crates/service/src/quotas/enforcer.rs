@@ -243,17 +243,23 @@ impl Quotas {
         self.is_enabled() && caller.address().is_some()
     }
 
-    /// Counts a write unless the owner has reached its storage quota. Close to the quota, waits for a new measurement.
+    /// Counts a write unless the owner has reached its storage quota. After a start, and close to the quota, waits for a new
+    /// measurement.
     #[boxed]
     pub async fn try_store(&self, owner: AccountId, bytes: usize) -> bool {
         if !self.is_enabled() {
             return true;
         }
         let wait = async {
-            // The first measurement may have started before the previous write.
-            for _ in 0..2 {
+            for round in 0_usize.. {
                 let measured = self.0.measured.notified();
-                if !self.ledger().needs_measurement(owner) {
+                let must_wait = {
+                    let ledger = self.ledger();
+                    // The first measurement may have started before the previous write.
+                    ledger.lacks_measurement(owner)
+                        || (round < 2 && ledger.needs_measurement(owner))
+                };
+                if !must_wait {
                     break;
                 }
                 self.0.measurement_needed.notify_one();
@@ -320,8 +326,11 @@ impl Quotas {
             if self.ledger().settings().uses(Quota::StoredBytes) {
                 self.ledger().start_measurement();
                 let stored = self.0.broker.stored_bytes().await;
-                self.ledger()
-                    .finish_measurement(stored.accounts, self.0.broker.member_count());
+                self.ledger().finish_measurement(
+                    stored,
+                    self.0.broker.member_count(),
+                    Instant::now(),
+                );
             }
             self.0.measured.notify_waiters();
             sleep((started.elapsed() * MEASUREMENT_PAUSE_FACTOR).clamp(INTERVAL_MIN, INTERVAL))

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use levada_admin_model::quotas::{Limits, PerQuota, Quota, QuotaStatus};
+use levada_broker::StoredBytes;
 use levada_types::{AccountId, NodeId};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -23,6 +24,8 @@ const IDLE_MAX: Duration = Duration::from_secs(600);
 const PEER_SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How long a quota is shown as throttled.
 const THROTTLED_WINDOW: Duration = Duration::from_secs(60);
+/// Writes stop waiting for partitions of unknown size if their number does not change for this long.
+const UNKNOWN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A node's traffic since its previous report, by account number.
 pub(super) type Report = BTreeMap<u64, Traffic>;
@@ -93,8 +96,12 @@ pub(super) struct Ledger {
     written: BTreeMap<AccountId, u64>,
     /// Bytes accepted before the running measurement started.
     measuring: BTreeMap<AccountId, u64>,
-    /// Whether the settings have changed since the last measurement.
+    /// Whether the last measurement predates the settings, or omits partitions that are expected to report soon.
     is_stale: bool,
+    /// Whether the settings have changed since the latest measurement started.
+    is_reconfigured: bool,
+    /// The number of partitions of unknown size, and when that number last changed.
+    unknown: Option<(usize, Instant)>,
     members: u64,
 }
 
@@ -114,6 +121,7 @@ impl Ledger {
         }
         // Writes of an account that had no storage quota were not counted.
         self.is_stale = true;
+        self.is_reconfigured = true;
         if !settings.uses(Quota::StoredBytes) {
             self.stored = None;
         }
@@ -215,6 +223,11 @@ impl Ledger {
         Some(limit.saturating_sub(stored.copied().unwrap_or(0)))
     }
 
+    /// Whether the account has a storage quota for which there is no usable measurement yet.
+    pub(super) fn lacks_measurement(&self, account: AccountId) -> bool {
+        self.is_stale && self.headroom(account).is_some()
+    }
+
     /// Whether this node has used up its share of the account's headroom, so that the account may be full by now.
     pub(super) fn needs_measurement(&self, account: AccountId) -> bool {
         let Some(headroom @ 1..) = self.headroom(account) else {
@@ -223,7 +236,7 @@ impl Ledger {
         let written = [&self.written, &self.measuring]
             .into_iter()
             .filter_map(|bytes| bytes.get(&account));
-        self.is_stale || written.sum::<u64>().saturating_mul(self.members) >= headroom
+        written.sum::<u64>().saturating_mul(self.members) >= headroom
     }
 
     /// Counts a write, unless the account is full.
@@ -248,12 +261,19 @@ impl Ledger {
 
     pub(super) fn start_measurement(&mut self) {
         self.measuring = std::mem::take(&mut self.written);
+        self.is_reconfigured = false;
     }
 
-    pub(super) fn finish_measurement(&mut self, stored: BTreeMap<AccountId, u64>, members: usize) {
+    pub(super) fn finish_measurement(&mut self, stored: StoredBytes, members: usize, now: Instant) {
         self.measuring.clear();
-        self.is_stale = false;
-        (self.stored, self.members) = (Some(stored), members.max(1) as u64);
+        if stored.unknown_partitions != self.unknown.map(|(count, _)| count) {
+            self.unknown = stored.unknown_partitions.map(|count| (count, now));
+        }
+        let expects_more = self
+            .unknown
+            .is_none_or(|(count, since)| count > 0 && now - since < UNKNOWN_WAIT_MAX);
+        self.is_stale = self.is_reconfigured || expects_more;
+        (self.stored, self.members) = (Some(stored.accounts), members.max(1) as u64);
     }
 
     pub(super) fn has_report(&self) -> bool {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use levada_admin_model::quotas::{PerQuota, Quota};
+use levada_broker::StoredBytes;
 use levada_types::{AccountId, NodeId};
 use tokio::time::Instant;
 
@@ -25,6 +26,14 @@ fn ledger(quota: Quota, limit: u64) -> Ledger {
     let mut ledger = Ledger::default();
     ledger.configure(settings(quota, limit), Instant::now());
     ledger
+}
+
+fn stored(bytes: u64) -> StoredBytes {
+    StoredBytes {
+        accounts: [(ACCOUNT, bytes)].into(),
+        unknown_partitions: Some(0),
+        ..StoredBytes::default()
+    }
 }
 
 /// The requests that five nodes accept in 20 s with a quota of 100 per second, if `used` nodes get one every `interval_ms`.
@@ -107,14 +116,46 @@ fn the_connections_of_a_silent_peer_expire() {
 #[test]
 fn recent_writes_trigger_a_measurement_but_no_rejection() {
     let mut ledger = ledger(Quota::StoredBytes, 1_000);
-    assert!(ledger.needs_measurement(ACCOUNT));
-    ledger.finish_measurement([(ACCOUNT, 400)].into(), 3);
+    ledger.finish_measurement(stored(400), 3, Instant::now());
     assert!(ledger.try_store(ACCOUNT, 199) && !ledger.needs_measurement(ACCOUNT));
     assert!(ledger.try_store(ACCOUNT, 1) && ledger.needs_measurement(ACCOUNT));
     ledger.start_measurement();
     assert!(ledger.needs_measurement(ACCOUNT));
-    ledger.finish_measurement([(ACCOUNT, 1_000)].into(), 3);
+    ledger.finish_measurement(stored(1_000), 3, Instant::now());
     assert!(!ledger.try_store(ACCOUNT, 1));
+}
+
+#[test]
+fn writes_wait_a_limited_time_for_partitions_of_unknown_size() {
+    assert!(!ledger(Quota::Connections, 1).lacks_measurement(ACCOUNT));
+    let (mut ledger, start) = (ledger(Quota::StoredBytes, 1_000), Instant::now());
+    assert!(ledger.lacks_measurement(ACCOUNT));
+    for (secs, unknown_partitions, waits) in [
+        (0_u32, None, true),
+        (60, None, true),
+        (61, Some(2), true),
+        (70, Some(2), true),
+        (71, Some(2), false),
+        (80, Some(1), true),
+        (81, Some(0), false),
+    ] {
+        let measured = StoredBytes {
+            unknown_partitions,
+            ..stored(0)
+        };
+        ledger.start_measurement();
+        ledger.finish_measurement(measured, 3, start + SECOND * secs);
+        assert_eq!(ledger.lacks_measurement(ACCOUNT), waits, "after {secs} s");
+    }
+}
+
+#[test]
+fn a_measurement_that_predates_the_settings_is_repeated() {
+    let (mut ledger, now) = (ledger(Quota::StoredBytes, 1_000), Instant::now());
+    ledger.start_measurement();
+    ledger.configure(settings(Quota::StoredBytes, 500), now);
+    ledger.finish_measurement(stored(600), 1, now);
+    assert!(ledger.lacks_measurement(ACCOUNT));
 }
 
 #[test]

@@ -238,6 +238,21 @@ def test_a_full_account_can_write_checkpoints(tenant):
     assert dynamodb.delete_item(**name, Key=key, ReturnValues="ALL_OLD")["Attributes"]["c"] == {"S": "2"}
 
 
+def test_all_tables_share_the_allowance_for_checkpoints(tenant):
+    fill(tenant)
+    dynamodb = tenant("dynamodb")
+
+    def lease(name, key, size):
+        return {"TableName": name, "Key": {"id": {"S": key}}, "UpdateExpression": "SET v = :v", "ExpressionAttributeValues": {":v": {"S": "x" * size}}}
+
+    # Each table receives 380 kB, so the third one exhausts the allowance of 1 MiB.
+    for name in ("first", "second", "third"):
+        dynamodb.create_table(**table(TableName=name))
+        dynamodb.transact_write_items(TransactItems=[{"Update": lease(name, str(number), 3800)} for number in range(100)])
+    eventually(lambda: throttled(dynamodb.update_item, **lease("first", fresh(), 1)))
+    dynamodb.update_item(**lease("first", "0", 3801))
+
+
 def test_items_of_a_large_table_cannot_grow_in_a_full_account(tenant):
     dynamodb = tenant("dynamodb")
     dynamodb.create_table(**table(TableName="items"))

@@ -10,8 +10,10 @@ use levada_engine::{BlockRef, Catalog};
 use levada_replica::{Group, block_id};
 use levada_router::{Duties, Router, method};
 use levada_types::{AccountId, LogId, NodeId, PartitionId, QueueId};
+use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use super::StoredBytes;
 use super::block_sizes::BlockSizes;
 
 /// The region of the streams that hold the metrics of all accounts.
@@ -24,7 +26,14 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bytes by account number.
 type ByAccount = BTreeMap<u64, u64>;
 /// By partition number. Nodes exchange this map as JSON.
-pub(super) type ByPartition = BTreeMap<u32, ByAccount>;
+pub(super) type ByPartition = BTreeMap<u32, Measurement>;
+
+/// One partition's share of [`StoredBytes`].
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Measurement {
+    accounts: ByAccount,
+    small_tables: ByAccount,
+}
 
 /// Receives a peer's traffic report.
 pub type TrafficListener = Box<dyn Fn(NodeId, &[u8]) + Send + Sync>;
@@ -50,6 +59,8 @@ struct Cache {
 
 enum Owner {
     Account(AccountId),
+    /// The resource is a table of this account.
+    Table(AccountId),
     /// Each item of the code table has its own owner.
     PerItem,
 }
@@ -88,27 +99,40 @@ impl LocalUsage {
     }
 
     /// Records new measurements, and returns each account's total over all partitions.
-    pub(super) fn merge(&self, measured: ByPartition) -> BTreeMap<AccountId, u64> {
+    pub(super) fn merge(&self, measured: ByPartition) -> StoredBytes {
         let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
         latest.extend(measured);
-        let mut totals = BTreeMap::<_, u64>::new();
-        for (account, bytes) in latest.values().flatten() {
-            if let Some(account) = AccountId::from_number(*account) {
-                let total = totals.entry(account).or_default();
-                *total = total.saturating_add(*bytes);
-            }
+        StoredBytes {
+            accounts: sum(latest.values().map(|partition| &partition.accounts)),
+            small_tables: sum(latest.values().map(|partition| &partition.small_tables)),
+            ..StoredBytes::default()
         }
-        totals
     }
 }
 
+fn sum<'a>(partitions: impl Iterator<Item = &'a ByAccount>) -> BTreeMap<AccountId, u64> {
+    let mut totals = BTreeMap::<_, u64>::new();
+    for (account, bytes) in partitions.flatten() {
+        if let Some(account) = AccountId::from_number(*account) {
+            let total = totals.entry(account).or_default();
+            *total = total.saturating_add(*bytes);
+        }
+    }
+    totals
+}
+
 impl Cache {
-    fn measure(&mut self, router: &Router, group: &Group) -> ByAccount {
-        let mut totals = ByAccount::new();
+    fn measure(&mut self, router: &Router, group: &Group) -> Measurement {
+        let (mut totals, mut small_tables) = (ByAccount::new(), ByAccount::new());
         for (id, bytes) in self.resource_sizes(router, group) {
             match router.catalog().read(|catalog| owner_of(catalog, id)) {
                 Some(Owner::Account(account)) => {
                     *totals.entry(account.number()).or_default() += bytes
+                }
+                Some(Owner::Table(account)) => {
+                    *totals.entry(account.number()).or_default() += bytes;
+                    *small_tables.entry(account.number()).or_default() +=
+                        bytes.min(StoredBytes::SMALL_TABLE_BYTES_MAX);
                 }
                 Some(Owner::PerItem) => {
                     for (account, bytes) in self.code_sizes(group, id, bytes) {
@@ -118,7 +142,10 @@ impl Cache {
                 None => {}
             }
         }
-        totals
+        Measurement {
+            accounts: totals,
+            small_tables,
+        }
     }
 
     /// The sizes of the partition's logs and tables. A log can occur twice.
@@ -180,7 +207,7 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
         if table.name.starts_with(':') {
             return (table.region == CODE_REGION).then_some(Owner::PerItem);
         }
-        &table.account
+        return table.account.parse().ok().map(Owner::Table);
     } else {
         let (stream, _) = catalog.shard_of(id)?;
         if stream.region == METRICS_REGION && stream.account.parse() == Ok(AccountId::DEFAULT) {

@@ -271,6 +271,13 @@ impl Quotas {
             .try_store(owner, (bytes + RECORD_OVERHEAD_BYTES) as u64)
     }
 
+    /// The bytes by which the owner's small tables have grown since it reached its storage quota. Also schedules a measurement,
+    /// so that the value keeps up with a fast writer.
+    pub fn table_growth(&self, owner: AccountId) -> u64 {
+        self.0.measurement_needed.notify_one();
+        self.ledger().table_growth(owner)
+    }
+
     /// Records the rejection of a write after [`Self::try_store`] has failed.
     pub fn reject_write(&self, owner: AccountId) -> QuotaExceeded {
         self.update(|ledger, now| ledger.reject_write(owner, now))

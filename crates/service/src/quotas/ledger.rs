@@ -102,6 +102,8 @@ pub(super) struct Ledger {
     is_reconfigured: bool,
     /// The number of partitions of unknown size, and when that number last changed.
     unknown: Option<(usize, Instant)>,
+    /// For each full account, the size of its small tables when it became full, and their latest size.
+    small_tables: BTreeMap<AccountId, (u64, u64)>,
     members: u64,
 }
 
@@ -124,6 +126,7 @@ impl Ledger {
         self.is_reconfigured = true;
         if !settings.uses(Quota::StoredBytes) {
             self.stored = None;
+            self.small_tables.clear();
         }
         self.settings = settings;
     }
@@ -268,12 +271,28 @@ impl Ledger {
         self.measuring.clear();
         if stored.unknown_partitions != self.unknown.map(|(count, _)| count) {
             self.unknown = stored.unknown_partitions.map(|count| (count, now));
+            // Tables that are measured for the first time have not grown.
+            self.small_tables.clear();
         }
         let expects_more = self
             .unknown
             .is_none_or(|(count, since)| count > 0 && now - since < UNKNOWN_WAIT_MAX);
         self.is_stale = self.is_reconfigured || expects_more;
         (self.stored, self.members) = (Some(stored.accounts), members.max(1) as u64);
+        let previous = std::mem::take(&mut self.small_tables);
+        for account in self.stored.iter().flat_map(BTreeMap::keys) {
+            if self.headroom(*account) == Some(0) {
+                let size = stored.small_tables.get(account).copied().unwrap_or(0);
+                let initial = previous.get(account).map_or(size, |(initial, _)| *initial);
+                self.small_tables.insert(*account, (initial, size));
+            }
+        }
+    }
+
+    pub(super) fn table_growth(&self, account: AccountId) -> u64 {
+        self.small_tables
+            .get(&account)
+            .map_or(0, |(initial, size)| size.saturating_sub(*initial))
     }
 
     pub(super) fn has_report(&self) -> bool {

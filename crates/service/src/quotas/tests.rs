@@ -159,6 +159,26 @@ fn a_measurement_that_predates_the_settings_is_repeated() {
 }
 
 #[test]
+fn table_growth_is_counted_while_the_account_is_full() {
+    let mut ledger = ledger(Quota::StoredBytes, 1_000);
+    for (total, tables, growth) in [
+        (900, 100, 0),
+        (1_000, 200, 0),
+        (1_300, 500, 300),
+        (1_400, 600, 400),
+        (600, 600, 0),
+        (1_000, 700, 0),
+    ] {
+        let measured = StoredBytes {
+            small_tables: [(ACCOUNT, tables)].into(),
+            ..stored(total)
+        };
+        ledger.finish_measurement(measured, 1, Instant::now());
+        assert_eq!(ledger.table_growth(ACCOUNT), growth);
+    }
+}
+
+#[test]
 fn tracked_accounts_are_limited_and_expire() {
     let (mut ledger, now) = (ledger(Quota::RequestsPerSecond, 1), Instant::now());
     for account in (0..50_010).filter_map(AccountId::from_number) {

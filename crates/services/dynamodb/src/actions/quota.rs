@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use levada_broker::Table;
+use levada_broker::{StoredBytes, Table};
 use levada_engine::proto::item_write::Action;
 use levada_engine::proto::{ItemRead, ItemWrite, ReadItems};
 use levada_service::Failure;
@@ -16,7 +16,7 @@ const CHECKPOINT_BYTES_MAX: usize = 4 * 1024;
 /// Below this size a table accepts new leases. It holds the leases of a few thousand shards.
 const LEASE_TABLE_BYTES_MAX: u64 = 1024 * 1024;
 /// Below this size the existing items of a table may grow.
-const CHECKPOINT_TABLE_BYTES_MAX: u64 = 8 * 1024 * 1024;
+const CHECKPOINT_TABLE_BYTES_MAX: u64 = StoredBytes::SMALL_TABLE_BYTES_MAX;
 
 pub(super) async fn admit(
     cx: &Context<'_>,
@@ -82,9 +82,16 @@ async fn is_checkpoint(
             return Ok(true);
         }
         return Ok(existing.item.len() <= CHECKPOINT_BYTES_MAX
-            && cx.broker.table_size(table).await?.bytes < CHECKPOINT_TABLE_BYTES_MAX);
+            && may_grow(cx, table, CHECKPOINT_TABLE_BYTES_MAX).await?);
     }
     let may_be_lease =
         !write.condition.is_empty() || matches!(write.action, Some(Action::Update(_)));
-    Ok(may_be_lease && cx.broker.table_size(table).await?.bytes < LEASE_TABLE_BYTES_MAX)
+    Ok(may_be_lease && may_grow(cx, table, LEASE_TABLE_BYTES_MAX).await?)
+}
+
+/// The limit applies both to the table's size and to the combined growth of the account's tables, so that additional tables do
+/// not increase the allowance.
+async fn may_grow(cx: &Context<'_>, table: &Table, bytes_max: u64) -> Result<bool, Failure> {
+    Ok(cx.broker.table_size(table).await?.bytes < bytes_max
+        && cx.host.quotas.table_growth(table.account) < bytes_max)
 }

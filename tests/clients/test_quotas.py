@@ -79,10 +79,10 @@ def cross_account_send(tenant):
     return lambda: sender.send_message(QueueUrl=url, MessageBody=BODY), lambda: tenant("sqs").delete_queue(QueueUrl=url), "RequestThrottled"
 
 
-def cross_account_fan_out(tenant):
-    url, arn = new_queue(tenant, Policy=policy(may("sqs:*", Principal="*")))
-    sns = Tenant(tenant.node)("sns")
-    topic = sns.create_topic(Name="t", Attributes={"Policy": policy(may("sns:Subscribe", Principal="*"))})["TopicArn"]
+def fan_out(tenant):
+    url, arn = new_queue(tenant)
+    sns = tenant("sns")
+    topic = sns.create_topic(Name="t")["TopicArn"]
     tenant("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=arn)
     return lambda: sns.publish(TopicArn=topic, Message=BODY), lambda: tenant("sqs").delete_queue(QueueUrl=url), "Throttling"
 
@@ -159,7 +159,7 @@ def layer_code(tenant):
 
 @pytest.mark.parametrize(
     "kind",
-    [queue_in_another_region, cross_account_send, cross_account_fan_out, push_backlog, archive, records, delivery_stream, items, async_invocations, layer_code],
+    [queue_in_another_region, cross_account_send, fan_out, push_backlog, archive, records, delivery_stream, items, async_invocations, layer_code],
 )
 def test_stored_data_counts_against_its_owner(tenant, kind):
     write, delete, code = kind(tenant)
@@ -191,6 +191,32 @@ def test_a_full_account_can_drain_its_queue(tenant, server):
         (message,) = sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20)["Messages"]
         sqs.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
     eventually(lambda: not throttled(sqs.send_message, QueueUrl=url, MessageBody=BODY))
+
+
+def test_a_subscriber_throttles_another_accounts_topic_only_far_above_its_quota(tenant, server):
+    owner, public = Tenant(server), policy(may("sqs:*", Principal="*"))
+    sns, sqs = owner("sns"), owner("sqs")
+    topic = sns.create_topic(Name="t", Attributes={"Policy": policy(may("sns:Subscribe", Principal="*"))})["TopicArn"]
+    full, healthy = (new_queue(account, Policy=public) for account in (tenant, owner))
+    sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=healthy[1])
+    subscription = tenant("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=full[1])["SubscriptionArn"]
+
+    def publish(text, *queues):
+        sns.publish(TopicArn=topic, Message=text)
+        for url, _ in queues:
+            (message,) = sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20, VisibilityTimeout=3600)["Messages"]
+            assert json.loads(message["Body"])["Message"] == text
+
+    fill(tenant)
+    assert throttled(sqs.send_message, QueueUrl=full[0], MessageBody="x")
+    for _ in range(5):
+        publish(BODY * 2, full, healthy)
+    # After a change of the quota, the next write waits for a new measurement.
+    tenant.limit(stored_bytes="2kB")
+    assert throttled(sqs.send_message, QueueUrl=full[0], MessageBody="x")
+    assert throttled(sns.publish, TopicArn=topic, Message="rejected")
+    sns.unsubscribe(SubscriptionArn=subscription)
+    publish("accepted", healthy)
 
 
 def test_a_storage_quota_applies_immediately_after_a_restart():

@@ -271,6 +271,12 @@ impl Quotas {
             .try_store(owner, (bytes + RECORD_OVERHEAD_BYTES) as u64)
     }
 
+    /// Like [`Self::try_store`], for a delivery from another account's topic. Allows about twice the quota, and never waits.
+    pub fn try_deliver(&self, owner: AccountId, bytes: usize) -> bool {
+        let mut ledger = self.ledger();
+        ledger.try_store(owner, bytes as u64) || ledger.accepts_delivery(owner)
+    }
+
     /// The bytes by which the owner's small tables have grown since it reached its storage quota. Also schedules a measurement,
     /// so that the value keeps up with a fast writer.
     pub fn table_growth(&self, owner: AccountId) -> u64 {
@@ -278,7 +284,7 @@ impl Quotas {
         self.ledger().table_growth(owner)
     }
 
-    /// Records the rejection of a write after [`Self::try_store`] has failed.
+    /// Records the rejection of a write after [`Self::try_store`] or [`Self::try_deliver`] has returned false.
     pub fn reject_write(&self, owner: AccountId) -> QuotaExceeded {
         self.update(|ledger, now| ledger.reject_write(owner, now))
     }

@@ -26,6 +26,8 @@ const PEER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const THROTTLED_WINDOW: Duration = Duration::from_secs(60);
 /// Writes stop waiting for partitions of unknown size if their number does not change for this long.
 const UNKNOWN_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Topics of other accounts can exceed a storage quota by the quota's size, and at least by this amount.
+const OVERDRAFT_BYTES_MIN: u64 = 1024 * 1024;
 
 /// A node's traffic since its previous report, by account number.
 pub(super) type Report = BTreeMap<u64, Traffic>;
@@ -222,8 +224,19 @@ impl Ledger {
     /// The free part of the storage quota at the last measurement; None if the account has no such quota.
     fn headroom(&self, account: AccountId) -> Option<u64> {
         let limit = self.settings.limits(Some(account)).stored_bytes?;
+        Some(limit.saturating_sub(self.stored_by(account)))
+    }
+
+    fn stored_by(&self, account: AccountId) -> u64 {
         let stored = self.stored.as_ref().and_then(|stored| stored.get(&account));
-        Some(limit.saturating_sub(stored.copied().unwrap_or(0)))
+        stored.copied().unwrap_or(0)
+    }
+
+    pub(super) fn accepts_delivery(&self, account: AccountId) -> bool {
+        let limit = self.settings.limits(Some(account)).stored_bytes;
+        limit.is_none_or(|limit| {
+            self.stored_by(account) < limit.saturating_add(limit.max(OVERDRAFT_BYTES_MIN))
+        })
     }
 
     /// Whether the account has a storage quota for which there is no usable measurement yet.

@@ -179,6 +179,20 @@ fn table_growth_is_counted_while_the_account_is_full() {
 }
 
 #[test]
+fn deliveries_are_accepted_up_to_twice_the_quota() {
+    for (limit, bytes, accepts) in [
+        (1, 1_000_000, true),
+        (5_000_000, 9_999_999, true),
+        (5_000_000, 10_000_000, false),
+        (u64::MAX, 10_000_000, true),
+    ] {
+        let mut ledger = ledger(Quota::StoredBytes, limit);
+        ledger.finish_measurement(stored(bytes), 1, Instant::now());
+        assert_eq!(ledger.accepts_delivery(ACCOUNT), accepts);
+    }
+}
+
+#[test]
 fn tracked_accounts_are_limited_and_expire() {
     let (mut ledger, now) = (ledger(Quota::RequestsPerSecond, 1), Instant::now());
     for account in (0..50_010).filter_map(AccountId::from_number) {

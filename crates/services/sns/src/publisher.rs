@@ -106,7 +106,12 @@ async fn admit(quotas: &Quotas, topic: &Topic, messages: &[Outgoing]) -> Result<
         }
     }
     for (owner, bytes) in bytes_by_owner {
-        if !quotas.try_store(owner, bytes).await {
+        let is_admitted = if owner == topic.account {
+            quotas.try_store(owner, bytes).await
+        } else {
+            quotas.try_deliver(owner, bytes)
+        };
+        if !is_admitted {
             return Err(quotas.reject_write(owner));
         }
     }

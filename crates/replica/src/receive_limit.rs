@@ -47,6 +47,11 @@ impl ReceiveLimit {
         }
     }
 
+    /// Ends the limit for a moved replica. It becomes a voter now, and must catch up with the writes since its snapshot.
+    pub(crate) fn installed(&self, partition: PartitionId) {
+        self.moving().remove(&partition);
+    }
+
     /// Waits for the time that a part of a snapshot takes.
     pub(crate) async fn snapshot(&self, partition: PartitionId, bytes: usize) {
         let is_moving = self.moving().contains_key(&partition);
@@ -116,6 +121,16 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+
+    #[test]
+    fn the_limit_ends_with_the_first_snapshot() {
+        let (limit, moved) = (ReceiveLimit::new(), PartitionId(1));
+        limit.limit_moves(1_000);
+        limit.opened(moved);
+        assert!(limit.is_history(moved, 5, 100));
+        limit.installed(moved);
+        assert!(!limit.is_history(moved, 5, 100));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn only_the_history_of_a_moved_replica_is_limited() {

@@ -419,6 +419,7 @@ impl Replicas {
                 let (vote, snapshot) =
                     self.incoming.end(from, partition, end).map_err(malformed)?;
                 let vote = group.install(vote, snapshot).await.map_err(stopped)?;
+                self.receive_limit.installed(partition);
                 let vote = Some(codec::vote_to(&vote));
                 Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
             }

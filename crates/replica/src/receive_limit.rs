@@ -8,6 +8,7 @@ use futures::Stream;
 use levada_rpc::StreamReceiver;
 use levada_types::{NodeId, PartitionId};
 use openraft::raft::AppendEntriesRequest;
+use tokio::time::Instant;
 
 use crate::config::TypeConfig;
 use crate::network;
@@ -17,6 +18,10 @@ use crate::throttle::Throttle;
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
 /// The longest delay of one message, well below the time after which a leader drops a stalled learner.
 const DELAY_MAX: Duration = Duration::from_secs(4);
+/// Snapshots pause while more bytes of blocks than this are only in memory. It is twice the block store's budget.
+const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// The interval at which a paused snapshot checks the block store.
+const DISK_POLL: Duration = Duration::from_millis(20);
 
 /// A node's limits, shared by all of its replicas.
 pub struct ReceiveLimit {
@@ -59,6 +64,14 @@ impl ReceiveLimit {
             self.delay_move(bytes).await;
         } else {
             self.resync.keep(bytes).await;
+        }
+    }
+
+    /// Applies backpressure to a snapshot that arrives faster than the disk can write it.
+    pub(crate) async fn wait_for_disk(unwritten_bytes: impl Fn() -> usize) {
+        let deadline = Instant::now() + DELAY_MAX;
+        while unwritten_bytes() > UNWRITTEN_BYTES_MAX && Instant::now() < deadline {
+            tokio::time::sleep(DISK_POLL).await;
         }
     }
 
@@ -118,9 +131,18 @@ impl ReceiveLimit {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
+    use futures::FutureExt as _;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_pauses_while_the_disk_is_behind() {
+        let wait = |bytes: usize| ReceiveLimit::wait_for_disk(move || bytes);
+        assert!(wait(UNWRITTEN_BYTES_MAX).now_or_never().is_some());
+        assert!(wait(UNWRITTEN_BYTES_MAX + 1).now_or_never().is_none());
+        let limited = tokio::time::timeout(2 * DELAY_MAX, wait(usize::MAX));
+        assert!(limited.await.is_ok());
+    }
 
     #[test]
     fn the_limit_ends_with_the_first_snapshot() {

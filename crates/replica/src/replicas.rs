@@ -411,7 +411,8 @@ impl Replicas {
                     .incoming
                     .part(from, partition, part)
                     .map_err(malformed)?;
-                self.receive_limit.snapshot(partition, bytes).await;
+                let disk = ReceiveLimit::wait_for_disk(|| self.blocks.unwritten_bytes());
+                futures::future::join(self.receive_limit.snapshot(partition, bytes), disk).await;
                 Ok(reply)
             }
             method::SNAPSHOT_END => {

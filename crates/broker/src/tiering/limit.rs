@@ -19,7 +19,7 @@ use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::plan;
-use super::state::{INTERVAL, State, lock};
+use super::state::{INTERVAL, State};
 use crate::Broker;
 
 /// How long a requested size applies unless the request is repeated.
@@ -89,7 +89,7 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
 /// Records a replica's request.
 pub(super) fn handle(state: &State, request: Question) -> Result<Bytes, RemoteError> {
     let limit = u64::decode(request.body).map_err(method::malformed)?;
-    let (mut limits, now) = (lock(&state.limits), Instant::now());
+    let (mut limits, now) = (state.limits(), Instant::now());
     limits.retain(|_, (_, at)| now - *at < LIMIT_TTL);
     limits.insert((request.partition, request.from), (limit, now));
     Ok(Bytes::new())
@@ -97,7 +97,7 @@ pub(super) fn handle(state: &State, request: Question) -> Result<Bytes, RemoteEr
 
 /// The smallest size that a replica currently requests for the shards of a partition.
 pub(super) fn requested(state: &State, partition: PartitionId) -> Option<u64> {
-    let limits = lock(&state.limits);
+    let limits = state.limits();
     let current = limits
         .iter()
         .filter(|((of, _), (_, at))| *of == partition && at.elapsed() < LIMIT_TTL);

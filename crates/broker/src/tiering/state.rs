@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_types::{NodeId, PartitionId};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// How often each loop looks for work.
@@ -15,46 +16,54 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Timeout of a request that transfers no records.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The size of a shard that each replica has requested, and when.
+type Limits = BTreeMap<(PartitionId, NodeId), (u64, Instant)>;
+
 #[derive(Default)]
 pub(crate) struct State {
     /// The latest check found the cluster's marker in the store. Uploads and deletions wait for that.
     pub(super) is_verified: AtomicBool,
     pub(super) local_bytes: AtomicU64,
     pub(super) uploaded_bytes: AtomicU64,
-    /// The size of a shard that each replica has asked for, and when.
-    pub(super) limits: Mutex<BTreeMap<(PartitionId, NodeId), (u64, Instant)>>,
+    limits: Mutex<Limits>,
     pub(super) checks: Health,
     pub(super) uploads: Health,
     pub(super) deletes: Health,
+}
+
+impl State {
+    pub(super) fn limits(&self) -> MutexGuard<'_, Limits> {
+        self.limits.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The failures of one loop.
 #[derive(Default)]
 pub(super) struct Health {
     pub(super) errors: AtomicU64,
-    current: Mutex<Option<String>>,
+    current: watch::Sender<Option<String>>,
 }
 
 impl Health {
-    /// Records the errors of a round, and logs the start of a series of failures.
+    /// Records the errors of a round.
     pub(super) fn record(&self, errors: impl IntoIterator<Item = String>) {
         let mut errors: Vec<_> = errors.into_iter().collect();
         self.errors.fetch_add(errors.len() as u64, Relaxed);
-        let mut current = lock(&self.current);
-        if let (None, Some(error)) = (&*current, errors.last()) {
+        self.set_error(errors.pop());
+    }
+
+    /// Replaces the reported error, and logs the start of a series of failures.
+    pub(super) fn set_error(&self, error: Option<String>) {
+        let previous = self.current.send_replace(error.clone());
+        if let (None, Some(error)) = (previous, error.as_deref()) {
             tracing::warn!(
                 error,
                 "a tiered storage operation failed and will be retried"
             );
         }
-        *current = errors.pop();
     }
 
     pub(super) fn error(&self) -> Option<String> {
-        lock(&self.current).clone()
+        self.current.borrow().clone()
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,12 +2,14 @@
 
 import base64
 import re
+import threading
 import time
 
 import pytest
 from botocore.exceptions import ClientError
 from chaos import shim
-from support import video
+from support import store, video
+from support.backups import small_cluster
 from support.functions import Running, lambda_client, wanted
 from support.kinesis import iterator, read
 from support.nodes import ROOT, Cluster
@@ -199,6 +201,30 @@ def test_writes_continue_while_the_store_hangs(s3, cluster):
     cluster.wait_tiered(4)
     stream.check(node)
     assert (len(cluster.objects()), cluster.status()["pending_deletes"]) == (2, 0)
+
+
+def test_a_hung_upload_does_not_block_other_shards():
+    hung, release = threading.Event(), threading.Event()
+
+    def hang_first_upload(request):
+        if request["REQUEST_METHOD"] == "PUT" and re.search(r"/\d{17}-", request["PATH_INFO"]) and not hung.is_set():
+            hung.set()
+            release.wait()
+
+    with store.Store() as bucket:
+        bucket.door = hang_first_upload
+        settings = {"LEVADA_TIERING_URL": f"s3://{store.BUCKET}", "LEVADA_TIERING_ENDPOINT": bucket.endpoint, "LEVADA_TIERING_LOCAL_BYTES": "0"}
+        with small_cluster(1, bucket.environment | settings) as cluster:
+            (node,) = cluster.nodes
+            try:
+                Stream(node, "hung").put(1)
+                assert hung.wait(TIMEOUT_S)
+                Stream(node, "other").put(1)
+                eventually(lambda: metric(node, "objects") == 1, TIMEOUT_S)
+                assert metric(node, 'errors_total{operation="upload"}') == 0
+            finally:
+                release.set()
+            eventually(lambda: metric(node, "objects") == 2, TIMEOUT_S)
 
 
 @pytest.mark.slow

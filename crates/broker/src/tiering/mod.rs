@@ -8,6 +8,7 @@ mod delete;
 mod limit;
 mod marker;
 mod plan;
+mod schedule;
 mod state;
 mod status;
 mod upload;

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 /// How often each loop looks for work.
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
-/// The pause after a round in which everything failed.
+/// The pause before a failed upload or round of deletions is retried.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// Timeout of a request that transfers no records.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

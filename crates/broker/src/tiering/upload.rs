@@ -3,53 +3,91 @@
 //! After a failure or a change of leader, the pending object is rebuilt with the same bytes and written to the same key.
 
 use std::cmp::Reverse;
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
 use levada_engine::proto::{CompleteUpload, StartUpload, TieredObject, command, outcome};
 use levada_engine::{BlockRef, ObjectKey};
 use levada_replica::block_id;
 use levada_router::REQUEST_TIMEOUT;
 use levada_router::tier::{self, TierOptions};
-use tokio::time::sleep;
+use levada_types::LogId;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::delete::delete;
 use super::limit::{self, LocalShard};
 use super::plan::{self, Block, OBJECT_BLOCKS_MAX, OBJECT_BYTES};
-use super::state::{INTERVAL, RETRY_PAUSE};
+use super::schedule::Schedule;
+use super::state::INTERVAL;
 use crate::Broker;
 
 /// Concurrent uploads of a node. Each holds an object in memory.
 const UPLOADS_MAX: usize = 3;
-/// Uploads of one round, after which the largest shards are first again.
-const ROUND_UPLOADS_MAX: usize = 24;
+/// Uploads that are planned at once, after which the largest shards are first again.
+const QUEUED_MAX: usize = 24;
 
+/// Starts an upload whenever a slot is free, so a request that hangs occupies only its own slot.
 pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     let state = &broker.state.tiering;
+    let mut schedule = Schedule::default();
+    let mut queued: VecDeque<Upload<'_>> = VecDeque::new();
+    let mut in_flight = FuturesUnordered::new();
     loop {
-        let mut shards = limit::local_shards(broker, options);
-        shards.sort_by_key(|shard| Reverse(shard.bytes));
-        let due = shards
-            .into_iter()
-            .filter_map(|shard| Upload::plan(broker, options, shard));
-        let uploads: Vec<_> = due.take(ROUND_UPLOADS_MAX).map(Upload::run).collect();
-        let results: Vec<_> = futures::stream::iter(uploads)
-            .buffer_unordered(UPLOADS_MAX)
-            .collect()
-            .await;
-        let bytes: u64 = results.iter().flatten().sum();
-        let has_failed = !results.is_empty() && results.iter().all(Result::is_err);
-        let has_backlog =
-            bytes >= OBJECT_BYTES / 2 || (bytes > 0 && results.len() == ROUND_UPLOADS_MAX);
-        state.uploaded_bytes.fetch_add(bytes, Relaxed);
-        state
-            .uploads
-            .record(results.into_iter().filter_map(Result::err));
-        if !has_backlog {
-            sleep(if has_failed { RETRY_PAUSE } else { INTERVAL }).await;
+        if queued.is_empty() && in_flight.len() < UPLOADS_MAX && state.is_verified.load(Relaxed) {
+            queued = plan_uploads(broker, options, &mut schedule);
+        }
+        while in_flight.len() < UPLOADS_MAX
+            && let Some(upload) = queued.pop_front()
+        {
+            in_flight.push(attempt(upload));
+        }
+        state.uploads.set_error(schedule.error());
+        if in_flight.is_empty() {
+            sleep(INTERVAL).await;
+        } else if let Ok(Some((log, result))) = timeout(INTERVAL, in_flight.next()).await {
+            schedule.finish(log, result, Instant::now());
         }
     }
+}
+
+/// Plans the next upload of the largest shards that are ready.
+fn plan_uploads<'a>(
+    broker: &'a Broker,
+    options: &'a TierOptions,
+    schedule: &mut Schedule,
+) -> VecDeque<Upload<'a>> {
+    let now = Instant::now();
+    let mut shards = limit::local_shards(broker, options);
+    shards.retain(|shard| schedule.is_ready(shard.log, now));
+    shards.sort_by_key(|shard| Reverse(shard.bytes));
+    let uploads: VecDeque<_> = shards
+        .into_iter()
+        .filter_map(|shard| Upload::plan(broker, options, shard))
+        .take(QUEUED_MAX)
+        .collect();
+    for upload in &uploads {
+        schedule.start(upload.shard.log);
+    }
+    schedule.remove_idle(now);
+    uploads
+}
+
+/// Runs an upload and updates the metrics.
+async fn attempt(upload: Upload<'_>) -> (LogId, Result<u64, String>) {
+    let (broker, log) = (upload.broker, upload.shard.log);
+    let state = &broker.state.tiering;
+    let result = upload.run().await;
+    if let Ok(bytes) = &result {
+        state.uploaded_bytes.fetch_add(*bytes, Relaxed);
+    } else {
+        state.uploads.errors.fetch_add(1, Relaxed);
+        // Holding the slot limits the request rate when the uploads of many shards fail.
+        sleep(INTERVAL).await;
+    }
+    (log, result)
 }
 
 /// The upload of one object.

@@ -1,0 +1,92 @@
+//! Tracks which shards may start an upload, and which ones are failing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use levada_types::LogId;
+use tokio::time::Instant;
+
+use super::plan::OBJECT_BYTES;
+use super::state::{INTERVAL, RETRY_PAUSE};
+
+#[derive(Default)]
+pub(super) struct Schedule {
+    /// Shards whose upload is queued or in flight.
+    active: BTreeSet<LogId>,
+    paused_until: BTreeMap<LogId, Instant>,
+    /// Shards whose last upload failed.
+    errors: BTreeMap<LogId, String>,
+}
+
+impl Schedule {
+    pub(super) fn is_ready(&self, log: LogId, now: Instant) -> bool {
+        !self.active.contains(&log) && self.paused_until.get(&log).is_none_or(|at| *at <= now)
+    }
+
+    pub(super) fn start(&mut self, log: LogId) {
+        self.active.insert(log);
+    }
+
+    /// Records an upload's size or error. Only a shard with a backlog continues at once, which avoids tiny objects.
+    pub(super) fn finish(&mut self, log: LogId, result: Result<u64, String>, now: Instant) {
+        self.active.remove(&log);
+        self.errors.remove(&log);
+        let pause = match result {
+            Ok(bytes) if bytes >= OBJECT_BYTES / 2 => return,
+            Ok(_) => INTERVAL,
+            Err(error) => {
+                self.errors.insert(log, error);
+                RETRY_PAUSE
+            }
+        };
+        self.paused_until.insert(log, now + pause);
+    }
+
+    /// Removes the shards that are ready but were not started, such as deleted ones.
+    pub(super) fn remove_idle(&mut self, now: Instant) {
+        self.paused_until.retain(|_, at| *at > now);
+        self.errors
+            .retain(|log, _| self.active.contains(log) || self.paused_until.contains_key(log));
+    }
+
+    pub(super) fn error(&self) -> Option<String> {
+        self.errors.values().next().cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_types::QueueId;
+
+    use super::*;
+
+    #[test]
+    fn each_shard_has_its_own_pause() {
+        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let logs = [0, 1, 2, 3].map(QueueId);
+        for log in logs {
+            schedule.start(log);
+        }
+        schedule.finish(logs[0], Ok(OBJECT_BYTES), now);
+        schedule.finish(logs[1], Ok(1), now);
+        schedule.finish(logs[2], Err("denied".to_owned()), now);
+        let ready = |at: Instant| logs.map(|log| schedule.is_ready(log, at));
+        assert_eq!(ready(now), [true, false, false, false]);
+        assert_eq!(ready(now + INTERVAL), [true, true, false, false]);
+        assert_eq!(ready(now + RETRY_PAUSE), [true, true, true, false]);
+    }
+
+    #[test]
+    fn an_error_is_reported_while_its_shard_is_retried() {
+        let (mut schedule, now) = (Schedule::default(), Instant::now());
+        let (failing, later) = (QueueId(1), now + RETRY_PAUSE);
+        schedule.finish(failing, Err("denied".to_owned()), now);
+        schedule.finish(QueueId(2), Ok(1), now);
+        schedule.remove_idle(now);
+        schedule.start(failing);
+        schedule.remove_idle(later);
+        assert_eq!(schedule.error().as_deref(), Some("denied"));
+        schedule.finish(failing, Err("denied".to_owned()), later);
+        schedule.remove_idle(later + RETRY_PAUSE);
+        assert_eq!(schedule.error(), None);
+    }
+}

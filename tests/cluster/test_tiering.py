@@ -8,8 +8,9 @@ import time
 import pytest
 from botocore.exceptions import ClientError
 from chaos import shim
-from support import store, video
+from support import firehose, store, video
 from support.backups import small_cluster
+from support.boto import client
 from support.functions import Running, lambda_client, wanted
 from support.kinesis import iterator, read
 from support.nodes import ROOT, Cluster
@@ -142,6 +143,47 @@ def test_queues_subscriptions_and_functions_wait_for_a_missing_object(s3, cluste
         s3.put(key, original)
         assert base64.b64decode(function.records(1, TIMEOUT_S)[0]["kinesis"]["data"]) == payload(0)
     assert numbers(kinesis.receive_queue_records(QueueARN=queue, WaitTimeSeconds=20)["QueueRecords"]) == [0]
+
+
+def test_a_batching_window_delivers_the_records_before_a_missing_object(s3, cluster, tmp_path):
+    (node,) = cluster.nodes
+    stream, functions = Stream(node), lambda_client(node.endpoint)
+    _, key = put_objects(cluster, stream, 1, 1)
+    s3.delete(key)
+    functions.create_function(**wanted("reader"))
+    with Running(tmp_path, node.endpoint, "reader") as function:
+        uuid = functions.create_event_source_mapping(
+            FunctionName="reader", EventSourceArn=stream.arn, StartingPosition="TRIM_HORIZON", MaximumBatchingWindowInSeconds=60
+        )["UUID"]
+        assert base64.b64decode(function.records(1, TIMEOUT_S)[0]["kinesis"]["data"]) == payload(0)
+        eventually(lambda: key in functions.get_event_source_mapping(UUID=uuid)["LastProcessingResult"], TIMEOUT_S)
+
+
+@pytest.mark.slow
+def test_firehose_delivers_readable_records_while_an_object_is_missing(s3, cluster):
+    (node,) = cluster.nodes
+    stream, api, prefix = Stream(node, ShardCount=2), client("firehose", node.endpoint), f"delivered/{cluster.prefix}/"
+    api.create_delivery_stream(
+        DeliveryStreamName="copy",
+        DeliveryStreamType="KinesisStreamAsSource",
+        KinesisStreamSourceConfiguration={"KinesisStreamARN": stream.arn, "RoleARN": firehose.ROLE},
+        ExtendedS3DestinationConfiguration={"RoleARN": firehose.ROLE, "BucketARN": f"arn:aws:s3:::{BUCKET}", "Prefix": prefix},
+    )
+    _, key = put_objects(cluster, stream, 1, 1)
+    stream.kinesis.put_record(StreamName=stream.name, PartitionKey="other", ExplicitHashKey=str(2**128 - 1), Data=b"x")
+    original = s3.get(key)
+    s3.delete(key)
+    restart(node)  # Empties the cache.
+    api.update_destination(
+        DeliveryStreamName="copy",
+        CurrentDeliveryStreamVersionId="1",
+        DestinationId="destinationId-000000000001",
+        ExtendedS3DestinationUpdate={"BufferingHints": {"SizeInMBs": 5, "IntervalInSeconds": 0}},
+    )
+    eventually(lambda: key in levada("firehose", "show", "copy", endpoint=node.endpoint).stdout, TIMEOUT_S)
+    eventually(lambda: sum(s3.objects(prefix).values()) == RECORD_BYTES + 1, TIMEOUT_S)
+    s3.put(key, original)
+    eventually(lambda: sum(s3.objects(prefix).values()) == 2 * RECORD_BYTES + 1, TIMEOUT_S)
 
 
 def test_video_is_read_from_objects(s3, cluster):

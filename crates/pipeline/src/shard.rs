@@ -112,7 +112,11 @@ impl<'a> ShardReader<'a> {
             let read =
                 self.broker
                     .await_shard(self.shard, self.next, limit.records, limit.bytes, wait);
-            let mut read = read.await?;
+            let mut read = match read.await {
+                // The records before a damaged object are returned now, and the error by the next call.
+                Err(RouteError::TierUnreadable(_)) if !records.is_empty() => ShardRead::default(),
+                read => read?,
+            };
             self.advance(&read);
             let bytes = read.records.iter().map(|record| record.payload.len());
             limit.bytes = limit.bytes.saturating_sub(bytes.sum());

@@ -87,6 +87,8 @@ pub(super) async fn gather(
     shards.shuffle(&mut rand::rng());
     // The oldest record's arrival time and deadline.
     let mut oldest: Option<(u64, Instant)> = None;
+    // Shards at an unreadable tiered object are retried with the next batch, so that readable records do not expire.
+    let mut unreadable: BTreeMap<u32, String> = BTreeMap::new();
     loop {
         flush.begin(broker, source).await?;
         // A flush lasts until its records are committed, because an update can discard this batch.
@@ -100,7 +102,13 @@ pub(super) async fn gather(
             let mut at = at.unwrap_or_else(|| source.next(progress, shard.number));
             let mut reader = ShardReader::new(broker, shard, at);
             let read = reader.read_batch(READ_LIMIT, Duration::ZERO, Duration::ZERO);
-            let read = read.await.map_err(to_message)?;
+            let read = match read.await {
+                Err(RouteError::TierUnreadable(cause)) => {
+                    unreadable.insert(shard.number, cause);
+                    continue;
+                }
+                read => read.map_err(to_message)?,
+            };
             is_behind |= Duration::from_millis(read.behind_ms) > SCAN_INTERVAL;
             if read.records.is_empty() && reader.expired() > 0 {
                 // These positions expired. Delivering the batch counts them.
@@ -141,6 +149,15 @@ pub(super) async fn gather(
         if oldest.is_none() && !ends.is_empty() {
             return Ok(Some(gathered(ends, (0, 0), broker.now_ms())));
         }
+        if let Some((_, cause)) = unreadable.first_key_value() {
+            let Some((oldest_ms, _)) = oldest else {
+                return Err(cause.clone());
+            };
+            shards.retain(|shard| !unreadable.contains_key(&shard.number));
+            if shards.is_empty() {
+                return Ok(Some(gathered(ends, (bytes, records), oldest_ms)));
+            }
+        }
         let next = |shard| {
             let at = ends.get(&shard).copied();
             at.unwrap_or_else(|| source.next(progress, shard))
@@ -166,12 +183,15 @@ pub(super) async fn gather(
             tokio::time::sleep(wait.min(SCAN_INTERVAL)).await;
             continue;
         }
-        let waits = source
-            .stream
-            .shards()
-            .map(|shard| broker.await_shard(shard, next(shard.number), 1, 1, wait));
+        let mut waits = Vec::with_capacity(shards.len());
+        for shard in source.stream.shards() {
+            if !unreadable.contains_key(&shard.number) {
+                let read = broker.await_shard(shard, next(shard.number), 1, 1, wait);
+                waits.push(Box::pin(read));
+            }
+        }
         let (first, ..) = tokio::select! {
-            first = select_all(waits.map(Box::pin)) => first,
+            first = select_all(waits) => first,
             () = flush.requested() => continue,
         };
         let first = first.map_err(to_message)?;

@@ -163,7 +163,12 @@ impl Worker<Arc<MappingConfig>> for &Shard {
         };
         let window = Duration::from_secs(mapping.window_secs.into());
         let mut reader = ShardReader::new(broker, &self.row, progress.next);
-        let read = reader.read_batch(limit, wait, window).await?;
+        let read = reader.read_batch(limit, wait, window).await;
+        if let Err(RouteError::TierUnreadable(cause)) = &read {
+            let message = format!("{PROBLEM}{}: {cause}", self.id());
+            self.cx.pool.record_result(&mapping.uuid, Some(message));
+        }
+        let read = read?;
         // A removed shard reads as empty forever. The poller counts its unread records once this worker has exited.
         let is_listed = || {
             let stream = broker.numbered_stream(mapping.source_id);

@@ -12,7 +12,7 @@ from support import firehose, store, video
 from support.backups import small_cluster
 from support.boto import client
 from support.functions import Running, lambda_client, wanted
-from support.kinesis import iterator, read
+from support.kinesis import iterator, read, read_to_end, wait_active
 from support.nodes import ROOT, Cluster
 from support.operate import eventually, leads, levada, name
 from support.s3_server import BUCKET, KEY, SECRET, S3Server
@@ -184,6 +184,21 @@ def test_firehose_delivers_readable_records_while_an_object_is_missing(s3, clust
     eventually(lambda: sum(s3.objects(prefix).values()) == RECORD_BYTES + 1, TIMEOUT_S)
     s3.put(key, original)
     eventually(lambda: sum(s3.objects(prefix).values()) == 2 * RECORD_BYTES + 1, TIMEOUT_S)
+
+
+@pytest.mark.slow
+def test_a_split_shard_is_read_to_its_end_and_deleted(cluster):
+    stream = Stream(cluster.nodes[0])
+    kinesis = stream.kinesis
+    put_objects(cluster, stream, 2)
+    kinesis.split_shard(StreamName=stream.name, ShardToSplit="shardId-000000000000", NewStartingHashKey="100")
+    wait_active(kinesis, stream.name, TIMEOUT_S)
+    put_objects(cluster, stream, 1)
+    records, end = read_to_end(kinesis, iterator(kinesis, stream.name), TIMEOUT_S)
+    records += read(kinesis, iterator(kinesis, stream.name, end["ChildShards"][0]["ShardId"]), 1)[0]
+    assert numbers(records) == [0, 1, 2]
+    kinesis.delete_stream(StreamName=stream.name)
+    eventually(lambda: not cluster.objects(), TIMEOUT_S)
 
 
 def test_video_is_read_from_objects(s3, cluster):

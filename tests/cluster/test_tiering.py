@@ -2,14 +2,15 @@
 
 import base64
 import re
+import tarfile
 import threading
 import time
 
 import pytest
 from botocore.exceptions import ClientError
 from chaos import shim
-from support import firehose, store, video
-from support.backups import small_cluster
+from support import firehose, store, tiered_fixture, video
+from support.backups import restored, small_cluster
 from support.boto import client
 from support.functions import Running, lambda_client, wanted
 from support.kinesis import iterator, read, read_to_end, wait_active
@@ -64,6 +65,22 @@ def test_the_documented_setup_works(s3):
         assert "Objects: 0" in status
         assert re.search(r"s3://levada/production .* ok\n", status)
         assert "tiered storage is working" in findings
+
+
+def test_stored_data_of_partition_format_4_is_readable(s3):
+    cluster = TieredCluster(s3)
+    (node,) = cluster.nodes
+    with tarfile.open(ROOT / "tests/fixtures/partition-format-4/data.tar.xz") as archive:
+        archive.extractall(node.directory, filter="data")
+    objects = node.directory / "objects"
+    for path in objects.rglob("*"):
+        if path.is_file():
+            s3.put(f"{cluster.prefix}/{path.relative_to(objects)}", path.read_bytes())
+    with cluster:
+        tiered_fixture.append(node, tiered_fixture.RECORDS)
+        tiered_fixture.check(node, tiered_fixture.RECORDS + 1)
+        with restored(node.directory / "backup") as new:
+            tiered_fixture.check(new, tiered_fixture.BACKUP_RECORDS)
 
 
 def test_encrypted_objects_are_uploaded_once_and_read_by_every_node(s3):

@@ -9,16 +9,6 @@ use prost::Message as _;
 
 use delta::Delta;
 
-/// A delta reserves its declared length without touching it, which libFuzzer would report as out of memory.
-const DECLARED_BYTES_MAX: u64 = 64 << 20;
-
-/// The field of a [`Delta`] that declares the length of its result.
-#[derive(prost::Message)]
-struct Declared {
-    #[prost(uint64, tag = "3")]
-    length: u64,
-}
-
 /// A base and an encoded delta. The second part is also the target of a round trip.
 pub fn backup_delta(data: &[u8]) -> bool {
     let mut parts = data.splitn(2, |byte| *byte == 0);
@@ -26,8 +16,7 @@ pub fn backup_delta(data: &[u8]) -> bool {
     let rest = parts.next().unwrap_or_default();
     let restored = Delta::between(base, rest).apply(base);
     assert_eq!(restored.as_deref(), Some(rest));
-    Declared::decode(rest).is_ok_and(|declared| declared.length <= DECLARED_BYTES_MAX)
-        && Delta::decode(rest).is_ok_and(|delta| delta.apply(base).is_some())
+    Delta::decode(rest).is_ok_and(|delta| delta.apply(base).is_some())
 }
 
 /// A record count of one byte, and the content of a chunk. The checksums are computed, so that the decoder is reached.

@@ -2,6 +2,9 @@
 //!
 //! Table items and queue indexes change in scattered places of a few bytes, so storing changed chunks would store most
 //! of the state again. Matches are compared byte by byte: no input can cause a false match.
+//!
+//! A result is never longer than its base plus the delta's literal bytes, so a chain of deltas cannot expand beyond its
+//! stored size.
 
 use bytes::Bytes;
 
@@ -39,6 +42,7 @@ impl Delta {
         }
         let (mut steps, mut literals) = (Vec::new(), Vec::new());
         let (mut at, mut done) = (0, 0);
+        let mut copy_budget = base.len();
         while !index.is_empty()
             && let Some(window) = target.get(at..).and_then(<[u8]>::first_chunk)
         {
@@ -52,9 +56,14 @@ impl Delta {
                         .rev()
                         .zip(base[..from].iter().rev());
                     let start = done.max(at - before.take_while(|(a, b)| a == b).count());
+                    let end = end.min(start + copy_budget);
                     literals.extend_from_slice(&target[done..start]);
                     steps.extend([start - done, from + start - at, end - start].map(|n| n as u64));
                     done = end;
+                    copy_budget -= end - start;
+                    if copy_budget == 0 {
+                        break;
+                    }
                     // Among similar items, only the windows that span the mismatch identify the right one.
                     at = end - WINDOW;
                 }
@@ -78,16 +87,21 @@ impl Delta {
     /// The target; `None` if the delta is malformed or has another base.
     pub(super) fn apply(&self, base: &[u8]) -> Option<Bytes> {
         let length = usize::try_from(self.length).ok()?;
+        if length > base.len() + self.literals.len() {
+            return None;
+        }
         let mut target = Vec::new();
         target.try_reserve_exact(length).ok()?;
         let mut literals = &self.literals[..];
         for step in self.steps.as_chunks::<3>().0 {
             let [literal, offset, copied] = step.map(|n| usize::try_from(n).ok());
-            target.extend_from_slice(literals.split_off(..literal?)?);
-            target.extend_from_slice(base.get(offset?..)?.get(..copied?)?);
-            if target.len() > length {
+            let literal = literals.split_off(..literal?)?;
+            let copied = base.get(offset?..)?.get(..copied?)?;
+            if target.len() + literal.len() + copied.len() > length {
                 return None;
             }
+            target.extend_from_slice(literal);
+            target.extend_from_slice(copied);
         }
         (target.len() == length && crc32c::crc32c(&target) == self.crc32c).then(|| target.into())
     }
@@ -145,6 +159,20 @@ mod tests {
                 .and_then(|delta| delta.apply(&base));
             assert!(result.is_none_or(|result| result == target), "seed {seed}");
         }
+    }
+
+    #[test]
+    fn a_result_is_limited_to_the_size_of_its_inputs() {
+        let base = [7_u8; 100];
+        let target = base.repeat(50);
+        let expanding = Delta {
+            steps: [0_u64, 0, 100].repeat(50),
+            literals: Bytes::new(),
+            length: target.len() as u64,
+            crc32c: crc32c::crc32c(&target),
+        };
+        assert!(expanding.apply(&base).is_none());
+        assert_eq!(Delta::between(&base, &target).apply(&base).unwrap(), target);
     }
 
     #[test]

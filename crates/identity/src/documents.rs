@@ -1,6 +1,6 @@
 //! Policy documents, as they are written: whether they are policies, and not too long.
 
-use levada_policy::iam;
+use levada_policy::iam::{self, PolicyError};
 
 use crate::error::{IdentityError, Kind};
 
@@ -17,10 +17,12 @@ fn length(document: &str) -> usize {
 pub(crate) fn check_identity_policy(document: &str) -> Result<(), IdentityError> {
     match iam::Policy::parse_identity(document) {
         Ok(_) => Ok(()),
-        Err(error) => Err(malformed(match error.to_string() {
-            said if said.contains("principal") => "Policy document should not specify a principal.",
-            said if said.contains("Resource") => "Policy statement must contain resources.",
-            said if said.contains("neither Action") => "Policy statement must contain actions.",
+        Err(error) => Err(malformed(match error {
+            PolicyError::UnexpectedPrincipal(_) => {
+                "Policy document should not specify a principal."
+            }
+            PolicyError::MissingResource(_) => "Policy statement must contain resources.",
+            PolicyError::MissingAction(_) => "Policy statement must contain actions.",
             _ => "Syntax errors in policy.",
         })),
     }

@@ -268,6 +268,12 @@ fn documents_must_be_policies_of_their_kind() {
             r#"{"Statement": {"Effect": "Allow", "Action": "*"}}"#,
             "Policy statement must contain resources.",
         ),
+        (
+            r#"{"Statement": {"Effect": "Allow", "Resource": "*"}}"#,
+            "Policy statement must contain actions.",
+        ),
+        (r#"{"principal": "*"}"#, "Syntax errors in policy."),
+        (r#"{"Resources": "*"}"#, "Syntax errors in policy."),
     ] {
         let put = map.change(|of| of.put_inline(Holder::User, "ada", "p", document));
         assert_eq!(put.unwrap_err().to_string(), words);

@@ -84,17 +84,11 @@ impl Policy {
     pub fn parse_identity(text: &str) -> Result<Self, PolicyError> {
         let mut policy = Self::parse(text)?;
         for (number, statement) in (1..).zip(&mut policy.statements) {
-            let refused = |reason: &str| PolicyError::Statement {
-                number,
-                reason: reason.to_owned(),
-            };
             if statement.principals.is_some() {
-                return Err(refused(
-                    "an identity-based policy must not specify a principal",
-                ));
+                return Err(PolicyError::UnexpectedPrincipal(number));
             }
             if statement.resources.is_none() {
-                return Err(refused("neither Resource nor NotResource is specified"));
+                return Err(PolicyError::MissingResource(number));
             }
             // All but nobody.
             statement.principals = Some(Listed::AllBut(Principals::default()));

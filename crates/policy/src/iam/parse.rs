@@ -45,9 +45,7 @@ pub(super) fn parse(text: &str) -> Result<Policy, PolicyError> {
         .ok_or_else(|| document("Statement is missing or empty"))?;
     let statements = (1..)
         .zip(&statements)
-        .map(|(number, json)| {
-            statement(json, variables).map_err(|reason| PolicyError::Statement { number, reason })
-        })
+        .map(|(number, json)| statement(number, json, variables))
         .collect::<Result<_, _>>()?;
     Ok(Policy { id, statements })
 }
@@ -63,21 +61,22 @@ struct Parts {
     conditions: Vec<Condition>,
 }
 
-fn statement(json: &Json, variables: bool) -> Result<Statement, String> {
+fn statement(number: usize, json: &Json, variables: bool) -> Result<Statement, PolicyError> {
+    let invalid = |reason: String| PolicyError::Statement { number, reason };
     let Json::Object(elements) = json else {
-        return Err("expected a JSON object".to_owned());
+        return Err(invalid("expected a JSON object".to_owned()));
     };
     let mut parts = Parts::default();
     for (name, value) in elements {
-        parts.take(name, value, variables)?;
+        parts.take(name, value, variables).map_err(invalid)?;
     }
     Ok(Statement {
         sid: parts.sid,
-        denies: parts.denies.ok_or("Effect is missing")?,
+        denies: parts
+            .denies
+            .ok_or_else(|| invalid("Effect is missing".to_owned()))?,
         principals: parts.principals,
-        actions: parts
-            .actions
-            .ok_or("neither Action nor NotAction is specified")?,
+        actions: parts.actions.ok_or(PolicyError::MissingAction(number))?,
         resources: parts.resources,
         conditions: parts.conditions,
     })

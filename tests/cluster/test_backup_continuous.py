@@ -8,7 +8,7 @@ import types
 
 import pytest
 from support import panics
-from support.backups import PLAINTEXT, Dataset, back_up, continuous, restored, small_cluster, wait_for_backup
+from support.backups import PLAINTEXT, Dataset, back_up, continuous, listed, restored, small_cluster, wait_for_backup
 from support.boto import client
 from support.nodes import ROOT, binary, free_ports
 from support.operate import eventually, levada, refused, status
@@ -73,6 +73,28 @@ def test_verify_replaces_a_corrupt_object_when_another_writer_finishes_first(nod
         assert back_up(node, url, "--verify", environment=env)["id"] == "3"
         with restored(url, environment=env) as new:
             data.check(new)
+
+
+def test_a_backup_that_expires_while_it_is_read_is_not_reported_as_damaged(node, tmp_path):
+    with Store() as store:
+        url, env = "s3://backups/set", store.environment
+        for _ in range(2):
+            back_up(node, url, "--keep", 2, environment=env)
+
+        def expire_on_read(number):
+            once = iter([True])
+
+            def hook(request):
+                if request["PATH_INFO"].endswith(f"/manifests/{number:012}") and next(once, False):
+                    back_up(node, url, environment=env)
+
+            store.door = hook
+
+        expire_on_read(1)
+        error = refused("restore", url, "--backup", 1, "--data", tmp_path / "no", environment=env)
+        expire_on_read(2)
+        assert [(backup["id"], backup["error"]) for backup in listed(url, env)] == [("3", None)], error
+        assert "backup 1 expired during the restore" in error
 
 
 def test_wrong_settings_stop_a_continuous_backup(s3, node):

@@ -95,6 +95,19 @@ def test_other_clusters_and_other_files_are_left_alone(node, location, tmp_path)
     assert "not an incremental backup set" in refused("backup", tmp_path, "--continuous", endpoint=node.endpoint)
 
 
+def test_missing_manifests_are_named(node, location, tmp_path):
+    data = Dataset(node, "stream")
+    for _ in range(3):
+        data.add(node, 1)
+        back_up(node, location)
+    first, _, third = sorted((location / "manifests").iterdir())
+    first.unlink()
+    assert str(first) in listed(location)[0]["error"]
+    assert str(first) in refused("restore", location, "--backup", 1, "--data", tmp_path / "no")
+    third.unlink()
+    assert f"{third} does not exist" in levada("restore", location, "--data", tmp_path / "new").stderr
+
+
 def test_a_damaged_manifest_is_named_and_superseded(node, location, tmp_path):
     data = Dataset(node, "stream").add(node, 100)
     back_up(node, location)

@@ -7,13 +7,16 @@ use prost::Message as _;
 use serde::Serialize;
 
 use super::chain::{self, State};
+use super::manifest::Manifest;
 use super::packs::{PACK_BYTES, Packs};
-use super::set::{Set, Store, concurrently, manifest_name};
+use super::set::{Set, Store, backup_of, concurrently, manifest_name};
 use crate::backup::partition_restore::PartitionRestore;
 use crate::backup::{BackupError, Restored, Target};
 
 /// The payload bytes that are downloaded together.
 const BATCH_BYTES: usize = 2 * PACK_BYTES;
+/// Missing manifests are reported among this many of the newest backups.
+const MISSING_MANIFESTS_MAX: u64 = 1_000;
 
 /// A complete backup.
 #[derive(Debug, Default, Serialize)]
@@ -28,14 +31,23 @@ pub struct Listed {
     pub error: Option<String>,
 }
 
-/// The IDs of the backups that have not expired, oldest first.
+/// The IDs of the backups that have not expired, oldest first, including those whose manifest is missing.
 fn retained(set: Set<'_>) -> Result<Vec<u64>, BackupError> {
-    let ids = set.backups()?;
+    let mut ids = set.backups()?;
     let oldest = match ids.last().map(|newest| set.manifest(*newest)) {
         None | Some(Err(BackupError::Damaged { .. })) => 0,
-        Some(newest) => newest?.oldest,
+        Some(newest) => {
+            let Manifest { id, oldest, .. } = newest?;
+            ids.extend(oldest.max(id.saturating_sub(MISSING_MANIFESTS_MAX))..id);
+            oldest
+        }
     };
     Ok(ids.range(oldest..).copied().collect())
+}
+
+/// The ID below which backups have expired. A writer may delete their objects while they are being read.
+fn oldest_retained(set: Set<'_>) -> Result<u64, BackupError> {
+    Ok(retained(set)?.first().copied().unwrap_or(0))
 }
 
 /// The backups of a set, oldest first.
@@ -43,7 +55,7 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
     let set = Set(store);
     let ids = retained(set)?;
     let listing = set.packs()?;
-    concurrently(&ids, |id| {
+    let mut backups = concurrently(&ids, |id| {
         let mut listed = Listed {
             id: id.to_string(),
             ..Listed::default()
@@ -61,7 +73,12 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
         };
         listed.error = error.map(|error| error.to_string());
         Ok(listed)
-    })
+    })?;
+    if backups.iter().any(|backup| backup.error.is_some()) {
+        let oldest = oldest_retained(set)?;
+        backups.drain(..ids.partition_point(|id| *id < oldest));
+    }
+    Ok(backups)
 }
 
 /// Restores the backup `id`, or the newest. Damage is an error; only the operator may choose older data.
@@ -88,14 +105,40 @@ pub fn restore(
                 ))
             })?,
     };
+    let next = newest.saturating_add(1);
+    if id == *newest
+        && set
+            .packs()?
+            .keys()
+            .any(|name| backup_of(name) == Some(next))
+    {
+        (target.progress)(&format!(
+            "warning: backup {next} uploaded data, but {} does not exist: that backup did not finish, or its manifest was deleted; restoring backup {id}",
+            set.path(&manifest_name(next)).display()
+        ));
+    }
+    match restore_backup(set, id, target) {
+        Err(BackupError::Damaged { path, .. })
+            if oldest_retained(set).is_ok_and(|first| id < first) =>
+        {
+            Err(BackupError::Failed(format!(
+                "failed to read {}: backup {id} expired during the restore; stop the backup command or increase its --keep, then restore a newer backup",
+                path.display()
+            )))
+        }
+        result => result.map(|restored| (id, restored)),
+    }
+}
+
+fn restore_backup(set: Set<'_>, id: u64, target: &Target<'_>) -> Result<Restored, BackupError> {
     let (manifest, name) = (set.manifest(id)?, manifest_name(id));
     let seal = MasterKeys::seal(target.keys, manifest.key().as_ref())
-        .map_err(|error| BackupError::Failed(format!("{}: {error}", store.place().display())))?;
+        .map_err(|error| BackupError::Failed(format!("{}: {error}", set.0.place().display())))?;
     let packs = Packs::new(manifest.packs, seal);
     if let Some(error) = packs.check_listing(set, &set.packs()?).pop() {
         return Err(error);
     }
-    let restored = target.create(
+    target.create(
         manifest.partitions.len(),
         manifest.began_ms,
         |number, new| {
@@ -128,6 +171,5 @@ pub fn restore(
             }
             partition.finish(stored.applied_index)
         },
-    )?;
-    Ok((id, restored))
+    )
 }

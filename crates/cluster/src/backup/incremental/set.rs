@@ -66,7 +66,7 @@ pub(super) fn pack_name(id: u64, pack: &Pack) -> String {
 }
 
 /// The backup that wrote a manifest, a pack or a temporary file.
-fn backup_of(name: &str) -> Option<u64> {
+pub(super) fn backup_of(name: &str) -> Option<u64> {
     name.split_once('/')?.1.get(..12)?.parse().ok()
 }
 

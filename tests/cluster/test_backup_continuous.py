@@ -13,6 +13,7 @@ from support.boto import client
 from support.nodes import ROOT, binary, free_ports
 from support.operate import eventually, levada, refused, status
 from support.programs import Program
+from support.repair import unrepaired, wait_for_target, wait_repaired
 from support.s3_server import BUCKET, SECRET, S3Server
 from support.store import Store
 
@@ -148,6 +149,37 @@ def test_a_continuous_backup_survives_outages(s3, node, tmp_path, store_fails):
         assert vanished in program.log()
     with restored(url, environment=s3.environment) as new:
         data.check(new)
+
+
+@pytest.mark.slow
+def test_continuous_backups_complete_during_a_repair(s3, tmp_path):
+    settings = {"LEVADA_PARTITIONS": "1", "LEVADA_PEERS_REPAIR_AFTER_SECS": "3", "LEVADA_PEERS_REPAIR_MIB_PER_SEC": "1"}
+    url, env = f"s3://{BUCKET}/repair", s3.environment
+    with small_cluster(4, settings) as cluster:
+        wait_repaired(cluster.nodes)
+        levada("cluster", "wait", endpoint=cluster.nodes[0].endpoint)
+        cluster.wait_whole()
+        nodes = {status(node)["node"]: node for node in cluster.nodes}
+        partition = status(cluster.nodes[0])["partitions"][1]
+        # The backup uses the repair target, which first has no replica, then a partial one, then a complete one.
+        (target,) = (node for name, node in nodes.items() if name not in partition["set"])
+        data = Dataset(target, "stream", 30_000).add(target, 800)
+        with continuous(target, url, tmp_path / "log", environment=env) as program:
+            program.says("is complete")
+            nodes.pop(partition["leader"]).kill()
+            live = list(nodes.values())
+            assert wait_for_target(live) is target
+            data.add(target, 20)
+            wait_for_backup(program)
+            during_repair = listed(url, env)[-1]["id"]
+            assert unrepaired(live), "no backup completed during the repair"
+            wait_repaired(live)
+            data.add(target, 20)
+            wait_for_backup(program)
+            assert "copying all data again" not in program.log()
+    for flags, count in ((["--backup", during_repair], 820), ([], 840)):
+        with restored(url, *flags, environment=env) as new:
+            data.check(new, count)
 
 
 def tiering(s3, prefix):

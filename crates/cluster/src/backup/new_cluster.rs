@@ -47,6 +47,7 @@ pub(super) struct Created {
     pub(super) cluster: u64,
     /// The number of users' queues.
     pub(super) queues: usize,
+    pub(super) has_streams: bool,
     pub(super) inconsistencies: Vec<(PartitionId, Inconsistency)>,
 }
 
@@ -89,11 +90,12 @@ impl NewCluster {
             .sealed_with(seal);
         self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
         let inconsistencies = Partition::reconcile(&mut self.partitions);
-        let mut queues = 0;
+        let (mut queues, mut has_streams) = (0, false);
         for mut state in std::mem::take(&mut self.partitions) {
             make_only_member(&mut state, &self);
             if let Some(catalog) = state.catalog() {
                 queues = catalog.queues().filter(|row| row.subscription == 0).count();
+                has_streams = catalog.streams().next().is_some();
             }
             let (id, member) = (state.id(), (self.node, self.address.as_str()));
             let index = self.applied_indexes[&id];
@@ -111,6 +113,7 @@ impl NewCluster {
             node: self.node,
             cluster: self.cluster,
             queues,
+            has_streams,
             inconsistencies,
         })
     }

@@ -42,6 +42,8 @@ pub struct Restored {
     pub partitions: usize,
     /// Number of users' queues in the catalog.
     pub queues: usize,
+    /// Whether there are streams, whose shards reuse the sequence numbers of lost records.
+    pub may_reuse_sequence_numbers: bool,
     /// When the backup began, in milliseconds since the epoch.
     pub began_ms: u64,
 }
@@ -68,6 +70,7 @@ impl Target<'_> {
             cluster: created.cluster,
             partitions,
             queues: created.queues,
+            may_reuse_sequence_numbers: created.has_streams,
             began_ms,
         })
     }

@@ -12,6 +12,7 @@ from contextlib import suppress
 import pytest
 from support import panics
 from support.aws import arn_of, client, receive_all, sqs_client
+from support.backups import back_up, restored
 from support.firehose import kinesis_stream
 from support.kinesis import iterator, read, wait_active
 from support.nodes import ROOT, Cluster, binary
@@ -173,6 +174,39 @@ def test_reused_sequence_numbers_are_reported_and_the_documented_remedies_work(t
     assert report["may_reuse_sequence_numbers"]
     assert "Stream checkpoints" in restore.stderr
     assert "Stream checkpoints" in levada("recover", tmp_path / "lagging", "--data", tmp_path / "again").stdout
+
+
+@pytest.mark.slow
+def test_service_metadata_and_keys_survive_a_recovery_and_a_restore(tmp_path):
+    alarm = {"AlarmName": "a", "Namespace": "n", "MetricName": "m", "Statistic": "Sum", "Period": 60, "Threshold": 1}
+    alarm |= {"EvaluationPeriods": 1, "ComparisonOperator": "GreaterThanThreshold"}
+    resources = [
+        ("iam", "create_user", {"UserName": "u"}, "list_users", "Users"),
+        ("sns", "create_topic", {"Name": "t"}, "list_topics", "Topics"),
+        ("glue", "create_database", {"DatabaseInput": {"Name": "d"}}, "get_databases", "DatabaseList"),
+        ("kinesisvideo", "create_stream", {"StreamName": "v"}, "list_streams", "StreamInfoList"),
+        ("cloudwatch", "put_metric_alarm", alarm, "describe_alarms", "MetricAlarms"),
+    ]
+
+    def names(node):
+        lists = (getattr(client(service, node.endpoint), action)()[key] for service, _, _, action, key in resources)
+        return [[value for item in items for key, value in item.items() if key.endswith(("Name", "Arn"))] for items in lists]
+
+    with cluster_of(1, KEY) as old:
+        [node] = old.nodes
+        for service, action, parameters, *_ in resources:
+            getattr(client(service, node.endpoint), action)(**parameters)
+        kms = client("kms", node.endpoint)
+        ciphertext = kms.encrypt(KeyId=kms.create_key()["KeyMetadata"]["KeyId"], Plaintext=b"secret")["CiphertextBlob"]
+        expected = names(node)
+        assert all(expected)
+        back_up(node, tmp_path / "set")
+        node.kill()
+        new, _ = recovered(node.data_dir, environment=KEY)
+    with new, restored(tmp_path / "set", environment=KEY) as from_backup:
+        for node in (new.nodes[0], from_backup):
+            assert names(node) == expected
+            assert client("kms", node.endpoint).decrypt(CiphertextBlob=ciphertext)["Plaintext"] == b"secret"
 
 
 def test_old_members_cannot_join_or_change_the_new_cluster(tmp_path):

@@ -76,6 +76,7 @@ def test_verify_replaces_a_corrupt_object_when_another_writer_finishes_first(nod
             data.check(new)
 
 
+@pytest.mark.slow
 def test_a_backup_that_expires_while_it_is_read_is_not_reported_as_damaged(node, tmp_path):
     with Store() as store:
         url, env = "s3://backups/set", store.environment

@@ -1,5 +1,7 @@
 """Every page: for who sees it, who does not, who has a telephone, and who has no mouse."""
 
+from itertools import pairwise
+
 import pytest
 from support.browser import PHONE, Visitor
 from support.troubles import SCRIPT
@@ -57,6 +59,17 @@ def test_a_page_is_for_everybody(wide, narrow, path):
     assert narrow.overflow() <= 0
     if path in IN_THE_DARK:
         assert narrow.barriers() == []
+
+
+def test_the_header_has_one_row_on_a_laptop_and_two_on_a_tablet(troubled, visit):
+    visitor = visit(troubled)
+    visitor.go()
+    for width, expected in {900: 2, 1120: 1, 1280: 1, 1366: 1}.items():
+        visitor.page.set_viewport_size({"width": width, "height": 640})
+        boxes = visitor.page.locator(".top a, .top form").evaluate_all("all => all.map(e => e.getBoundingClientRect().toJSON())")
+        boxes.sort(key=lambda box: box["top"])
+        rows = 1 + sum(lower["top"] >= upper["bottom"] for upper, lower in pairwise(boxes))
+        assert (rows, visitor.overflow()) == (expected, 0), width
 
 
 def test_the_first_page_is_small_and_whole(troubled, visit):

@@ -11,7 +11,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 from support.endpoints import HttpEndpoint, MailServer
-from support.nodes import Cluster
+from support.nodes import Cluster, binary
 
 ROOT = Path(__file__).resolve().parents[2]
 ENDPOINT = '"http://127.0.0.1:4566"'
@@ -143,15 +143,51 @@ def test_the_page_on_apps(tmp_path):
             assert google.next().document["message"]["data"] == {"default": "New release"}
 
 
-@pytest.mark.parametrize(("page", "language"), [("sqs.md", "sh"), ("kinesis.md", "python"), ("dynamodb.md", "python")])
-def test_the_first_example_of_a_service_page_runs(page, language, tmp_path):
-    example = blocks(ROOT / "docs/services" / page, language)[0]
+def run_example(example, language, tmp_path):
+    """Runs an example against a new node, and returns its output."""
     interpreter = {"sh": ["bash", "-euc"], "python": [sys.executable, "-c"]}[language]
     environment = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", "HOME": str(tmp_path)}
     with Cluster(1) as cluster:
         example = example.replace("http://127.0.0.1:4566", cluster.nodes[0].endpoint)
+        environment |= {"LEVADA_BIN": str(binary()), "LEVADA_ENDPOINT": cluster.nodes[0].endpoint}
         done = subprocess.run([*interpreter, example], capture_output=True, text=True, timeout=120, env=environment)
     assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+@pytest.mark.parametrize(("page", "language"), [("sqs.md", "sh"), ("dynamodb.md", "python")])
+def test_the_first_example_of_a_service_page_runs(page, language, tmp_path):
+    run_example(blocks(ROOT / "docs/services" / page, language)[0], language, tmp_path)
+
+
+def test_the_kinesis_stream_and_queue_examples_run(tmp_path):
+    stream, queue, _channel = blocks(ROOT / "docs/services/kinesis.md", "python")
+    output = run_example(f"{stream}{queue}print(records)", "python", tmp_path)
+    assert output.count("b'order 1'") == 2
+
+
+# The setup from the getting started guide, which the service pages assume.
+SHELL_SETUP = """export AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any AWS_DEFAULT_REGION=us-east-1
+levada() { "$LEVADA_BIN" "$@"; }
+"""
+
+
+@pytest.mark.slow
+def test_the_cloudwatch_alarm_and_metric_math_examples_run(tmp_path):
+    page = ROOT / "docs/services/cloudwatch.md"
+    alarm, composite, math, *_ = blocks(page, "sh")
+    output = run_example("".join([SHELL_SETUP, alarm, *blocks(page, "console"), composite, math]), "sh", tmp_path)
+    for expected in ('"AlarmName": "orders-wait"', '"AlarmName": "shop"', '"Id": "growth"'):
+        assert expected in output
+
+
+def test_the_outbox_shell_example_runs(tmp_path):
+    (example,) = blocks(ROOT / "docs/services/sns/outbox.md", "sh")
+    # Delivery is asynchronous, so wait for each email before the command that displays it.
+    for command, subject in (("show", "Confirmation"), ("list", "Hello")):
+        wait = f"until [[ $(levada outbox list) = *{subject}* ]]; do sleep 0.1; done"
+        example = example.replace(f"\nlevada outbox {command}", f"\n{wait}\nlevada outbox {command}")
+    assert re.search(r"ann@example\.com +Hello", run_example(SHELL_SETUP + example, "sh", tmp_path))
 
 
 def test_the_lines_of_the_library_for_rust_are_those_of_its_example():

@@ -2,7 +2,9 @@
 
 import json
 import os
+import re
 import uuid
+from pathlib import Path
 
 import boto3
 import pytest
@@ -60,6 +62,14 @@ def test_applications_are_listed_with_their_workers(endpoint, application):
     mine = next(one for one in listed if one["application"] == name)
     assert mine == {"application": name, "leases": 2, "workers": {"worker-1": 1}, "unowned": 1}
     assert name in lease(endpoint, "list")
+
+
+def test_the_documented_commands_run(endpoint, application):
+    name, shard = application
+    page = (Path(__file__).resolve().parents[2] / "docs/services/kinesis.md").read_text()
+    list_command, show_command = re.findall(r"^levada lease ([^#\n]*)", page, re.MULTILINE)
+    assert name in lease(endpoint, *list_command.split())
+    assert shard in lease(endpoint, *re.sub("orders(-app)?", name, show_command).split())
 
 
 def test_leases_say_how_far_behind_they_are(endpoint, application):

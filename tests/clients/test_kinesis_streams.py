@@ -2,6 +2,7 @@
 
 import time
 import uuid
+from functools import partial
 
 from support.aws import refused
 from support.kinesis import kinesis_client, wait_active
@@ -121,10 +122,14 @@ def test_settings_come_back_as_they_were_set(kinesis, stream):
         kinesis.update_shard_count(StreamName=stream, TargetShardCount=2, ScalingType="UNIFORM_SCALING")
 
 
-def test_limits_count_what_is_there(kinesis, make_stream):
+def test_limits_count_what_is_there(endpoint, request):
+    # A separate account, because streams of earlier tests count until their deletion completes.
+    kinesis = kinesis_client(endpoint, access_key=f"{uuid.uuid4().int % 10**12:012}")
     before = kinesis.describe_limits()
-    make_stream(ShardCount=3)
-    make_stream(ShardCount=None, StreamModeDetails={"StreamMode": "ON_DEMAND"})
+    for name, settings in {"fixed": {"ShardCount": 3}, "on-demand": {"StreamModeDetails": {"StreamMode": "ON_DEMAND"}}}.items():
+        kinesis.create_stream(StreamName=name, **settings)
+        request.addfinalizer(partial(kinesis.delete_stream, StreamName=name))
+        wait_active(kinesis, name)
     after = kinesis.describe_limits()
     assert after["OpenShardCount"] - before["OpenShardCount"] == 7
     assert after["OnDemandStreamCount"] - before["OnDemandStreamCount"] == 1

@@ -29,7 +29,8 @@ def sweep(directory):
     """Unmounts what a run that was killed has left under a directory."""
     for line in Path("/proc/mounts").read_text().splitlines():
         if (path := line.split()[1]).startswith(f"{directory}/"):
-            _run("umount", path)
+            # Lazy, because the nodes of that run may still be exiting.
+            _run("umount", "--lazy", path)
 
 
 def why_not(directory):

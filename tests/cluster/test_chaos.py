@@ -7,8 +7,10 @@ import os
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -19,16 +21,43 @@ from support.sqs import Client, ServiceError
 
 ROOT = Path(__file__).resolve().parents[2]
 CHAOS_TIMEOUT_S = 300
+CLEANUP_TIMEOUT_S = 90
 
 
 def chaos(directory, *words):
     """Runs scripts/chaos and gives what it said; it must have found every promise kept."""
     command = [sys.executable, str(ROOT / "scripts/chaos"), "--dir", str(directory), "--no-pictures"]
     command += ["--cellar-mb", "8", *words]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=CHAOS_TIMEOUT_S)
-    print(done.stdout)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    # Not a pipe, which a surviving child process could hold open.
+    with tempfile.TemporaryFile("w+", errors="replace") as log:
+        process = subprocess.Popen(command, stdout=log, stderr=log)
+        try:
+            finished = exits_within(process, CHAOS_TIMEOUT_S)
+        finally:
+            stop(process, directory)
+        log.seek(0)
+        output = log.read()
+    print(output)
+    assert finished, f"timed out after {CHAOS_TIMEOUT_S} s:\n{output}"
+    assert process.returncode == 0, output
+    return output
+
+
+def exits_within(process, timeout_s):
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(timeout_s)
+    return process.returncode is not None
+
+
+def stop(process, directory):
+    """Stops scripts/chaos if it is running. On SIGTERM, it removes its own nodes, mounts and namespaces."""
+    process.terminate()
+    if not exits_within(process, CLEANUP_TIMEOUT_S):
+        process.kill()
+        process.wait()
+        if os.geteuid() == 0:
+            network.sweep()
+            disks.sweep(directory)
 
 
 def skip_without_root(tmp_path):

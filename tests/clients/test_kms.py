@@ -3,9 +3,8 @@
 import json
 import uuid
 
-import boto3
 import pytest
-from botocore.config import Config
+from support import boto
 from support.aws import refused
 from support.nodes import Cluster
 
@@ -25,9 +24,7 @@ def nodes():
 
 def client(node, service="kms", key=ROOT, region="us-east-1"):
     """A boto3 client of one node that tries once."""
-    config = Config(retries={"total_max_attempts": 1})
-    session = boto3.session.Session(*key, region_name=region)
-    return session.client(service, endpoint_url=node.endpoint, config=config)
+    return boto.client(service, node.endpoint, *key, region=region)
 
 
 @pytest.fixture(scope="module")

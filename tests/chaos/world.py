@@ -6,7 +6,7 @@ What it does not allow is named in `lacking`, with the reason, and the faults th
 import os
 import shutil
 
-from support.nodes import Cluster, Node, free_ports
+from support.nodes import PROBE_TIMEOUT_S, Cluster, Node, free_ports
 from support.operate import levada
 from support.sqs import ACCESS_KEY, SECRET_KEY
 
@@ -145,14 +145,14 @@ class World(Cluster):
         """Also waits until the replicas are spread evenly, as they move back to a node after a repair."""
         if what := super().missing():
             return what
-        members = (self.nodes[0].document("/_levada/status") or {}).get("members", ())
+        members = (self.nodes[0].document("/_levada/status", PROBE_TIMEOUT_S) or {}).get("members", ())
         counts = [member["copies"] for member in members]
         return None if counts and max(counts) - min(counts) <= 1 else f"the nodes have {counts} replicas"
 
     def leader_of(self, partition):
         """The node that leads a partition as the nodes see it, or None."""
         for node in self.nodes:
-            status = node.document("/_levada/status") or {}
+            status = node.document("/_levada/status", PROBE_TIMEOUT_S) or {}
             for row in status.get("partitions") or ():
                 if row.get("partition") == partition and row.get("leader") == status.get("node"):
                     return node

@@ -24,6 +24,10 @@ READY_TIMEOUT_S = 60
 # A node hands its leaders over before it ends.
 STOP_TIMEOUT_S = 20
 POLL_S = 0.01
+# A debug build on a busy machine can take seconds to render its status or metrics.
+RESPONSE_TIMEOUT_S = 30
+# For polling nodes that may be paused or unreachable.
+PROBE_TIMEOUT_S = 2
 # Below the range that Linux takes source ports from: a port that a killed node left must still be free for
 # it a moment later, and a client that dials it meanwhile must not be connected to itself.
 # Each pytest-xdist worker has its own share, so that it cannot take the port of a node that another worker is restarting.
@@ -199,7 +203,7 @@ class Node:
         finally:
             connection.close()
 
-    def text(self, path, timeout_s=2):
+    def text(self, path, timeout_s=RESPONSE_TIMEOUT_S):
         """What is at GET `path`, or None if nobody answers."""
         connection = http.client.HTTPConnection(self.host, self.http_port, timeout=timeout_s)
         token = self.environment.get("LEVADA_ADMIN_METRICS_TOKEN")
@@ -211,7 +215,7 @@ class Node:
         finally:
             connection.close()
 
-    def document(self, path, timeout_s=2):
+    def document(self, path, timeout_s=RESPONSE_TIMEOUT_S):
         """The JSON at GET `path`, or None if nobody answers."""
         try:
             return json.loads(self.text(path, timeout_s) or "null")
@@ -342,7 +346,7 @@ class Cluster:
 
     def missing(self):
         """What keeps the cluster from being whole: every partition led, and voted on by the nodes of its set."""
-        seen = [node.document("/_levada/status") for node in self.nodes]
+        seen = [node.document("/_levada/status", PROBE_TIMEOUT_S) for node in self.nodes]
         if not all(seen):
             return "a node does not answer"
         nodes = {status.get("node") for status in seen}

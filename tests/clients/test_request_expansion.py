@@ -5,7 +5,9 @@ import json
 from contextlib import ExitStack
 
 import pytest
+from h2.events import ResponseReceived
 from support.dynamodb import dynamodb_client, lease_table
+from support.http2 import Http2
 from support.limited import limited_node
 from support.raw import exchange, open_socket, read_answer, request
 
@@ -125,10 +127,33 @@ def test_concurrent_compressed_requests_share_a_budget():
         assert {response.status for response in responses if b"Throttl" not in response.body} == {200}
 
 
+def invalid_queue():
+    """A CreateQueue request whose error quotes 8 MB of it."""
+    return json.dumps({"QueueName": "q", "Attributes": {"RedrivePolicy": json.dumps({"a": "x" * 8_000_000})}})
+
+
 def test_large_errors_count_against_the_memory_for_responses():
+    """A connection's limit of 32 MiB holds four unread errors."""
+    body = gzip.compress(invalid_queue().encode())
+    headers = [("x-amz-target", "AmazonSQS.CreateQueue"), ("content-encoding", "gzip")]
+    with limited_node(peak_mib=300) as node, Http2(node.endpoint) as client:
+        client.h2.increment_flow_control_window(1 << 30)
+        streams = []
+        for _ in range(5):
+            # Reads a little of each error, because the node drops a response that stalls for 30 s.
+            for stream in streams:
+                client.h2.increment_flow_control_window(1 << 16, stream)
+            streams.append(client.begin(headers, length=len(body)))
+            client.send(streams[-1], body)
+            responses = client.wait_for(ResponseReceived, len(streams), timeout_s=180)
+        errors = [dict(response.headers)["x-amzn-query-error"] for response in responses]
+        assert ["Throttl" in error for error in errors] == [False] * 4 + [True], errors
+
+
+@pytest.mark.slow  # Needs an optimized binary to reach the limit before the node closes the first stalled connection.
+def test_large_errors_of_all_connections_share_a_limit():
     with limited_node(peak_mib=600) as node, ExitStack() as stack:
-        policy = json.dumps({"a": "x" * 8_000_000})
-        raw = encoded("AmazonSQS.CreateQueue", json.dumps({"QueueName": "q", "Attributes": {"RedrivePolicy": policy}}))
+        raw = encoded("AmazonSQS.CreateQueue", invalid_queue())
         heads = []
         for _ in range(40):
             sock = stack.enter_context(open_socket(node.endpoint, 300))

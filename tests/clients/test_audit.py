@@ -46,7 +46,7 @@ def test_who_hangs_up_is_written_down_all_the_same(node):
 
 def test_what_was_done_is_looked_up_at_any_node(tmp_path):
     """The stream has the events of all nodes, and a page leads to the next."""
-    cluster = Cluster(3, tmp_path)
+    cluster = Cluster(3, tmp_path, partitions=6)
     for node in cluster.nodes:
         node.environment["LEVADA_AUDIT_STREAM"] = "audit"
     with cluster:

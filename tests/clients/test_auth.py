@@ -25,7 +25,7 @@ DENIED = {"AccessDenied", "AccessDeniedException", "AuthorizationError"}
 @pytest.fixture(scope="module")
 def nodes():
     """Three nodes with one root key: what is changed by one of them holds at all."""
-    cluster = Cluster(3)
+    cluster = Cluster(3, partitions=6)
     for node in cluster.nodes:
         node.environment |= {
             "LEVADA_AUTH": "enforce",

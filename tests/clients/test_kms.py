@@ -15,7 +15,7 @@ ACCOUNT = "000000000000"
 @pytest.fixture(scope="module")
 def nodes():
     """Two of three nodes are asked in turn: what one has made the others use."""
-    cluster = Cluster(3)
+    cluster = Cluster(3, partitions=6)
     for node in cluster.nodes:
         node.environment |= {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
     with cluster:

@@ -106,7 +106,7 @@ def test_a_tables_policy_allows_and_denies_and_locks_nobody_out_for_good(guarded
 
 
 def test_another_account_reads_a_table_that_allows_it():
-    with Cluster(3) as cluster:
+    with Cluster(3, partitions=6) as cluster:
         owners = open_client("dynamodb", cluster.nodes[0].endpoint, "any")
         others = open_client("dynamodb", cluster.nodes[1].endpoint, OTHER)
         arn = table(owners)

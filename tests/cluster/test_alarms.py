@@ -40,7 +40,7 @@ def watch(node, name):
 
 
 def test_who_takes_over_tells_of_alarms():
-    with Cluster(3) as cluster:
+    with Cluster(3, partitions=6) as cluster:
         first = cluster.nodes[0]
         client(first, "sns").create_topic(Name="on-call")
         told = client(first, "sqs").create_queue(QueueName="told")["QueueUrl"]

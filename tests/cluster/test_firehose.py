@@ -51,7 +51,7 @@ def functions():
 
 @pytest.fixture(scope="module")
 def cluster(store, functions):
-    cluster = Cluster(3)
+    cluster = Cluster(3, partitions=6)
     for node in cluster.nodes:
         node.environment |= {**store.environment, "LEVADA_LAMBDA_ENDPOINT": functions.url}
     with cluster:

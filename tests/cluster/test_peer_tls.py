@@ -42,7 +42,7 @@ def shakes_hands(node, certificates, who=None):
 
 
 def test_only_nodes_are_let_in(certificates):
-    cluster = Cluster(3)
+    cluster = Cluster(3, partitions=6)
     for node in cluster.nodes:
         speak_tls(node, certificates)
     with cluster:
@@ -84,7 +84,7 @@ def serial_shown(node, directory):
 def test_certificates_of_openssl_are_taken_and_renewed_without_a_restart(tmp_path):
     uses = "-addext keyUsage=critical,keyCertSign"
     openssl(tmp_path, f"req -x509 -newkey rsa:2048 -nodes -subj /CN=site -days 2 {uses} -keyout ca.key -out ca.pem")
-    cluster = Cluster(3)
+    cluster = Cluster(3, partitions=6)
     for node in cluster.nodes:
         issue(tmp_path, f"n{node.number}", serial=node.number)
         speak_tls(node, tmp_path)
@@ -104,7 +104,7 @@ def test_certificates_of_openssl_are_taken_and_renewed_without_a_restart(tmp_pat
 
 def test_a_cluster_is_switched_over_while_it_is_in_use(certificates):
     """Two rounds of restarts, one node at a time: TLS where it is spoken, then nothing else."""
-    with Cluster(3) as cluster:
+    with Cluster(3, partitions=6) as cluster:
         url = sqs_client(cluster.endpoints[0]).create_queue(QueueName="orders")["QueueUrl"]
         sent = 0
         for allow in ("true", "false"):

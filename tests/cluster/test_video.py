@@ -37,7 +37,7 @@ def film(nodes: Cluster, stream: str, start: float) -> list[str]:
 
 
 def test_each_fragment_that_was_kept_is_there_whole_and_in_order():
-    with Cluster(3) as nodes:
+    with Cluster(3, partitions=6) as nodes:
         streams, _, _ = clients(nodes.endpoints[0])
         streams.create_stream(StreamName="door", DataRetentionInHours=24)
         kept: list[str] = []

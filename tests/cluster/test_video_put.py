@@ -62,7 +62,7 @@ def started() -> Iterator[Callable[[list[str]], subprocess.Popen[str]]]:
 
 
 def test_every_second_is_there_though_the_node_dies(recording: Path, started: Any) -> None:
-    with Cluster(3) as cluster:
+    with Cluster(3, partitions=6) as cluster:
         first, second, _ = cluster.nodes
         nodes = ["--endpoint", first.endpoint, "--endpoint", second.endpoint]
         command = [binary(), "video", "put", str(recording), "--stream", "yard", "--live", *nodes]

@@ -293,11 +293,14 @@ class Node:
 class Cluster:
     """`count` nodes that know each other. One node has no peers at all: it is `levada serve` alone."""
 
-    def __init__(self, count=3, directory=None, extra_config="", tls=False):
+    def __init__(self, count=3, directory=None, extra_config="", tls=False, partitions=None):
         self.owned = directory is None
         self.directory = Path(directory or tempfile.mkdtemp(prefix="levada-test-"))
         self.tls = tls
         self.nodes = self._nodes(count, extra_config)
+        if partitions:
+            for node in self.nodes:
+                node.environment["LEVADA_PARTITIONS"] = str(partitions)
         self.spares = []  # nodes that a test makes beside them
 
     def _nodes(self, count, extra_config):

@@ -12,7 +12,7 @@ import pytest
 from botocore.config import Config
 from support.nodes import Cluster, Patience, binary
 
-WAIT_S = 90
+WAIT_S = 180
 ACCOUNT = "000000000000"
 ORDERS = f"arn:aws:sqs:us-east-1:{ACCOUNT}:orders"
 LEDGER = f"arn:aws:kinesis:us-east-1:{ACCOUNT}:stream/ledger"

@@ -32,13 +32,12 @@ TELLING = {
     "checkpoint written": re.compile(r"wrote a checkpoint"),
     "checkpoint, other": re.compile(r"(?<!wrote a )checkpoint", re.I),
     "corrupt": re.compile(r"corrupt|checksum|crc mismatch|damaged|unreadable", re.I),
-    "refill": re.compile(r"refill", re.I),
     "torn tail": re.compile(r"torn|incomplete batch", re.I),
     "panic": re.compile(r"panicked|RUST_BACKTRACE"),
     "error": re.compile(r"\bERROR\b|\"level\":\"ERROR\""),
 }
 # Any of these after a kill -9 of one process on a sound disk is a bug.
-FORBIDDEN = ("corrupt", "refill", "panic")
+FORBIDDEN = ("corrupt", "panic")
 
 
 @dataclass

@@ -60,6 +60,7 @@ def test_the_documented_setup_works(s3):
         (node,) = cluster.nodes
         Stream(node).put(1)
         eventually(lambda: any("/marker-" in key for key in s3.objects("production/")), TIMEOUT_S)
+        eventually(lambda: "tiered storage is working" in doctor(node), TIMEOUT_S)
         commands = [line.split()[1:] for line in blocks["sh"].splitlines()]
         status, findings = (levada(*words, endpoint=node.endpoint, check=False).stdout for words in commands)
         assert "Objects: 0" in status

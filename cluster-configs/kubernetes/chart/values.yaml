@@ -46,7 +46,7 @@ storage:
 repair:
   # Seconds for which a pod must be unreachable before repair starts; 0 disables repair. Defaults to 600.
   afterSeconds: null
-  # Maximum rate at which a pod receives moved replicas. Defaults to 64.
+  # Maximum rate at which a pod receives moved replicas. Defaults to 32.
   mibPerSecond: null
 
 # Moves older stream and video data to an S3-compatible bucket.

@@ -40,7 +40,7 @@ impl Default for RepairOptions {
     fn default() -> Self {
         Self {
             after_secs: 600,
-            mib_per_sec: 64,
+            mib_per_sec: 32,
         }
     }
 }

@@ -15,6 +15,8 @@ use crate::machine::Saved;
 const SAVE_MAX: Duration = Duration::from_secs(60);
 /// openraft ignores the wish for a checkpoint until it has learned of the end of the last, so it is repeated.
 const WISH_AGAIN: Duration = Duration::from_millis(50);
+/// A new member replays a log of at most this size instead of receiving a snapshot.
+const LEARNER_REPLAY_BYTES_MAX: u64 = 1024 * 1024;
 
 impl Group {
     /// Writes a checkpoint, if anything was applied since the last, and purges the log up to the previous one.
@@ -32,6 +34,16 @@ impl Group {
         // A member that lacks an entry would need a snapshot in its place.
         if self.applied.last_index() == newest && Some(self.settled_index()) >= newest {
             self.save_until(|saved| saved.previous >= newest).await?;
+        }
+        Ok(())
+    }
+
+    /// Purges the start of a long log, so that a new member receives a snapshot. Replaying the log would delay clients:
+    /// it shares their Raft connection, and the member writes every message twice.
+    pub(super) async fn compact_for_learner(&self) -> io::Result<()> {
+        let has_checkpoint = self.applied.saved().borrow().newest.is_some();
+        if has_checkpoint || self.bytes_since_checkpoint() > LEARNER_REPLAY_BYTES_MAX {
+            self.save_until(|saved| saved.previous.is_some()).await?;
         }
         Ok(())
     }

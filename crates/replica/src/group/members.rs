@@ -55,6 +55,9 @@ impl Group {
     /// Adds a member without a vote. Returns when it has all that was in the log at the call. At the leader.
     #[boxed]
     pub async fn learn(&self, new: NodeId, address: &str) -> Result<(), ProposeError> {
+        if let Err(error) = self.compact_for_learner().await {
+            tracing::warn!(partition = %self.id(), %error, "failed to write a checkpoint; the new replica will replay the log");
+        }
         let node = BasicNode {
             addr: address.into(),
         };

@@ -13,8 +13,8 @@ use levada_types::{AccountId, LogId, NodeId, PartitionId, QueueId};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use super::StoredBytes;
 use super::block_sizes::BlockSizes;
+use super::stored_bytes::StoredBytes;
 
 /// The region of the streams that hold the metrics of all accounts.
 const METRICS_REGION: &str = "us-east-1-metrics";

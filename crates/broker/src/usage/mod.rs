@@ -2,39 +2,22 @@
 
 mod block_sizes;
 pub(crate) mod local;
+mod stored_bytes;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use levada_router::method;
 use levada_rpc::{Class, Peer};
-use levada_types::{AccountId, NodeId, boxed};
+use levada_types::{NodeId, boxed};
 
+pub use self::stored_bytes::StoredBytes;
 use crate::Broker;
 use local::{ByPartition, TrafficListener};
 
 /// How long a peer may take to measure its partitions or to accept a report.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The bytes that accounts store, with each replicated byte counted once.
-#[derive(Debug, Default)]
-pub struct StoredBytes {
-    /// Accounts that store nothing are omitted.
-    pub accounts: BTreeMap<AccountId, u64>,
-    /// The size of each account's tables, counting at most [`Self::SMALL_TABLE_BYTES_MAX`] per table.
-    pub small_tables: BTreeMap<AccountId, u64>,
-    /// Partitions whose leader did not respond. Their last known sizes are included.
-    pub unmeasured_partitions: usize,
-    /// Partitions that have no last known size and count as empty. None until the catalog has caught up after a start.
-    pub unknown_partitions: Option<usize>,
-}
-
-impl StoredBytes {
-    /// A larger table is assumed to hold data other than the checkpoints of consumers.
-    pub const SMALL_TABLE_BYTES_MAX: u64 = 8 * 1024 * 1024;
-}
 
 impl Broker {
     /// Measures every partition on its leader.

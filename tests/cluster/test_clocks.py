@@ -80,7 +80,8 @@ def test_an_event_accepted_by_a_node_with_a_late_clock_is_not_too_old(cluster, t
     functions.invoke(FunctionName="late", InvocationType="Event", Payload=b'{"n": 1}')
     wrong.clock.set()
     with Running(tmp_path / "function", right.endpoint, "late") as running:
-        assert running.wait_seen()[0]["event"] == {"n": 1}
+        # An event that was claimed during a change of leader is retried after its visibility timeout of 63 s.
+        assert running.wait_seen(timeout_s=3 * TIMEOUT_S)[0]["event"] == {"n": 1}
 
 
 @pytest.mark.parametrize(("cluster", "was_off"), [(3, True), (3, False), (1, False)], indirect=["cluster"])

@@ -1,5 +1,7 @@
 //! How services use each other without depending on each other's crates.
 
+mod events;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,6 +19,8 @@ use crate::auth::resource::Target;
 use crate::encryption::{KeyRefusal, KeyUse};
 use crate::host::Host;
 use crate::service::Pending;
+
+pub use events::{Events, ServiceEvent};
 
 macro_rules! ports {
     ($($name:ident: $port:ident,)*) => {
@@ -45,6 +49,7 @@ ports! {
     functions: Functions,
     keys: Keys,
     metrics: Metrics,
+    events: Events,
 }
 
 /// SQS.

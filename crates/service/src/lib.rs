@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod auth;
+pub mod buckets;
 pub mod clock;
 pub mod encryption;
 mod failure;

@@ -16,6 +16,7 @@ use levada_wire::sqs::{ReceivedMessage, SendMessageRequest, SqsError, StoredMess
 use crate::auth::caller::Caller;
 use crate::auth::cross_account::Requester;
 use crate::auth::resource::Target;
+use crate::buckets::Buckets;
 use crate::encryption::{KeyRefusal, KeyUse};
 use crate::host::Host;
 use crate::service::Pending;
@@ -47,6 +48,7 @@ ports! {
     streams: Streams,
     delivery_streams: DeliveryStreams,
     functions: Functions,
+    buckets: Buckets,
     keys: Keys,
     metrics: Metrics,
     events: Events,

@@ -22,4 +22,5 @@ pub mod status;
 pub mod streams;
 pub mod tiering;
 pub mod topics;
+pub mod topology;
 pub mod video;

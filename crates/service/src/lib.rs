@@ -19,6 +19,7 @@ pub mod random;
 pub mod seal;
 mod service;
 pub mod tags;
+pub mod topology;
 pub mod web;
 
 pub use auth::caller::Caller;

@@ -17,6 +17,7 @@ use crate::host::Host;
 use crate::ports::Ports;
 use crate::prometheus::Page;
 use crate::tags::Taggable;
+use crate::topology::Topology;
 use crate::web::endpoint::{Endpoint, EndpointRequest};
 use crate::web::memory::{Room, Share};
 use crate::web::response::{self, Frames, HttpResponse};
@@ -80,6 +81,11 @@ pub trait Service: Send + Sync {
 
     /// The service's resources, for the Resource Groups Tagging API.
     fn taggable(&self) -> Option<&dyn Taggable> {
+        None
+    }
+
+    /// The service's resources and connections, for the topology page and the health checks.
+    fn topology(&self) -> Option<&dyn Topology> {
         None
     }
 

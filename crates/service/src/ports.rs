@@ -1,6 +1,7 @@
 //! How services use each other without depending on each other's crates.
 
 mod events;
+mod logs;
 
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ use crate::host::Host;
 use crate::service::Pending;
 
 pub use events::{Events, ServiceEvent};
+pub use logs::{LogEvent, LogWrite, Logs};
 
 macro_rules! ports {
     ($($name:ident: $port:ident,)*) => {
@@ -52,6 +54,7 @@ ports! {
     keys: Keys,
     metrics: Metrics,
     events: Events,
+    logs: Logs,
 }
 
 /// SQS.
@@ -118,6 +121,16 @@ pub trait Streams: Send + Sync {
         host: &'a Host,
         caller: &'a Caller,
         request: CreateStreamRequest,
+    ) -> Pending<'a, ()>;
+
+    /// Puts a record into a stream in the caller's region, with the authorization and the errors of `PutRecord`.
+    fn put_record<'a>(
+        &'a self,
+        host: &'a Host,
+        caller: &'a Caller,
+        arn: &'a str,
+        partition_key: String,
+        data: Bytes,
     ) -> Pending<'a, ()>;
 
     /// Whether a stream can be read and written.

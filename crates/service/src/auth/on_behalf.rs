@@ -12,7 +12,7 @@ use levada_wire::sns::{TopicArn, default_policy};
 
 use crate::auth::access::AccessRequest;
 use crate::auth::caller::Caller;
-use crate::auth::resource::{Resource, Target};
+use crate::auth::resource::{Arn, Resource, Target};
 use crate::failure::Failure;
 use crate::host::Host;
 
@@ -114,7 +114,7 @@ impl OnBehalf<'_> {
         self.host.access.permit_too(self.caller, policy, asked)
     }
 
-    /// Refuses a caller who may not have a queue, a topic, a function or a delivery stream written to. Other ARNs lead nowhere.
+    /// Refuses a caller who may not have a queue, a topic, a function, a stream, a delivery stream or a log group written to. Other ARNs lead nowhere.
     pub async fn write_to(self, arn: &str, writer: Option<Writer<'_>>) -> Result<(), Failure> {
         if arn.is_empty() || self.caller.principal().is_none() {
             return Ok(());
@@ -175,7 +175,7 @@ impl OnBehalf<'_> {
 
 impl Target {
     /// Reads an ARN as those do who write to it.
-    async fn find(host: &Host, arn: &str) -> Result<Option<Self>, Failure> {
+    pub async fn find(host: &Host, arn: &str) -> Result<Option<Self>, Failure> {
         let broker = host.broker();
         let missing = |action, arn, owner| Self {
             action,
@@ -197,6 +197,18 @@ impl Target {
         let function = || host.ports.functions.as_ref()?.target(host, arn);
         let delivery_stream = || host.ports.delivery_streams.as_ref()?.target(host, arn);
         if let Some(target) = function().or_else(delivery_stream) {
+            return Ok(Some(target));
+        }
+        if let Some(parsed) =
+            Arn::parse(arn).filter(|arn| matches!(arn.service, "kinesis" | "logs"))
+        {
+            let mut target = if parsed.service == "kinesis" {
+                missing("kinesis:PutRecord", arn.to_owned(), parsed.account)
+            } else {
+                let streams = format!("{}:log-stream:*", arn.trim_end_matches(":*"));
+                missing("logs:PutLogEvents", streams, parsed.account)
+            };
+            target.resource = host.resource(&parsed).await?.unwrap_or_default();
             return Ok(Some(target));
         }
         let Ok(arn) = TopicArn::parse(arn, "TopicArn") else {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::Stream;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
@@ -10,6 +11,7 @@ use levada_service::ports::{self, Ports};
 use levada_service::tags::Taggable;
 use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::kinesis as wire;
+use levada_wire::protocol::member::Blob;
 use levada_wire::{Api, ApiRequest};
 
 use crate::actions;
@@ -101,6 +103,27 @@ impl ports::Streams for Kinesis {
             )
             .await
             .map(drop)
+        })
+    }
+
+    fn put_record<'a>(
+        &'a self,
+        host: &'a Host,
+        caller: &'a Caller,
+        arn: &'a str,
+        partition_key: String,
+        data: Bytes,
+    ) -> Pending<'a, ()> {
+        let request = wire::Request::PutRecord(wire::PutRecordRequest {
+            stream_arn: Some(arn.to_owned()),
+            partition_key: Some(partition_key),
+            data: Some(Blob(data)),
+            ..wire::PutRecordRequest::default()
+        });
+        Box::pin(async move {
+            actions::call(host, caller, request, levada_wire::Protocol::Json11)
+                .await
+                .map(drop)
         })
     }
 

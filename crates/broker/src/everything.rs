@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use levada_engine::proto::StreamRow;
-use levada_types::QueueId;
+use levada_types::{AccountId, QueueId};
 
-use crate::{Broker, Queue, Stream};
+use crate::{Broker, Queue, Stream, Topic};
 
 impl Broker {
     /// Every queue that users see or that the broker has for itself, but for those of subscriptions.
@@ -19,6 +19,16 @@ impl Broker {
             .into_iter()
             .filter_map(|number| self.queue(number))
             .collect()
+    }
+
+    /// An account's topics in all regions.
+    pub fn topics_of_account(&self, account: AccountId) -> Vec<Arc<Topic>> {
+        let account = account.to_string();
+        let ids: Vec<u64> = self.router.catalog().read(|catalog| {
+            let rows = catalog.topics().filter(|row| row.account == account);
+            rows.map(|row| row.topic).collect()
+        });
+        ids.into_iter().filter_map(|id| self.topic(id)).collect()
     }
 
     /// Every stream.

@@ -1218,7 +1218,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 24, 100, 101, 102, 110, 120, 121, 122, 123"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 24, 100, 101, 102, 110, 120, 121, 122, 123, 124"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1277,6 +1277,8 @@ pub mod command {
         CompleteDeletion(super::CompleteDeletion),
         #[prost(message, tag = "123")]
         UncountReceives(super::UncountReceives),
+        #[prost(message, tag = "124")]
+        RemoveMessages(super::RemoveMessages),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1698,6 +1700,28 @@ pub struct Move {
 pub struct MoveOutOutcome {
     #[prost(uint32, tag = "1")]
     pub moved: u32,
+}
+/// Deletes or moves ready messages, even from the middle of a FIFO group. Returns a MoveOutOutcome. Requires format 5.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RemoveMessages {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub removals: ::prost::alloc::vec::Vec<Removal>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Removal {
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    #[prost(string, tag = "2")]
+    pub group: ::prost::alloc::string::String,
+    /// 0: delete the message
+    #[prost(uint64, tag = "3")]
+    pub to_queue: u64,
+    #[prost(uint32, tag = "4")]
+    pub to_partition: u32,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub new_message_id: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Catalog {

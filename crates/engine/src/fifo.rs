@@ -16,6 +16,7 @@ mod attempts;
 pub(crate) mod dedup;
 mod delay;
 mod groups;
+mod removal;
 mod rows;
 #[cfg(test)]
 mod tests;

@@ -414,6 +414,12 @@ impl StandardQueue {
         self.end_claim(context, position)
     }
 
+    /// Removes a ready message, whose record stays live. Returns `false` if the group has no such message.
+    pub(crate) fn remove_ready(&mut self, group: &str, position: u64) -> bool {
+        let tenant = self.tenants.find(group);
+        tenant.is_some_and(|tenant| self.tenants.remove(tenant, position))
+    }
+
     /// Removes a claim and its message; `false` if there is none. Wakes a waiting receiver if this makes room below the
     /// in-flight limit.
     fn end_claim(&mut self, context: &mut CommandContext<'_>, position: u64) -> bool {

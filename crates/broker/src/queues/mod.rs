@@ -13,6 +13,7 @@ mod peek;
 mod queue;
 mod ready_parts;
 mod remote_polls;
+mod removal;
 mod turns;
 
 use std::sync::Arc;

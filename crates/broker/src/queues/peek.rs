@@ -18,6 +18,8 @@ use crate::Broker;
 
 /// Limit of messages in one peek: each may have to be read from the disk by itself.
 pub const PEEKED_MAX: usize = 100;
+/// Limit of messages in one sequential read of a part.
+const SCANNED_MAX: usize = 4_096;
 /// Limit of bytes in one peek, unless a single message is larger.
 const PEEKED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
@@ -162,17 +164,7 @@ impl Broker {
         let max = max.min(PEEKED_MAX);
         let asked = queue.partitions.iter().map(|partition| async move {
             let from = after.get(partition).copied().unwrap_or(1);
-            let request = proto::PeekRequest {
-                queue: queue.id.0,
-                from,
-                messages_max: max as u32,
-                bytes_max: PEEKED_BYTES_MAX as u64,
-            };
-            let reply = self
-                .router
-                .ask_leader_for(*partition, method::PEEK, &request)
-                .await;
-            let page = reply.and_then(|reply| Page::from_reply(*partition, from, reply));
+            let page = self.read_page(queue, *partition, from, max).await;
             (*partition, from, page)
         });
         let mut pages = Vec::new();
@@ -194,6 +186,42 @@ impl Broker {
         peek.silent = silent.keys().copied().collect();
         peek.after.extend(silent);
         Ok(peek)
+    }
+
+    /// Reads up to `max` waiting messages of one part, starting at position `from`, and returns whether more follow.
+    ///
+    /// # Errors
+    /// The part's leader is unavailable.
+    #[boxed]
+    pub async fn scan_part(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        from: u64,
+        max: usize,
+    ) -> Result<(Vec<PeekedMessage>, bool), RouteError> {
+        let page = self.read_page(queue, partition, from, max).await?;
+        Ok((page.messages.into(), page.more))
+    }
+
+    async fn read_page(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        from: u64,
+        max: usize,
+    ) -> Result<Page, RouteError> {
+        let request = proto::PeekRequest {
+            queue: queue.id.0,
+            from,
+            messages_max: max.min(SCANNED_MAX) as u32,
+            bytes_max: PEEKED_BYTES_MAX as u64,
+        };
+        let reply = self
+            .router
+            .ask_leader_for(partition, method::PEEK, &request)
+            .await?;
+        Page::from_reply(partition, from, reply)
     }
 }
 
@@ -331,7 +359,7 @@ pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<B
         route.let_time_pass(&group).await;
     }
     let queue = QueueId(request.queue);
-    let max = PEEKED_MAX.min(request.messages_max as usize);
+    let max = SCANNED_MAX.min(request.messages_max as usize);
     let bytes_max = usize::try_from(request.bytes_max).unwrap_or(usize::MAX);
     let mut waiting = group.read(|p| p.waiting(queue, request.from, max + 1));
     let mut reply = proto::PeekReply {
@@ -343,7 +371,7 @@ pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<B
     for message in waiting {
         let record = router
             .records()
-            .record(&group, queue, message.position)
+            .next_record(&group, queue, message.position)
             .await;
         if record.is_none() && group.read(|p| p.locate(queue, message.position).is_none()) {
             // It was deleted meanwhile.

@@ -139,7 +139,7 @@ impl Groups {
     /// Up to `max` waiting positions in the range, blocked or not, lowest first. Reads only groups whose first waiting
     /// position is not above the last of them.
     pub(super) fn waiting_in(&self, range: std::ops::Range<u64>, max: usize) -> BTreeSet<u64> {
-        let mut found = BTreeSet::new();
+        let mut found = BTreeSet::<u64>::new();
         for heads in [&self.free, &self.blocked] {
             for (head, group) in heads.range(..range.end) {
                 if found.len() >= max && found.last().is_none_or(|last| last < head) {
@@ -148,7 +148,9 @@ impl Groups {
                 let waiting = &self.get(*group).waiting;
                 let skipped = waiting.partition_point(|p| *p < range.start);
                 let here = waiting.range(skipped..).take(max);
-                found.extend(here.copied().take_while(|p| *p < range.end));
+                let last = found.last().copied().filter(|_| found.len() >= max);
+                let end = last.unwrap_or(range.end);
+                found.extend(here.copied().take_while(|p| *p < end));
                 while found.len() > max {
                     found.pop_last();
                 }
@@ -229,6 +231,21 @@ impl Groups {
         let removed = self.get_mut(number).waiting.pop_front();
         self.waiting -= u64::from(removed.is_some());
         self.index_or_remove(number)
+    }
+
+    /// Removes a waiting message of the named group. Returns whether the message existed.
+    pub(super) fn remove_waiting(&mut self, name: &str, position: u64) -> bool {
+        let Some(number) = self.by_name.get(name).copied() else {
+            return false;
+        };
+        let Ok(index) = self.get(number).waiting.binary_search(&position) else {
+            return false;
+        };
+        self.unindex(number);
+        self.get_mut(number).waiting.remove(index);
+        self.waiting -= 1;
+        self.index_or_remove(number);
+        true
     }
 
     /// Returns a message that was in flight to its position in its group. If that frees the group, its next turn is

@@ -553,3 +553,37 @@ fn what_waits_is_read_by_position_blocked_or_not() {
     bench.tick(20_000);
     assert_eq!(waiting(&bench, 5, 9), [(5, 0)]);
 }
+
+#[test]
+fn only_ready_messages_are_removed_from_a_blocked_group() {
+    let mut bench = Bench::new();
+    for _ in 0..5 {
+        bench.send("a");
+    }
+    assert_eq!(bench.receive(1), [1]);
+    let requested = [
+        (1, "a", 0),
+        (4, "a", 9),
+        (4, "a", 9),
+        (2, "a", 0),
+        (3, "b", 0),
+    ];
+    let removals = requested.map(|(position, group, to_queue)| proto::Removal {
+        position,
+        group: group.into(),
+        to_queue,
+        ..Default::default()
+    });
+    let outcome = bench.apply(command::Kind::RemoveMessages(proto::RemoveMessages {
+        queue: QUEUE,
+        removals: removals.to_vec(),
+    }));
+    assert_eq!(
+        outcome,
+        outcome::Kind::MoveOut(proto::MoveOutOutcome { moved: 2 })
+    );
+    let outbox = bench.partition.outbox(PartitionId(0), 10);
+    assert_eq!(Vec::from_iter(outbox.iter().map(|item| item.position)), [4]);
+    bench.tick(40_000);
+    assert_eq!(bench.receive(10), [1, 3, 5]);
+}

@@ -36,6 +36,7 @@ impl Partition {
             command::Kind::Deliver(c) => self.deliver(c, fx),
             command::Kind::Delivered(c) => Ok(self.delivered(&c, fx)),
             command::Kind::MoveOut(c) => self.move_out(c, fx),
+            command::Kind::RemoveMessages(c) => self.remove_messages(c, fx),
             command::Kind::Catalog(c) => self.apply_catalog(*c, fx),
             command::Kind::PutRecords(c) => self.put_records(c, fx),
             command::Kind::ConfigureShard(c) => self.configure_shard(c.config, fx),
@@ -377,6 +378,37 @@ impl Partition {
             };
             self.transfers
                 .push(to, QueueId(m.to_queue), (source, m.position), kind);
+            fx.add_outbox(to);
+        }
+        Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
+    }
+
+    /// Deletes ready messages or moves them into outboxes. Skips messages that are not ready.
+    fn remove_messages(
+        &mut self,
+        c: proto::RemoveMessages,
+        fx: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
+        let mut removals = c.removals;
+        self.on_queue(c.queue, 0, |queue, _| {
+            removals.retain(|removal| queue.remove_ready(&removal.group, removal.position));
+            for removal in &removals {
+                match removal.to_queue {
+                    0 => queue.log.mark_dead(removal.position, fx),
+                    _ => queue.log.hold(removal.position),
+                }
+            }
+        })?;
+        // The size of a log entry limits the count.
+        let moved = removals.len() as u32;
+        for removal in removals.into_iter().filter(|r| r.to_queue != 0) {
+            let to = PartitionId(removal.to_partition);
+            let from = (QueueId(c.queue), removal.position);
+            let kind = OutboxKind::Move {
+                message_id: removal.new_message_id,
+            };
+            self.transfers
+                .push(to, QueueId(removal.to_queue), from, kind);
             fx.add_outbox(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))

@@ -148,6 +148,10 @@ impl Queue {
         with_context!(self, at, fx, take(position, generation))
     }
 
+    pub(super) fn remove_ready(&mut self, group: &str, position: u64) -> bool {
+        index!(&mut self.index, remove_ready(group, position))
+    }
+
     pub(super) fn next_due(&self) -> Option<Timestamp> {
         index!(&self.index, next_due(&self.config, &self.log))
     }

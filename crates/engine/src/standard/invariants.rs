@@ -7,7 +7,10 @@ use super::rig::{DLQ, HOME, Q, Rig, config, message};
 use super::tenants::{TenantQueues, UNGROUPED};
 use crate::log::Log;
 use crate::partition::tests::standard_queue;
-use crate::proto::{Delivered, Move, MoveOut, NewMessage, Purge, QueueConfig, Redrive, command};
+use crate::proto::{
+    Delivered, Move, MoveOut, NewMessage, Purge, QueueConfig, Redrive, Removal, RemoveMessages,
+    command,
+};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -31,6 +34,10 @@ enum Step {
         position: u64,
         generation: u32,
     },
+    Remove {
+        position: u64,
+        to_queue: u64,
+    },
     Ship,
     /// Releases outbox items that were never shipped.
     Forget,
@@ -51,6 +58,7 @@ fn step() -> impl Strategy<Value = Step> {
         4 => position().prop_map(|position| Step::Delete { position }),
         2 => (position(), 0..40_000_u64).prop_map(|(position, ms)| Step::Change { position, ms }),
         2 => (position(), 0..3_u32).prop_map(|(position, generation)| Step::MoveOut { position, generation }),
+        2 => (position(), prop_oneof![Just(0), Just(DLQ.0)]).prop_map(|(position, to_queue)| Step::Remove { position, to_queue }),
         2 => Just(Step::Ship),
         1 => Just(Step::Forget),
         4 => prop_oneof![0..3_000_u64, 0..70_000_u64].prop_map(|ms| Step::Pass { ms }),
@@ -96,6 +104,19 @@ impl Rig {
                 self.run(command::Kind::MoveOut(MoveOut {
                     queue: Q.0,
                     moves: vec![to],
+                }));
+            }
+            Step::Remove { position, to_queue } => {
+                let removals = ["", "tenant 1", "tenant 2"].map(|group| Removal {
+                    position,
+                    group: group.into(),
+                    to_queue,
+                    to_partition: HOME.0,
+                    ..Removal::default()
+                });
+                self.run(command::Kind::RemoveMessages(RemoveMessages {
+                    queue: Q.0,
+                    removals: removals.to_vec(),
                 }));
             }
             Step::Ship if self.p.outbox_len(HOME) > 0 => self.ship(),

@@ -75,13 +75,16 @@ pub(super) struct TenantQueues {
 impl TenantQueues {
     /// The tenant of a group, created if there is none. The caller adds a message to it.
     pub(super) fn tenant_of(&mut self, group: &str) -> TenantId {
-        if group.is_empty() {
-            return UNGROUPED;
-        }
-        let known = self.grouped.as_ref().and_then(|t| t.by_group.get(group));
-        known
-            .copied()
+        self.find(group)
             .unwrap_or_else(|| self.add_tenant(self.last_id.saturating_add(1), group))
+    }
+
+    /// The tenant of a group, if it exists.
+    pub(super) fn find(&self, group: &str) -> Option<TenantId> {
+        if group.is_empty() {
+            return Some(UNGROUPED);
+        }
+        self.grouped.as_ref()?.by_group.get(group).copied()
     }
 
     /// Creates a tenant with an id that is above all given before.

@@ -264,7 +264,19 @@ fn transfer() -> BoxedStrategy<command::Kind> {
     );
     let move_out = (number(), prop::collection::vec(one, 0..4))
         .prop_map(|(queue, moves)| command::Kind::MoveOut(proto::MoveOut { queue, moves }));
-    prop_oneof![deliver, delivered, move_out].boxed()
+    let removal = (number(), text(), number(), small(), bytes()).prop_map(
+        |(position, group, to_queue, to_partition, new_message_id)| proto::Removal {
+            position,
+            group,
+            to_queue,
+            to_partition,
+            new_message_id,
+        },
+    );
+    let remove = (number(), prop::collection::vec(removal, 0..4)).prop_map(|(queue, removals)| {
+        command::Kind::RemoveMessages(proto::RemoveMessages { queue, removals })
+    });
+    prop_oneof![deliver, delivered, move_out, remove].boxed()
 }
 
 fn attributes() -> BoxedStrategy<std::collections::BTreeMap<String, String>> {

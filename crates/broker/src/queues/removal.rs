@@ -1,0 +1,42 @@
+//! Deletes or moves messages by position, without receiving them.
+
+use levada_engine::proto::{Removal, RemoveMessages, command, outcome};
+use levada_router::RouteError;
+use levada_types::{PartitionId, boxed};
+
+use super::Queue;
+use crate::Broker;
+
+/// The first partition format with `RemoveMessages`.
+const FORMAT: u32 = 5;
+
+impl Broker {
+    /// Whether every member supports [`Self::remove_messages`].
+    pub fn can_remove_messages(&self) -> bool {
+        self.format() >= FORMAT
+    }
+
+    /// Deletes or moves ready messages of one partition atomically, and returns how many were still ready.
+    ///
+    /// # Errors
+    /// The partition is unavailable, or a member does not support the command.
+    #[boxed]
+    pub async fn remove_messages(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        removals: Vec<Removal>,
+    ) -> Result<u32, RouteError> {
+        if !self.can_remove_messages() {
+            return Err(RouteError::Unavailable);
+        }
+        let kind = command::Kind::RemoveMessages(RemoveMessages {
+            queue: queue.id.0,
+            removals,
+        });
+        match self.on_queue(queue, partition, kind).await? {
+            outcome::Kind::MoveOut(out) => Ok(out.moved),
+            _ => Err(RouteError::Unavailable),
+        }
+    }
+}

@@ -66,6 +66,15 @@ impl<'a> Message<'a> {
 
     /// The leaves of a body that a policy has conditions on; `None` if the body is not one JSON object.
     pub(super) fn of_body(body: &'a str, known: &Known<'_>) -> Option<Self> {
+        Self::of_json(body, Numbers::OF_POLICIES, known)
+    }
+
+    /// The same for the JSON text of an event.
+    pub(super) fn of_event_text(event: &'a str, known: &Known<'_>) -> Option<Self> {
+        Self::of_json(event, Numbers::OF_PATTERNS, known)
+    }
+
+    fn of_json(body: &'a str, numbers: Numbers, known: &Known<'_>) -> Option<Self> {
         let mut walk = Walk::new(known);
         let mut reader = Reader::new(body);
         if reader.next().ok()? != Token::ObjectStart {
@@ -75,7 +84,7 @@ impl<'a> Message<'a> {
         loop {
             match reader.next().ok()? {
                 Token::End => break,
-                token => walk.take(token),
+                token => walk.take(token, numbers),
             }
         }
         Some(walk.finish())
@@ -135,16 +144,16 @@ fn elements(text: &str) -> Result<Vec<Value<'_>>, JsonError> {
             Token::End => return Ok(values),
             Token::ArrayStart | Token::ObjectStart => depth += 1,
             Token::ArrayEnd | Token::ObjectEnd => depth -= 1,
-            token if depth <= 1 => values.extend(leaf(token)),
+            token if depth <= 1 => values.extend(leaf(token, Numbers::OF_POLICIES)),
             _ => {}
         }
     }
 }
 
-fn leaf(token: Token<'_>) -> Option<Value<'_>> {
+fn leaf(token: Token<'_>, numbers: Numbers) -> Option<Value<'_>> {
     match token {
         Token::Text(text) => Some(Value::Text(text)),
-        Token::Number(text) => Some(Value::number(text, Numbers::OF_POLICIES)),
+        Token::Number(text) => Some(Value::number(text, numbers)),
         Token::True => Some(Value::True),
         Token::False => Some(Value::False),
         Token::Null => Some(Value::Null),
@@ -232,13 +241,13 @@ impl<'w, 'a> Walk<'w, 'a> {
         }
     }
 
-    fn take(&mut self, token: Token<'a>) {
+    fn take(&mut self, token: Token<'a>, numbers: Numbers) {
         match token {
             Token::Field(name) => self.enter(&name),
             Token::ObjectStart => self.begin_object(),
             Token::ArrayStart => self.begin_array(),
             Token::ObjectEnd | Token::ArrayEnd => self.end(),
-            token => self.put(|| leaf(token)),
+            token => self.put(|| leaf(token, numbers)),
         }
     }
 

@@ -15,7 +15,7 @@ use serde_json::Value;
 pub use error::PatternError;
 
 use crate::filter::message::Message;
-use crate::filter::{Alternative, evaluate, parse};
+use crate::filter::{Alternative, FilterIndex, evaluate, parse};
 
 /// An event pattern. A clone shares what was parsed.
 #[derive(Clone, Debug, PartialEq)]
@@ -27,6 +27,23 @@ struct Parsed {
     alternatives: Box<[Alternative]>,
     /// What they look at, in order, each once.
     paths: Box<[Arc<str>]>,
+}
+
+/// Numbered patterns that are evaluated together. The cost of an event does not depend on how many patterns it misses.
+#[derive(Debug, Default)]
+pub struct PatternIndex(FilterIndex<usize>);
+
+impl PatternIndex {
+    /// Inserts or replaces a pattern.
+    pub fn insert(&mut self, number: usize, pattern: &Pattern) {
+        self.0
+            .insert_pattern(number, pattern.0.alternatives.clone());
+    }
+
+    /// The numbers of the patterns that the JSON text of an event matches, in ascending order.
+    pub fn matching(&self, event: &str) -> Vec<usize> {
+        self.0.matching_event(event).into_iter().copied().collect()
+    }
 }
 
 impl Pattern {

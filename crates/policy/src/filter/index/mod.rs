@@ -16,7 +16,7 @@ mod scope;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::message::Message;
-use super::{FilterAttribute, FilterPolicy, FilterScope, evaluate};
+use super::{Alternative, FilterAttribute, FilterPolicy, FilterScope, evaluate};
 use postings::Posting;
 use scope::ScopeIndex;
 
@@ -144,6 +144,24 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
             Some(message) => self.matching(&self.body, &message),
             None => Vec::new(),
         }
+    }
+
+    /// Inserts the alternatives of an event pattern.
+    pub(crate) fn insert_pattern(&mut self, id: Id, alternatives: Box<[Alternative]>) {
+        let scope = FilterScope::MessageBody;
+        self.insert(
+            id,
+            FilterPolicy {
+                scope,
+                alternatives,
+            },
+        );
+    }
+
+    /// The patterns that the JSON text of an event matches, in order.
+    pub(crate) fn matching_event(&self, event: &str) -> Vec<&Id> {
+        let message = Message::of_event_text(event, &|path| self.body.known(path));
+        message.map_or_else(Vec::new, |message| self.matching(&self.body, &message))
     }
 
     /// All subscriptions that get this message, in order.

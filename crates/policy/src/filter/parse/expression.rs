@@ -13,6 +13,8 @@ use crate::cidr::Cidr;
 use crate::json::Token;
 
 const ONE_KEY: &str = "Only one key allowed in match expression";
+const INVALID_EXCLUSION: &str =
+    "Value of anything-but must be an array or single string/number value.";
 
 impl<'a> Parser<'a> {
     /// Parses the rest of an expression, behind its first brace.
@@ -109,11 +111,7 @@ impl<'a> Parser<'a> {
             Token::Number(text) => {
                 Excluded::Values([Scalar::number(text, self.language.numbers())].into())
             }
-            _ => {
-                let message =
-                    "Value of anything-but must be an array or single string/number value.";
-                return Err(self.broken(message));
-            }
+            _ => return Err(self.broken(INVALID_EXCLUSION)),
         };
         match self.next()? {
             Token::ObjectEnd => Ok(Condition::AnythingBut(Arc::new(excluded))),
@@ -157,15 +155,30 @@ impl<'a> Parser<'a> {
     fn excluded_texts(&mut self, operator: &str) -> Result<Vec<Arc<str>>, FilterError> {
         let token = self.next()?;
         if token != Token::ArrayStart || !self.language.excludes_lists(operator) {
-            return Ok(vec![self.text_of(&token, operator)?]);
+            return Ok(vec![self.excluded_text(&token, operator)?]);
         }
         let mut texts = Vec::new();
         loop {
             match self.next()? {
                 Token::ArrayEnd if !texts.is_empty() => return Ok(texts),
-                token => texts.push(self.text_of(&token, operator)?),
+                token => texts.push(self.excluded_text(&token, operator)?),
             }
         }
+    }
+
+    /// Like [`Self::text_of`], with EventBridge's recorded errors for event patterns.
+    fn excluded_text(&self, token: &Token<'_>, operator: &str) -> Result<Arc<str>, FilterError> {
+        let message = match (self.language, token, operator) {
+            (Language::Policies, ..) | (_, Token::Text(_), _) | (.., "wildcard") => {
+                return self.text_of(token, operator);
+            }
+            (_, Token::ObjectStart, _) => INVALID_EXCLUSION,
+            (.., "equals-ignore-case") => {
+                "Inside anything-but/equals-ignore-case list, number|start|null|boolean is not supported."
+            }
+            _ => "prefix/suffix match pattern must be a string",
+        };
+        Err(self.broken(message))
     }
 
     /// Parses the rest of an array behind `anything-but`: texts or numbers.

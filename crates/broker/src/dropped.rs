@@ -7,6 +7,10 @@ use levada_types::{QueueId, Region};
 pub const PENDING_EVENTS_SUFFIX: &str = "functions";
 /// The same for events that wait for their destination.
 pub const UNDELIVERED_EVENTS_SUFFIX: &str = "results";
+/// The region of the internal queues that store undelivered events of EventBridge targets.
+pub const EVENT_RETRIES_REGION: &str = "levada-events";
+/// The attribute of such a queue that holds its rule's ARN. Clients cannot set it.
+pub const RULE_ARN_ATTRIBUTE: &str = "RuleArn";
 
 pub(crate) fn count(
     router: &Router,
@@ -26,7 +30,7 @@ pub(crate) fn count(
     }
 }
 
-/// The service and ARN of a queue's owner: the queue itself, or the stream, topic or function that it serves.
+/// The service and ARN of a queue's owner: the queue itself, or the stream, topic, function or rule that it serves.
 pub(crate) fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
     let owner = |service: &'static str, region: &str, account: &str, kind: &str, name: &str| {
         let parsed: Region = region.parse().ok()?;
@@ -42,6 +46,9 @@ pub(crate) fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str,
         if row.subscription != 0 {
             let row = catalog.topic(catalog.subscription(row.subscription)?.topic)?;
             return owner("sns", &row.region, &row.account, "", &row.name);
+        }
+        if let Some(rule) = row.attributes.get(RULE_ARN_ATTRIBUTE) {
+            return Some(("events", rule.clone()));
         }
         match row.region.rsplit_once('-') {
             Some((region, PENDING_EVENTS_SUFFIX | UNDELIVERED_EVENTS_SUFFIX)) => {

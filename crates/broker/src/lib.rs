@@ -28,7 +28,9 @@ mod values;
 pub use broker::{Broker, State};
 pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
 pub use documents::{Document, DocumentError};
-pub use dropped::{PENDING_EVENTS_SUFFIX, UNDELIVERED_EVENTS_SUFFIX};
+pub use dropped::{
+    EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
+};
 pub use homes::{HomeAnswer, HomeKind};
 pub use levada_router::{Change, DropReason, Dropped, RouteError, tier};
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};

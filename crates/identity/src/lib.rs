@@ -27,6 +27,7 @@ mod roles;
 mod rows;
 mod secrets;
 mod service_roles;
+mod service_sessions;
 mod sessions;
 mod tags;
 mod transaction;
@@ -49,5 +50,6 @@ pub use rows::{
 };
 pub use secrets::Marks;
 pub use service_roles::service_role;
-pub use sessions::{Session, SessionRequest, SessionToken, assume_unproved};
+pub use service_sessions::ServiceSession;
+pub use sessions::{Session, SessionRequest, SessionToken, assume_unproved, unverified_token};
 pub use transaction::{Page, Paging, Transaction, Values};

@@ -95,6 +95,18 @@ impl Session {
     }
 }
 
+/// A session token that names its holder in clear text, for when callers are not authenticated.
+pub fn unverified_token(account: AccountId, actor: &Actor) -> String {
+    BASE64_STANDARD.encode(match actor {
+        Actor::Session {
+            id, role, session, ..
+        } => format!("{account}/role/{id}/{role}/{session}"),
+        Actor::Federated { name } => format!("{account}/federated/{name}"),
+        Actor::User { id, name, path } => format!("{account}/user/{id}/{name}{path}"),
+        Actor::Root => format!("{account}/root"),
+    })
+}
+
 /// Lets a caller become a role where nobody has to prove anything. The role need not be there.
 ///
 /// # Errors

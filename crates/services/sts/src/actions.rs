@@ -1,12 +1,13 @@
 //! The STS actions. Any caller may request its own identity and session; a role is guarded by its trust policy.
 
-use levada_identity::{Actor, Role, Session, SessionRequest, Transaction, assume_unproved};
+use levada_identity::{
+    Actor, Role, Session, SessionRequest, Transaction, assume_unproved, unverified_token,
+};
 use levada_policy::iam;
 use levada_service::{Context, Failure, tags};
 use levada_types::{AccountId, Timestamp};
 
 use crate::shapes::{self, Request, Response};
-use crate::unverified;
 
 /// The default lifetime of credentials from `GetSessionToken` and `GetFederationToken`.
 const SESSION_SECS_DEFAULT: u32 = 43_200;
@@ -140,7 +141,7 @@ async fn assume_role(
     };
     let actor = role_session(role, request.session);
     if caller.principal().is_none() {
-        session.token = unverified::token(account, &actor);
+        session.token = unverified_token(account, &actor);
     }
     let inherited = || caller.principal()?.session_keys.get("aws:SourceIdentity");
     Ok(shapes::AssumeRoleResponse {
@@ -227,7 +228,7 @@ fn session_secs(cx: Context<'_>, requested: Option<u32>) -> u32 {
 fn unverified_session(cx: Context<'_>, actor: &Actor, secs: u32) -> Session {
     let (account, default) = (cx.caller.account, cx.host.options.default_account);
     Session {
-        token: unverified::token(account, actor),
+        token: unverified_token(account, actor),
         ..Session::unproved(account, default, secs, cx.host.now_ms())
     }
 }

@@ -9,18 +9,6 @@ use levada_service::Context;
 use levada_types::AccountId;
 use levada_wire::{ApiRequest, sigv4};
 
-/// A session token that names its holder in clear text.
-pub(crate) fn token(account: AccountId, actor: &Actor) -> String {
-    BASE64_STANDARD.encode(match actor {
-        Actor::Session {
-            id, role, session, ..
-        } => format!("{account}/role/{id}/{role}/{session}"),
-        Actor::Federated { name } => format!("{account}/federated/{name}"),
-        Actor::User { id, name, path } => format!("{account}/user/{id}/{name}{path}"),
-        Actor::Root => format!("{account}/root"),
-    })
-}
-
 fn parse_token(account: AccountId, token: &str) -> Option<Actor> {
     let text = String::from_utf8(BASE64_STANDARD.decode(token).ok()?).ok()?;
     let fields = text.strip_prefix(&format!("{account}/"))?.splitn(4, '/');

@@ -75,9 +75,9 @@ pub(crate) async fn handle(
     if call.route.is_streaming(&head) {
         return Box::pin(stream(call, client, &head, body, claim)).await;
     }
-    let bytes_max = claim
-        .as_ref()
-        .map_or(REJECTED_BODY_BYTES_MAX, |_| call.route.api.body_bytes_max);
+    let bytes_max = claim.as_ref().map_or(REJECTED_BODY_BYTES_MAX, |_| {
+        call.route.api.body_limit(call.route.action_name())
+    });
     let (body, _working_memory) =
         match body::collect_call(&call.route, &head, body, client.body_room, bytes_max).await {
             Ok(collected) => collected,
@@ -236,6 +236,9 @@ impl<'a> Call<'a> {
             ))
         });
         let caller = caller?;
+        if api.deployments.contains(&action) {
+            gateway.check_deployment(head, action)?;
+        }
         if api.unsigned.contains(&action) {
             return Ok(caller);
         }

@@ -90,6 +90,11 @@ impl Browsers {
         }
     }
 
+    /// Whether a host name is local or configured, so that a third party cannot point it at this node.
+    pub(crate) fn is_trusted_host(&self, host: &str) -> bool {
+        is_local(host) || self.hosts.iter().any(|known| known == host)
+    }
+
     /// The page's origin, if the operator named it.
     pub(crate) fn named(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         if self.origins.is_empty() {
@@ -103,12 +108,7 @@ impl Browsers {
     /// Why this may be the doing of a page that may not call; nothing if a program asks.
     pub(crate) fn refusal(&self, head: &Parts, is_tls: bool) -> Option<String> {
         let headers = &head.headers;
-        let is_browser = headers.contains_key(header::ORIGIN)
-            || headers.contains_key(FETCH_SITE)
-            || (head.method != Method::POST
-                && headers.contains_key(header::ACCEPT_LANGUAGE)
-                && !headers.contains_key(FETCH_MODE));
-        if !is_browser || self.named(headers).is_some() {
+        if !is_browser(head) || self.named(headers).is_some() {
             return None;
         }
         self.judge(head, is_tls)
@@ -128,7 +128,7 @@ impl Browsers {
         // Over TLS the certificate has shown whose the name is, here or at a proxy before us.
         let was_tls =
             is_tls || (!site.is_empty() && text(FORWARDED_PROTO).as_deref() == Some("https"));
-        if !was_tls && !is_local(&host) && !self.hosts.contains(&host) {
+        if !was_tls && !self.is_trusted_host(&host) {
             return (!is_link(head)).then(|| {
                 format!(
                     "Browser requests for the host {host:?} are blocked to prevent DNS rebinding. If this host name is yours, set public_url, or add the page's origin to http.cors_origins."
@@ -190,6 +190,16 @@ impl Browsers {
         }
         Some(answer)
     }
+}
+
+/// Whether a request has headers that only browsers send.
+pub(crate) fn is_browser(head: &Parts) -> bool {
+    let headers = &head.headers;
+    headers.contains_key(header::ORIGIN)
+        || headers.contains_key(FETCH_SITE)
+        || (head.method != Method::POST
+            && headers.contains_key(header::ACCEPT_LANGUAGE)
+            && !headers.contains_key(FETCH_MODE))
 }
 
 /// Whether a form was sent by a page of ours, and by no other site's: the browser says so, or names the address that it calls.

@@ -13,6 +13,7 @@ mod authentication;
 mod browsers;
 mod connection;
 mod console;
+mod deployments;
 mod dispatch;
 mod endpoints;
 mod front;

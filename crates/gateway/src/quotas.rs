@@ -64,7 +64,14 @@ fn is_exempt(host: &Host, service: &str, action: &str, caller: &Caller) -> bool 
         // The operator may need a role or a key to change quotas.
         ("iam" | "sts", _) if caller.account == host.options.default_account => true,
         // Throttling `levada functions run` would exhaust the retries of acknowledged events.
-        ("lambda", "RegisterFunction" | "ServeFunction") => true,
+        (
+            "lambda",
+            "RegisterFunction"
+            | "ServeFunction"
+            | "ListHostedFunctions"
+            | "GetHostedFunction"
+            | "GetHostedPackage",
+        ) => true,
         // Some actions need no valid signature, so the request can specify any account.
         _ => caller.principal().is_none() && host.identity().mode() == AuthMode::Enforce,
     }

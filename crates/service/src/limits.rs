@@ -11,8 +11,8 @@ pub const H2_SMALL_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of bodies that the process holds at one time; beyond it callers are throttled.
 pub const BODIES_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Those of one connection: a dozen batches of 5 MiB that an HTTP/2 client sends at once.
-pub const CONNECTION_BODIES_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Those of one connection: a dozen batches of 5 MiB that an HTTP/2 client sends at once, or the largest deployment package.
+pub const CONNECTION_BODIES_BYTES_MAX: usize = 67 * 1024 * 1024;
 
 /// Estimated bytes of decompressed and decoded requests, and of the items that they read, that the process holds at one time.
 /// Further requests wait for [`ANSWER_ROOM_WAIT_MAX`] and are then throttled.

@@ -10,6 +10,8 @@ use crate::protocol::Encoded;
 pub const BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The limit for services that accept 10 MiB of binary data, which takes 13.4 MiB in base64.
 pub const LARGE_BODY_BYTES_MAX: usize = 15 * 1024 * 1024;
+/// The limit for a request with a deployment package of 50 MiB in base64. Source: Lambda's `RequestEntityTooLargeException`.
+pub const UPLOAD_BODY_BYTES_MAX: usize = 70_167_211;
 
 /// Actions with these prefixes are left out of the audit log unless they are denied.
 const UNAUDITED_PREFIXES: [&str; 4] = ["Check", "Describe", "Get", "List"];
@@ -33,6 +35,10 @@ pub struct Api {
     pub xmlns: &'static str,
     /// The limit of a request body.
     pub body_bytes_max: usize,
+    /// REST actions whose limit is [`UPLOAD_BODY_BYTES_MAX`] instead.
+    pub uploads: &'static [&'static str],
+    /// Actions that can determine which code a function host runs. Web pages cannot call them without authentication.
+    pub deployments: &'static [&'static str],
     /// What a JSON body is decoded into.
     pub decoded: Decoded,
     /// The memory to reserve for an action's response before it runs.
@@ -119,6 +125,8 @@ impl Api {
             rest: None,
             xmlns: "",
             body_bytes_max: BODY_BYTES_MAX,
+            uploads: &[],
+            deployments: &[],
             decoded: Decoded::JsonTree,
             response_bytes: |_| 0,
             unaudited: &[],
@@ -135,6 +143,15 @@ impl Api {
     pub fn is_target(&self, prefix: &str) -> bool {
         self.target_prefix
             .is_some_and(|own| own == prefix || own.rsplit('.').next() == Some(prefix))
+    }
+
+    /// The limit of an action's request body.
+    pub fn body_limit(&self, action: &str) -> usize {
+        if self.uploads.contains(&action) {
+            UPLOAD_BODY_BYTES_MAX
+        } else {
+            self.body_bytes_max
+        }
     }
 
     /// The index of the action with this name.

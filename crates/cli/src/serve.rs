@@ -13,6 +13,7 @@ use crate::{failed, run_with};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   levada serve
+  levada serve --run-functions
   levada serve --port 4567 --data ./second
   levada serve --config /etc/levada.toml
 
@@ -58,6 +59,9 @@ pub(crate) struct Options {
     /// Serve requests, but run no deliveries, event source mappings, alarms or stream applications. Use it to delete a resource that crashes the node.
     #[arg(long)]
     pause_workers: bool,
+    /// Run uploaded Lambda functions on this machine, by starting `levada functions host` for the default account. Functions are not sandboxed.
+    #[arg(long)]
+    run_functions: bool,
 }
 
 impl Options {
@@ -66,7 +70,9 @@ impl Options {
         let port = self.port.map(|port| port.to_string());
         let self_signed = self.tls_self_signed.then(|| "true".to_owned());
         let paused = self.pause_workers.then(|| "true".to_owned());
+        let run_functions = self.run_functions.then(|| "true".to_owned());
         let all = [
+            ("--run-functions", "LEVADA_RUN_FUNCTIONS", &run_functions),
             ("--pause-workers", "LEVADA_PAUSE_WORKERS", &paused),
             ("--listen", "LEVADA_HTTP_LISTEN", &self.listen),
             ("--port", "LEVADA_HTTP_LISTEN", &port),

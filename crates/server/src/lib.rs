@@ -18,6 +18,7 @@ pub use levada_gateway::{BACKUP_TOKEN, OPERATOR_TOKEN};
 mod console;
 pub mod doctor;
 mod files;
+mod function_host;
 mod greeting;
 mod logs;
 mod operations;

@@ -29,7 +29,7 @@ use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::tls::{self, TlsStartError};
 use crate::transports::{Transports, TransportsError};
 use crate::workers::supervise;
-use crate::{auth, doctor, greeting, process, services};
+use crate::{auth, doctor, function_host, greeting, process, services};
 
 /// Time for requests under way, once the process was told to stop.
 const DRAIN_MAX: Duration = Duration::from_secs(4);
@@ -63,6 +63,9 @@ pub enum ServeError {
     /// The settings of tiered storage are incomplete.
     #[error("{0}")]
     Tiering(String),
+    /// `run_functions` is set on a node that must not run code.
+    #[error("cannot use --run-functions. {0}")]
+    RunFunctions(String),
     /// There is no key for signatures.
     #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_delivery::SigningError),
@@ -281,6 +284,7 @@ async fn run(
     };
     tokio::select! {
         farewell = removed => ServeError::Removed(farewell),
+        reason = function_host::run(&host, config, http) => ServeError::RunFunctions(reason),
         (.., never) = serving => match never {},
     }
 }
@@ -425,6 +429,7 @@ fn gateway_options(config: &Config) -> GatewayOptions {
             audit_stream: config.audit_stream.clone(),
             kinesis_limits: config.kinesis_limits,
             has_master_key: config.encryption.is_some(),
+            exposure: function_host::exposure(config),
             start_wait_max: START_WAIT_MAX,
         },
         cors_origins: config.cors_origins.clone(),

@@ -233,6 +233,19 @@ impl Host {
         }
     }
 
+    /// Checks that no stranger can deploy code, which a function host would then run.
+    ///
+    /// # Errors
+    /// The node is exposed and does not enforce authentication.
+    pub fn check_code_may_run(&self) -> Result<(), AwsError> {
+        match (self.options.exposure, self.identity.mode()) {
+            (None, _) | (_, AuthMode::Enforce) => Ok(()),
+            (Some(exposure), mode) => Err(AwsError::access_denied(format!(
+                "Refusing to run uploaded code: the auth mode is {mode}, and {exposure}. Run `levada auth mode enforce`, or restrict the node to this machine."
+            ))),
+        }
+    }
+
     /// Checks the KMS key that a resource names.
     ///
     /// # Errors

@@ -28,6 +28,8 @@ pub struct Options {
     pub kinesis_limits: bool,
     /// Whether what this node stores is encrypted.
     pub has_master_key: bool,
+    /// Why callers other than this machine's programs can reach the node, if they can. Uploaded code then runs only under `enforce`.
+    pub exposure: Option<&'static str>,
     /// How long a call waits for a node that is starting. Then it is answered 503.
     pub start_wait_max: Duration,
 }
@@ -44,6 +46,7 @@ impl Default for Options {
             audit_stream: None,
             kinesis_limits: false,
             has_master_key: false,
+            exposure: None,
             start_wait_max: Duration::ZERO,
         }
     }

@@ -142,6 +142,16 @@ pub(super) fn overlay(
         &mut file.pause_workers,
         values::flag,
     )?;
+    of.set(
+        "LEVADA_RUN_FUNCTIONS",
+        &mut file.run_functions,
+        values::flag,
+    )?;
+    of.set(
+        "LEVADA_DOWNLOAD_SDKS",
+        &mut file.download_sdks,
+        values::flag,
+    )?;
     let console = &mut file.console;
     of.set("LEVADA_CONSOLE_ENABLED", &mut console.enabled, values::flag)?;
     of.set("LEVADA_CONSOLE_CHANGES", &mut console.changes, values::flag)?;

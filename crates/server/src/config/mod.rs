@@ -110,6 +110,10 @@ pub struct Config {
     pub audit_stream: Option<String>,
     /// Service workers do not run, so that an operator can remove a resource that makes them fail.
     pub pause_workers: bool,
+    /// Whether to start a function host beside the node.
+    pub run_functions: bool,
+    /// Whether that host downloads an AWS SDK that the machine lacks.
+    pub download_sdks: bool,
     /// Whether people get a console, and by what right.
     pub console: Console,
     /// Under which master key the node's data is encrypted, if it is.
@@ -313,6 +317,8 @@ fn complete(
         store_token: token("admin.store_token", file.admin.store_token)?,
         audit_file: file.audit.file,
         audit_stream: file.audit.stream,
+        run_functions: file.run_functions.unwrap_or(false),
+        download_sdks: file.download_sdks.unwrap_or(true),
         pause_workers: file.pause_workers.unwrap_or(false),
         console: Console {
             enabled: file.console.enabled.unwrap_or(true),

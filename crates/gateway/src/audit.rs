@@ -5,6 +5,7 @@
 
 mod parameters;
 mod record;
+mod service_calls;
 
 use std::borrow::Cow;
 use std::fs::OpenOptions;

@@ -72,6 +72,7 @@ impl Gateway {
     pub fn open(&self, host: Arc<Host>) {
         if let Some(audit) = &self.audit {
             audit.attach(host.broker().clone());
+            let _ = host.auditor.set(audit.clone());
         }
         let _ = self.host.set(host);
     }

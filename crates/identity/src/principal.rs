@@ -137,6 +137,11 @@ impl Principal {
         }
     }
 
+    /// The access key ID and session token by which the principal can be looked up again. They cannot sign a request.
+    pub fn lookup_key(&self) -> (&str, Option<&str>) {
+        (&self.access_key, self.token.as_deref())
+    }
+
     /// Whether it is the root of its account.
     pub fn is_root(&self) -> bool {
         self.actor == Actor::Root

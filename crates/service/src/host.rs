@@ -1,6 +1,6 @@
 //! A node as its services see it.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use levada_broker::Broker;
@@ -20,7 +20,7 @@ use crate::options::Options;
 use crate::ports::Ports;
 use crate::quotas::Quotas;
 use crate::random;
-use crate::service::{Context, Response, Service};
+use crate::service::{Context, Pending, Response, Service};
 use crate::web::memory::{Memory, Room, memory};
 
 /// State that the gateway and the services share, and that exists before the node has joined its cluster.
@@ -66,6 +66,17 @@ impl Process {
     }
 }
 
+/// The gateway's audit log.
+pub trait Auditor: Send + Sync {
+    /// Executes [`Host::call`] and audits it like a client's request.
+    fn call<'a>(
+        self: Arc<Self>,
+        host: &'a Host,
+        caller: &'a Caller,
+        request: http::Request<Bytes>,
+    ) -> Pending<'a, Encoded>;
+}
+
 /// The services of one node, and everything that they may use.
 pub struct Host {
     /// The node's settings.
@@ -80,6 +91,8 @@ pub struct Host {
     pub outbound: Couriers,
     /// Memory budgets and the shutdown signal.
     pub process: Process,
+    /// The audit log, if one is configured.
+    pub auditor: OnceLock<Arc<dyn Auditor>>,
     broker: Broker,
     identity: Identity,
     services: Vec<Arc<dyn Service>>,
@@ -110,6 +123,7 @@ impl Host {
             ports,
             outbound,
             process,
+            auditor: OnceLock::new(),
             broker,
             identity,
             services,
@@ -221,6 +235,18 @@ impl Host {
         match self.service_of(route.api)?.call(cx, request)?.await? {
             Response::Encoded(encoded) | Response::Reserved(encoded, _) => Ok(encoded),
             Response::Stream(..) => Err(AwsError::unknown_operation().into()),
+        }
+    }
+
+    /// Like [`Self::call`], but audited.
+    pub fn call_audited<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: http::Request<Bytes>,
+    ) -> Pending<'a, Encoded> {
+        match self.auditor.get() {
+            Some(auditor) => Arc::clone(auditor).call(self, caller, request),
+            None => Box::pin(self.call(caller, request)),
         }
     }
 

@@ -18,12 +18,13 @@ pub mod quotas;
 pub mod random;
 pub mod seal;
 mod service;
+pub mod stacks;
 pub mod tags;
 pub mod topology;
 pub mod web;
 
 pub use auth::caller::Caller;
 pub use failure::Failure;
-pub use host::{Host, Process};
+pub use host::{Auditor, Host, Process};
 pub use options::{Options, Token};
 pub use service::{Context, Pending, Response, Service};

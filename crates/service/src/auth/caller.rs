@@ -42,6 +42,8 @@ pub struct Caller {
     trace: Option<HeaderValue>,
     user_agent: Option<HeaderValue>,
     referer: Option<HeaderValue>,
+    /// Overrides [`Self::base_url`] and [`Self::link_url`], in that order.
+    urls: Option<Arc<(String, String)>>,
 }
 
 /// A tag that a request gives, or without a value one that it takes away.
@@ -99,6 +101,7 @@ impl Caller {
             trace: headers.get(TRACE).cloned(),
             user_agent: headers.get(header::USER_AGENT).cloned(),
             referer: headers.get(header::REFERER).cloned(),
+            urls: None,
         }
     }
 
@@ -116,6 +119,7 @@ impl Caller {
             trace: None,
             user_agent: None,
             referer: None,
+            urls: None,
         }
     }
 
@@ -133,6 +137,14 @@ impl Caller {
             is_tls,
             user_agent: headers.get(header::USER_AGENT).cloned(),
             referer: headers.get(header::REFERER).cloned(),
+            ..self
+        }
+    }
+
+    /// The same caller with the URLs of an earlier request, for calls that a service makes on its behalf.
+    pub fn with_urls(self, base_url: String, link_url: String) -> Self {
+        Self {
+            urls: Some(Arc::new((base_url, link_url))),
             ..self
         }
     }
@@ -235,6 +247,9 @@ impl Caller {
 
     /// The scheme and host that this caller's queue URLs begin with: those that it came by.
     pub fn base_url(&self, options: &Options) -> String {
+        if let Some(urls) = &self.urls {
+            return urls.0.clone();
+        }
         if let Some(url) = &options.public_url {
             return url.clone();
         }
@@ -246,6 +261,9 @@ impl Caller {
     /// The same of links that others are sent. A caller's word for the host is taken if no stranger can have that host; else they
     /// begin with the address of ours that the caller came to.
     pub fn link_url(&self, options: &Options) -> String {
+        if let Some(urls) = &self.urls {
+            return urls.1.clone();
+        }
         let host = self.host.as_ref().and_then(|host| host.to_str().ok());
         match (self.local, host) {
             (Some(local), Some(host))

@@ -20,6 +20,7 @@ mod platform_store;
 mod publisher;
 mod recipients;
 mod replays;
+mod resource_types;
 mod service;
 mod signer;
 mod sms;
@@ -28,5 +29,6 @@ mod subscription_arn;
 mod tagging;
 mod topic;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Sns, SnsOptions};
 pub use signer::MessageSigner;

@@ -7,8 +7,10 @@ mod actions;
 mod admin;
 mod authorization;
 mod declare;
+mod resource_types;
 mod service;
 mod tagging;
 
 pub use actions::QueueDeclaration;
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Sqs};

@@ -20,6 +20,8 @@ pub enum HomeKind {
     Functions = 1,
     /// Figures over time: one home for all.
     Metrics = 2,
+    /// The senders of bucket notifications.
+    Buckets = 6,
 }
 
 /// Who answers, once there is somebody.

@@ -44,6 +44,7 @@ pub use streams::{
     StreamReceipt, StreamRecord, SubscriptionKey, SubscriptionRefused, hash_of, keep_streams,
 };
 pub use tables::Table;
+pub use tables::blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 pub use tables::own::{Before, Put as ShelfPut};
 pub use tiering::{TieringStatus, run_tiering};
 pub use topics::{

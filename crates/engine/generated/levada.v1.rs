@@ -448,6 +448,9 @@ pub struct TableRow {
     /// 0: never
     #[prost(uint64, tag = "20")]
     pub billing_changed_at: u64,
+    /// the account of a blob store; empty for other tables
+    #[prost(string, tag = "21")]
+    pub blob_owner: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IndexRow {
@@ -477,6 +480,124 @@ pub struct DropTable {
     pub table: u64,
     #[prost(uint64, tag = "2")]
     pub if_version: u64,
+}
+/// An entry of a blob store. Its data is the concatenation of its chunks.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Blob {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// opaque metadata
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+    /// increases with each write in the store
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    #[prost(uint64, tag = "4")]
+    pub modified_at: u64,
+    #[prost(message, repeated, tag = "5")]
+    pub chunks: ::prost::alloc::vec::Vec<BlobChunk>,
+}
+/// A record in the table's log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlobChunk {
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    #[prost(uint64, tag = "2")]
+    pub length: u64,
+}
+/// Applies all writes in order if all conditions hold. Requires format 5.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WriteBlobs {
+    #[prost(uint64, tag = "1")]
+    pub table: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub conditions: ::prost::alloc::vec::Vec<BlobCondition>,
+    #[prost(message, repeated, tag = "3")]
+    pub writes: ::prost::alloc::vec::Vec<BlobWrite>,
+    /// of all blobs in the partition; 0: no limit
+    #[prost(uint64, tag = "4")]
+    pub metadata_bytes_max: u64,
+}
+/// Holds if a blob's version is in a range. A missing blob has version 0.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlobCondition {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// tests the first blob with this prefix
+    #[prost(bool, tag = "2")]
+    pub is_prefix: bool,
+    #[prost(uint64, tag = "3")]
+    pub version_min: u64,
+    #[prost(uint64, tag = "4")]
+    pub version_max: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlobWrite {
+    #[prost(string, tag = "1")]
+    pub key: ::prost::alloc::string::String,
+    /// absent: deletes the blob
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub value: ::core::option::Option<::prost::bytes::Bytes>,
+    /// blobs that are removed, and whose chunks move to this blob
+    #[prost(string, repeated, tag = "3")]
+    pub sources: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// a new last chunk, unless empty
+    #[prost(bytes = "bytes", tag = "4")]
+    pub data: ::prost::bytes::Bytes,
+    /// retains the previous data under its retired key
+    #[prost(bool, tag = "5")]
+    pub retire: bool,
+    /// deletes all blobs with this prefix
+    #[prost(bool, tag = "6")]
+    pub is_prefix: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WriteBlobsOutcome {
+    /// the index of the first one
+    #[prost(uint64, optional, tag = "1")]
+    pub failed_condition: ::core::option::Option<u64>,
+    #[prost(bool, tag = "2")]
+    pub is_full: bool,
+    #[prost(uint64, tag = "3")]
+    pub at: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBlobs {
+    #[prost(uint64, tag = "1")]
+    pub table: u64,
+    #[prost(string, tag = "2")]
+    pub prefix: ::prost::alloc::string::String,
+    /// the lowest key or common prefix to return
+    #[prost(string, tag = "3")]
+    pub from: ::prost::alloc::string::String,
+    /// groups keys into common prefixes, unless empty
+    #[prost(string, tag = "4")]
+    pub delimiter: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub count_max: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BlobPage {
+    #[prost(message, repeated, tag = "1")]
+    pub blobs: ::prost::alloc::vec::Vec<Blob>,
+    #[prost(string, repeated, tag = "2")]
+    pub prefixes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "3")]
+    pub is_truncated: bool,
+    #[prost(message, optional, tag = "4")]
+    pub misread: ::core::option::Option<Misread>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadChunk {
+    #[prost(uint64, tag = "1")]
+    pub table: u64,
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MeasureBlobs {
+    #[prost(uint64, repeated, tag = "1")]
+    pub tables: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1218,7 +1339,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 24, 100, 101, 102, 110, 120, 121, 122, 123, 124"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 110, 120, 121, 122, 123, 124"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1259,6 +1380,8 @@ pub mod command {
         ConfigureTable(super::ConfigureTable),
         #[prost(message, tag = "91")]
         WriteItems(super::WriteItems),
+        #[prost(message, tag = "92")]
+        WriteBlobs(super::WriteBlobs),
         #[prost(message, tag = "24")]
         RestoreRecords(super::RestoreRecords),
         #[prost(message, tag = "100")]
@@ -1285,7 +1408,7 @@ pub mod command {
 pub struct Outcome {
     #[prost(
         oneof = "outcome::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 91, 100, 101"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 91, 92, 100, 101"
     )]
     pub kind: ::core::option::Option<outcome::Kind>,
 }
@@ -1317,6 +1440,8 @@ pub mod outcome {
         ConfigureShard(super::ConfigureShardOutcome),
         #[prost(message, tag = "91")]
         WriteItems(super::WriteItemsOutcome),
+        #[prost(message, tag = "92")]
+        WriteBlobs(super::WriteBlobsOutcome),
         #[prost(message, tag = "100")]
         Publish(super::PublishOutcome),
         #[prost(message, tag = "101")]

@@ -5,7 +5,7 @@
 //! and refuses the rows of a later one.
 
 /// The newest format that this version knows.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

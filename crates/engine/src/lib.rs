@@ -8,6 +8,7 @@
 //! and [`Partition::restore`] carry the whole state as rows; payloads that left memory are blocks,
 //! which the layer above keeps.
 
+mod blobs;
 pub mod catalog;
 mod command_context;
 mod compatibility;
@@ -30,6 +31,7 @@ mod transfer;
 mod view;
 mod wanted;
 
+pub use blobs::{RETIRED_PREFIX, retired_key};
 pub use catalog::{Catalog, Subscription, SubscriptionCounts, Value};
 pub use compatibility::{NotKnown, read_proposal};
 pub use config::{config_of, replaced_shards, shard_config_of, table_config_of, topic_config_of};

@@ -176,7 +176,7 @@ impl Log {
     }
 
     /// Moves the tail's live records into a block.
-    fn seal(&mut self, effects: &mut Effects) {
+    pub(crate) fn seal(&mut self, effects: &mut Effects) {
         let first = self.tail_first;
         let records: Vec<_> = (first..)
             .zip(self.tail.drain(..))

@@ -85,6 +85,7 @@ impl Rows {
         QueueRows {
             rows: self,
             table: Table::Queue,
+            part_offset: 0,
             queue,
         }
     }
@@ -94,6 +95,7 @@ impl Rows {
         QueueRows {
             rows: self,
             table: Table::Topic,
+            part_offset: 0,
             queue: topic,
         }
     }
@@ -110,14 +112,25 @@ pub(crate) struct QueueRows<'a> {
     rows: &'a mut Rows,
     table: Table,
     queue: QueueId,
+    part_offset: u8,
 }
 
 impl QueueRows<'_> {
+    /// A writer that adds an offset to each part, so that its rows sort after their owner's configuration.
+    pub(crate) fn with_part_offset(&mut self, part_offset: u8) -> QueueRows<'_> {
+        QueueRows {
+            rows: self.rows,
+            table: self.table,
+            queue: self.queue,
+            part_offset,
+        }
+    }
+
     /// Adds the row (`part`, `suffix`).
     pub(crate) fn put(&mut self, part: u8, suffix: u64, value: impl Into<Bytes>) {
         let mut key = [0; 17];
         key[..8].copy_from_slice(&self.queue.0.to_be_bytes());
-        key[8] = part;
+        key[8] = self.part_offset + part;
         key[9..].copy_from_slice(&suffix.to_be_bytes());
         self.rows.put(self.table, &key, value);
     }

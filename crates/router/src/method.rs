@@ -51,6 +51,12 @@ pub const QUERY_TABLE: u32 = 91;
 pub const TABLE_SIZE: u32 = 92;
 /// What is kept in the memory of the node that leads a partition.
 pub const HOME: u32 = 93;
+/// A page of blobs.
+pub const LIST_BLOBS: u32 = 100;
+/// A chunk of a blob.
+pub const READ_CHUNK: u32 = 101;
+/// The total size of blob stores.
+pub const MEASURE_BLOBS: u32 = 102;
 /// The bytes that each account stores in the partitions that a member leads.
 pub const STORED_BYTES: u32 = 110;
 /// Reports a member's recent traffic by account.

@@ -4,6 +4,7 @@
 //! any of them is one command. Reads are answered by the leader, which makes sure that it still leads: every read is
 //! consistent.
 
+pub(crate) mod blobs;
 pub(crate) mod own;
 mod read;
 mod write;
@@ -25,6 +26,15 @@ pub(crate) type Tables = Cached<OwnedName, Table>;
 
 /// Registers the answers to other nodes.
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
+    for method in [
+        method::LIST_BLOBS,
+        method::READ_CHUNK,
+        method::MEASURE_BLOBS,
+    ] {
+        duties.answer(method, state, |router, _, request| async move {
+            blobs::respond(&router, request).await
+        });
+    }
     for method in [method::READ_ITEMS, method::QUERY_TABLE, method::TABLE_SIZE] {
         duties.answer(method, state, |router, _, question| async move {
             read::answer(&router, question).await

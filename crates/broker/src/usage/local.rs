@@ -203,6 +203,9 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
     } else if let Some(topic) = catalog.topic(id.0) {
         &topic.account
     } else if let Some(table) = catalog.table(id.0) {
+        if let Ok(owner) = table.blob_owner.parse() {
+            return Some(Owner::Account(owner));
+        }
         // Only internal tables can have a colon in their name.
         if table.name.starts_with(':') {
             return (table.region == CODE_REGION).then_some(Owner::PerItem);

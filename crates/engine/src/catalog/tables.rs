@@ -2,7 +2,7 @@
 //! of the change read. The catalog gives numbers and times.
 //!
 //! Invariants: a name leads to at most one table; all tables of an account in a region are in one partition, so that a
-//! transaction over any of them is one command of one partition.
+//! transaction over any of them is one command of one partition. Blob stores are placed independently.
 
 use std::collections::BTreeMap;
 
@@ -111,7 +111,7 @@ impl Catalog {
             return Err(Refusal::TableExists);
         }
         let beside = self.tables_after(&row.account, &row.region, None, 1);
-        if let Some(other) = beside.first() {
+        if let Some(other) = beside.first().filter(|_| row.blob_owner.is_empty()) {
             row.partition = other.partition;
         }
         row.table = self.next_queue;

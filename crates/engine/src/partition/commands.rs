@@ -42,6 +42,7 @@ impl Partition {
             command::Kind::ConfigureShard(c) => self.configure_shard(c.config, fx),
             command::Kind::ConfigureTable(c) => self.configure_table(c.config),
             command::Kind::WriteItems(c) => self.write_items(c),
+            command::Kind::WriteBlobs(c) => self.write_blobs(c, fx),
             command::Kind::RestoreRecords(c) => self.restore_records(&c, fx),
             command::Kind::ConfigureTopic(c) => self.configure_topic(c.config, fx),
             command::Kind::Publish(c) => self.publish(c, fx),
@@ -290,7 +291,9 @@ impl Partition {
             shard.log.drop_all(fx);
             self.note_queues(id);
         }
-        self.tables.remove(&id);
+        if let Some(table) = self.tables.remove(&id) {
+            table.blobs.log.drop_all(fx);
+        }
         if let Some(topic) = self.topics.remove(&id) {
             if let Some(due) = topic.due {
                 self.due.remove(&(due, id));

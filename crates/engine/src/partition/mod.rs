@@ -3,6 +3,7 @@
 //! `apply` is deterministic and never fails: bad commands get an outcome that says so. The replica
 //! calls it for each committed entry, and the reads in `reads.rs` on the leader.
 
+mod blobs;
 mod commands;
 mod queue;
 mod reads;

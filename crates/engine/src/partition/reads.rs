@@ -78,7 +78,9 @@ impl Partition {
 
     fn any_log(&self, log: LogId) -> Option<&Log> {
         let queue = self.queues.get(&log).map(|queue| &queue.log);
-        queue.or_else(|| self.log_to_read(log))
+        queue
+            .or_else(|| self.log_to_read(log))
+            .or_else(|| Some(&self.tables.get(&log)?.blobs.log))
     }
 
     /// Records of a shard or an archive from `position` on, which must not be before its horizon: those in memory, at
@@ -148,6 +150,7 @@ impl Partition {
             .map(|queue| &queue.log)
             .chain(self.shards.values().map(|shard| &shard.log))
             .chain(self.topics.values().map(|topic| &topic.log))
+            .chain(self.tables.values().map(|table| &table.blobs.log))
             .flat_map(|log| log.blocks())
             .collect();
         blocks.sort_unstable();

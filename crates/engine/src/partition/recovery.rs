@@ -65,6 +65,9 @@ impl Partition {
     /// Returns the number of records.
     pub fn discard_block(&mut self, block: BlockRef) -> u64 {
         let id = block.queue;
+        if let Some(table) = self.tables.get_mut(&id) {
+            return table.blobs.discard_block(block.first);
+        }
         let log = self
             .queues
             .get_mut(&id)

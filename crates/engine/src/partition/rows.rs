@@ -7,6 +7,7 @@ use prost::Message;
 use super::Partition;
 use super::queue::{Index, Queue, index};
 use super::topics::Kind;
+use crate::blobs::PART_VERSION;
 use crate::format::Format;
 use crate::log::{PART_BLOCKS, PART_HEADER, PART_TAIL, PART_TIMES};
 use crate::proto::{QueueConfig, ShardConfig, TableConfig, TopicConfig};
@@ -168,6 +169,7 @@ impl Partition {
         if let Some(table) = self.tables.get_mut(&id) {
             return match part {
                 PART_TABLE_ROWS => table.load(value),
+                PART_VERSION.. => table.blobs.load(part, suffix, value),
                 _ => Err(RestoreError::Row("table")),
             };
         }
@@ -218,6 +220,9 @@ impl Partition {
                 }
             };
             log.hold(position);
+        }
+        for table in self.tables.values_mut() {
+            table.blobs.log.finish_load()?;
         }
         let ids: Vec<LogId> = self.topics.keys().copied().collect();
         for id in ids {

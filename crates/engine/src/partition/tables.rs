@@ -124,7 +124,7 @@ impl Partition {
         let table = self.tables.get(&table);
         TableSizeReply {
             items: table.map_or(0, |table| table.len() as u64),
-            bytes: table.map_or(0, Table::bytes),
+            bytes: table.map_or(0, |table| table.bytes() + table.blobs.metadata_bytes),
         }
     }
 

@@ -6,12 +6,13 @@ use super::Partition;
 use crate::log::Footprint;
 
 impl Partition {
-    /// The logs of all queues, shards and topics.
+    /// The logs of all queues, shards, topics and blob stores.
     pub fn footprints(&self) -> impl Iterator<Item = Footprint<'_>> {
         let queues = self.queues.values().map(|queue| &queue.log);
         queues
             .chain(self.shards.values().map(|shard| &shard.log))
             .chain(self.topics.values().map(|topic| &topic.log))
+            .chain(self.tables.values().map(|table| &table.blobs.log))
             .map(Footprint)
     }
 

@@ -16,10 +16,11 @@ mod update;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use levada_types::Item;
 use levada_types::attribute::{decode_item, encode_item, item_size};
 use levada_types::limits::{HASH_KEY_BYTES_MAX, ITEM_BYTES_MAX, RANGE_KEY_BYTES_MAX};
+use levada_types::{Item, QueueId};
 
+use crate::blobs::Blobs;
 use crate::proto::{
     IndexConfig, ItemWrite, KeySchema, Returned, TableConfig, WriteResult, WriteStatus, item_write,
 };
@@ -32,6 +33,8 @@ pub(crate) use transactions::{Known, Transactions};
 /// One table.
 pub(crate) struct Table {
     pub(crate) config: TableConfig,
+    /// Empty unless the table is a blob store.
+    pub(crate) blobs: Blobs,
     rows: BTreeMap<Key, Row>,
     /// In the order of the configuration's indexes: an entry's key leads to a row's.
     indexes: Vec<BTreeMap<Key, Key>>,
@@ -123,6 +126,7 @@ impl Table {
                 indexes: Vec::new(),
                 ..config.clone()
             },
+            blobs: Blobs::new(QueueId(config.table)),
             rows: BTreeMap::new(),
             indexes: Vec::new(),
             bytes: 0,

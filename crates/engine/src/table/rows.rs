@@ -18,6 +18,7 @@ impl Table {
         rows.put_all(PART_TABLE_ROWS, items, |w: &mut Writer, item: &Bytes| {
             w.bytes(item);
         });
+        self.blobs.encode(rows);
     }
 
     /// Reads a row of items.

@@ -362,6 +362,7 @@ fn show(outcome: outcome::Kind) -> Vec<String> {
         }
         outcome::Kind::Catalog(outcome) => catalog::show(*outcome),
         outcome::Kind::WriteItems(done) => table::show_write(&done),
+        outcome::Kind::WriteBlobs(done) => vec![format!("{done:?}")],
         outcome::Kind::Publish(published) => topic::show_published(&published),
         outcome::Kind::Replay(replay) => vec![topic::show_replay(&replay)],
         outcome::Kind::PutRecords(put) => vec![shard::show_put(&put)],

@@ -1,0 +1,321 @@
+//! Blob stores: internal tables whose data is on disk (ADR 66).
+//!
+//! A store has a cluster-wide name and lives in one partition, so that a write of several blobs is atomic and a backup captures
+//! the whole store at one point in time. The leader serves all metadata. Chunks are immutable, so any replica can serve them.
+
+use std::collections::BTreeMap;
+use std::slice;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_engine::EncodedCommand;
+use levada_engine::proto::{
+    Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, MeasureBlobs, ReadChunk,
+    TableRow, WriteBlobs, WriteBlobsOutcome, command, outcome,
+};
+use levada_router::method::{self, malformed};
+use levada_router::{Change, Question, RouteError, Router};
+use levada_rpc::RemoteError;
+use levada_types::{AccountId, PartitionId, QueueId, boxed};
+use prost::Message as _;
+
+use super::Table;
+use crate::Broker;
+
+/// The size of the largest chunk, which is that of a full proposal.
+pub const BLOB_CHUNK_BYTES_MAX: usize = 1024 * 1024;
+
+/// The first partition format with blobs.
+const FORMAT: u32 = 5;
+/// The region of the tables.
+const REGION: &str = "blobs";
+/// The first attempt may find that the partition has yet to be configured.
+const ATTEMPTS_MAX: usize = 2;
+/// Writers of data pause while more bytes than this await the local disk. The block store holds 64 MiB before it writes.
+const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
+const PAUSE: Duration = Duration::from_millis(10);
+const PAUSES_MAX: usize = 500;
+
+/// One version of a store's catalog row.
+#[derive(Clone, Debug)]
+pub struct BlobStore(Arc<Table>);
+
+impl BlobStore {
+    fn from_row(row: &TableRow) -> Option<Self> {
+        Table::from_row(row.clone()).map(|table| Self(Arc::new(table)))
+    }
+
+    /// The id, which is never reused.
+    pub fn id(&self) -> u64 {
+        self.0.row.table
+    }
+
+    /// The name.
+    pub fn name(&self) -> &str {
+        self.0.row.name.trim_start_matches(':')
+    }
+
+    /// The account whose storage quota the blobs count against.
+    pub fn owner(&self) -> AccountId {
+        self.0.row.blob_owner.parse().unwrap_or(AccountId::DEFAULT)
+    }
+
+    /// The creation time in milliseconds since the epoch.
+    pub fn created_at_ms(&self) -> u64 {
+        self.0.row.created_at
+    }
+
+    /// The partition that holds the blobs.
+    pub fn partition(&self) -> PartitionId {
+        self.0.partition()
+    }
+
+    /// The settings of the service that uses the store.
+    pub fn attributes(&self) -> &BTreeMap<String, String> {
+        &self.0.row.tags
+    }
+}
+
+impl Broker {
+    /// Whether every member supports blob stores. After an upgrade, this takes an hour.
+    pub fn has_blob_stores(&self) -> bool {
+        self.format() >= FORMAT
+    }
+
+    /// The store with this name, according to the local catalog.
+    pub fn blob_store(&self, name: &str) -> Option<BlobStore> {
+        self.known_table(
+            AccountId::DEFAULT,
+            &REGION.parse().ok()?,
+            &format!(":{name}"),
+        )
+        .map(BlobStore)
+    }
+
+    /// The stores whose name starts with `prefix`, in order of creation, according to the local catalog.
+    pub fn blob_stores(&self, prefix: &str) -> Vec<BlobStore> {
+        let prefix = format!(":{prefix}");
+        self.router.catalog().read(|catalog| {
+            let rows = catalog
+                .tables()
+                .filter(|row| !row.blob_owner.is_empty() && row.name.starts_with(&prefix));
+            rows.filter_map(BlobStore::from_row).collect()
+        })
+    }
+
+    /// Creates a store, unless the name is taken. The name must not contain a slash.
+    #[boxed]
+    pub async fn create_blob_store(
+        &self,
+        name: &str,
+        owner: AccountId,
+        attributes: BTreeMap<String, String>,
+    ) -> Change<BlobStore> {
+        if !self.has_blob_stores() {
+            return Err(RouteError::Unavailable);
+        }
+        let row = TableRow {
+            account: AccountId::DEFAULT.to_string(),
+            region: REGION.to_owned(),
+            name: format!(":{name}"),
+            blob_owner: owner.to_string(),
+            tags: attributes,
+            ..TableRow::default()
+        };
+        Ok(self.create_table(row).await?.map(BlobStore))
+    }
+
+    /// Replaces a store's attributes, unless its row has changed.
+    #[boxed]
+    pub async fn update_blob_store(
+        &self,
+        store: &BlobStore,
+        attributes: BTreeMap<String, String>,
+    ) -> Change<BlobStore> {
+        let row = TableRow {
+            tags: attributes,
+            ..store.0.row.clone()
+        };
+        Ok(self.change_table(row).await?.map(BlobStore))
+    }
+
+    /// Deletes a store with its blobs, even if its attributes have changed.
+    #[boxed]
+    pub async fn delete_blob_store(&self, store: &BlobStore) -> Change<()> {
+        let mut table = Table::clone(&store.0);
+        table.row.version = 0;
+        self.drop_table(&table).await
+    }
+
+    /// Applies all writes in order if all conditions hold, and the metadata of the partition's blobs is below
+    /// `metadata_bytes_max`. A deleted store results in [`RouteError::NoSuchTable`].
+    #[boxed]
+    pub async fn write_blobs(
+        &self,
+        store: &BlobStore,
+        conditions: Vec<BlobCondition>,
+        writes: Vec<BlobWrite>,
+        metadata_bytes_max: Option<u64>,
+    ) -> Result<WriteBlobsOutcome, RouteError> {
+        if writes.iter().any(|write| !write.data.is_empty()) {
+            self.wait_for_disk().await;
+            self.router.check_capacity(store.partition())?;
+        }
+        let command = EncodedCommand::from(command::Kind::WriteBlobs(WriteBlobs {
+            table: store.id(),
+            conditions,
+            writes,
+            metadata_bytes_max: metadata_bytes_max.unwrap_or(0),
+        }));
+        for _ in 0..ATTEMPTS_MAX {
+            let (outcome, _) = self
+                .router
+                .write(store.partition(), command.clone())
+                .await?;
+            match outcome.kind {
+                Some(outcome::Kind::WriteBlobs(outcome)) => return Ok(outcome),
+                Some(outcome::Kind::Misconfigured(missing)) => {
+                    self.bring_up_table(slice::from_ref(&store.0), missing.queue, missing.dropped)
+                        .await?;
+                }
+                _ => break,
+            }
+        }
+        Err(RouteError::Unavailable)
+    }
+
+    async fn wait_for_disk(&self) {
+        for _ in 0..PAUSES_MAX {
+            if self
+                .router
+                .records()
+                .blocks
+                .stats()
+                .unwritten_bytes
+                .load(Ordering::Relaxed)
+                <= UNWRITTEN_BYTES_MAX
+            {
+                return;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// A page of blobs that reflects every acknowledged write. The request's `table` is ignored.
+    #[boxed]
+    pub async fn list_blobs(
+        &self,
+        store: &BlobStore,
+        mut request: ListBlobs,
+    ) -> Result<BlobPage, RouteError> {
+        request.table = store.id();
+        for _ in 0..ATTEMPTS_MAX {
+            let page: BlobPage = self
+                .router
+                .ask_leader_for(store.partition(), method::LIST_BLOBS, &request)
+                .await?;
+            let Some(missing) = page.misread else {
+                return Ok(page);
+            };
+            self.bring_up_table(slice::from_ref(&store.0), missing.table, missing.dropped)
+                .await?;
+        }
+        Err(RouteError::Unavailable)
+    }
+
+    /// As [`Self::list_blobs`], from the local replica, if this node leads it. The page may be stale.
+    pub fn list_led_blobs(&self, store: &BlobStore, mut request: ListBlobs) -> Option<BlobPage> {
+        request.table = store.id();
+        let group = self.router.led_by_watch(store.partition())?;
+        Some(group.read(|partition| partition.list_blobs(&request)))
+    }
+
+    /// The blob with this key.
+    #[boxed]
+    pub async fn blob(&self, store: &BlobStore, key: &str) -> Result<Option<Blob>, RouteError> {
+        let request = ListBlobs {
+            prefix: key.to_owned(),
+            count_max: 1,
+            ..ListBlobs::default()
+        };
+        let mut page = self.list_blobs(store, request).await?;
+        Ok(page.blobs.pop().filter(|blob| blob.key == key))
+    }
+
+    /// The data of a chunk; None if its blob was deleted, or if no replica can read it.
+    #[boxed]
+    pub async fn read_blob_chunk(
+        &self,
+        store: &BlobStore,
+        chunk: BlobChunk,
+    ) -> Result<Option<Bytes>, RouteError> {
+        let (table, position) = (store.id(), chunk.position);
+        let local = self
+            .router
+            .route(store.partition())
+            .and_then(|route| route.group());
+        if let Some(group) = local
+            && let Some(record) = self
+                .router
+                .records()
+                .record(&group, QueueId(table), position)
+                .await
+        {
+            return Ok(Some(record.payload));
+        }
+        let request = ReadChunk { table, position };
+        let data = self
+            .router
+            .ask_leader(store.partition(), method::READ_CHUNK, &request)
+            .await?;
+        Ok((!data.is_empty()).then_some(data))
+    }
+
+    /// The total size of the stores with these ids in one partition, excluding retired blobs.
+    #[boxed]
+    pub async fn blob_bytes(
+        &self,
+        partition: PartitionId,
+        tables: Vec<u64>,
+    ) -> Result<u64, RouteError> {
+        self.router
+            .ask_leader_for(partition, method::MEASURE_BLOBS, &MeasureBlobs { tables })
+            .await
+    }
+}
+
+/// Handles a read of a partition that this node leads.
+pub(super) async fn respond(router: &Router, request: Question) -> Result<Bytes, RemoteError> {
+    let group = router.led_and_current(request.partition).await?;
+    match request.method {
+        method::LIST_BLOBS => {
+            let request = ListBlobs::decode(request.body).map_err(malformed)?;
+            Ok(group
+                .read(|partition| partition.list_blobs(&request))
+                .encode_to_vec()
+                .into())
+        }
+        method::READ_CHUNK => {
+            let ReadChunk { table, position } =
+                ReadChunk::decode(request.body).map_err(malformed)?;
+            let record = router
+                .records()
+                .record(&group, QueueId(table), position)
+                .await;
+            Ok(record.unwrap_or_default().payload)
+        }
+        method::MEASURE_BLOBS => {
+            let MeasureBlobs { tables } = MeasureBlobs::decode(request.body).map_err(malformed)?;
+            let bytes: u64 = group.read(|partition| {
+                tables
+                    .iter()
+                    .map(|id| partition.blob_bytes(QueueId(*id)))
+                    .sum()
+            });
+            Ok(bytes.encode_to_vec().into())
+        }
+        other => Err(malformed(format!("unknown blob RPC method: {other}"))),
+    }
+}

@@ -1,0 +1,350 @@
+//! The blobs of a table: an ordered map whose metadata is in memory and whose data is in the blocks of a log.
+//!
+//! Invariants: every live position of the log is a chunk of exactly one blob, so removing a blob releases its data and nothing
+//! else. Blobs never expire. A version is never assigned twice.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use levada_types::{QueueId, Timestamp};
+use prost::Message as _;
+
+use crate::effects::Effects;
+use crate::log::Log;
+use crate::proto::{Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, Record};
+use crate::snapshot::{QueueRows, Reader, RestoreError, Writer, decode};
+
+/// The key prefix of blobs that were replaced or deleted, and are retained for their current readers.
+pub const RETIRED_PREFIX: &str = "~";
+
+/// A chunk of this size gets its own block, so that a small blob cannot keep it on disk.
+const OWN_BLOCK_BYTES: usize = 64 * 1024;
+/// The estimated memory of a blob without its key, value and chunks.
+const BLOB_OVERHEAD_BYTES: usize = 128;
+/// The estimated memory of a chunk and of its block's index entry.
+const CHUNK_OVERHEAD_BYTES: usize = 64;
+/// A page ends with the blob that reaches this size.
+const PAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// Parts of the rows in a snapshot. They follow the table's own rows.
+pub(crate) const PART_VERSION: u8 = 0x10;
+const PART_BLOBS: u8 = 0x11;
+/// Added to the parts of the log's rows.
+const PART_LOG: u8 = 0x20;
+
+/// The key to which a blob moves when it is retired. A blob of one chunk is read in one step, and is not retained.
+pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
+    match chunks {
+        [first, _, ..] => Some(format!("{RETIRED_PREFIX}{}", first.position)),
+        _ => None,
+    }
+}
+
+pub(crate) struct Blobs {
+    pub(crate) log: Log,
+    /// The `key` field of these blobs is empty.
+    blobs: BTreeMap<String, Blob>,
+    last_version: u64,
+    /// The estimated memory of `blobs`.
+    pub(crate) metadata_bytes: u64,
+    /// The data of the blobs that are not retired.
+    pub(crate) data_bytes: u64,
+}
+
+impl Blobs {
+    pub(crate) fn new(table: QueueId) -> Self {
+        Self {
+            log: Log::with_quantum(table, u64::MAX),
+            blobs: BTreeMap::new(),
+            last_version: 0,
+            metadata_bytes: 0,
+            data_bytes: 0,
+        }
+    }
+
+    /// The blobs with a prefix, starting at the key `from`.
+    fn range<'a>(
+        &'a self,
+        prefix: &'a str,
+        from: &str,
+    ) -> impl Iterator<Item = (&'a String, &'a Blob)> + use<'a> {
+        self.blobs
+            .range::<str, _>((Bound::Included(from.max(prefix)), Bound::Unbounded))
+            .take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
+    pub(crate) fn holds(&self, condition: &BlobCondition) -> bool {
+        let first = self.range(&condition.key, "").next();
+        let found = first.filter(|(key, _)| condition.is_prefix || **key == condition.key);
+        let version = found.map_or(0, |(_, blob)| blob.version);
+        (condition.version_min..=condition.version_max).contains(&version)
+    }
+
+    pub(crate) fn write(&mut self, write: BlobWrite, at: Timestamp, effects: &mut Effects) {
+        let Some(value) = write.value else {
+            let keys = if write.is_prefix {
+                self.range(&write.key, "")
+                    .map(|(key, _)| key.clone())
+                    .collect()
+            } else {
+                vec![write.key]
+            };
+            for key in keys {
+                self.delete(&key, write.retire, at, effects);
+            }
+            return;
+        };
+        let sources = write.sources.iter().filter_map(|key| self.remove(key));
+        let mut chunks: Vec<_> = sources.flat_map(|blob| blob.chunks).collect();
+        self.delete(&write.key, write.retire, at, effects);
+        if !write.data.is_empty() {
+            chunks.push(self.append(write.data, at, effects));
+        }
+        chunks.shrink_to_fit();
+        // Copied, because the value shares its buffer with the whole proposal.
+        self.create(write.key, Bytes::copy_from_slice(&value), chunks, at);
+    }
+
+    fn append(&mut self, payload: Bytes, at: Timestamp, effects: &mut Effects) -> BlobChunk {
+        let length = payload.len() as u64;
+        let has_own_block = payload.len() >= OWN_BLOCK_BYTES;
+        if has_own_block {
+            self.log.seal(effects);
+        }
+        let record = Record {
+            payload,
+            ..Record::default()
+        };
+        let position = self.log.append(record, at, effects);
+        if has_own_block {
+            self.log.seal(effects);
+        }
+        BlobChunk { position, length }
+    }
+
+    fn delete(&mut self, key: &str, retire: bool, at: Timestamp, effects: &mut Effects) {
+        let Some(blob) = self.remove(key) else {
+            return;
+        };
+        match retired_key(&blob.chunks) {
+            Some(retired) if retire && retired != key && !self.blobs.contains_key(&retired) => {
+                self.create(retired, Bytes::new(), blob.chunks, at);
+            }
+            _ => {
+                for chunk in blob.chunks {
+                    self.log.mark_dead(chunk.position, effects);
+                }
+            }
+        }
+    }
+
+    fn create(&mut self, key: String, value: Bytes, chunks: Vec<BlobChunk>, at: Timestamp) {
+        self.last_version = self.last_version.saturating_add(1);
+        let blob = Blob {
+            key: String::new(),
+            value,
+            version: self.last_version,
+            modified_at: at.as_millis(),
+            chunks,
+        };
+        self.insert(key, blob);
+    }
+
+    fn insert(&mut self, key: String, blob: Blob) {
+        self.metadata_bytes += metadata_bytes(&key, &blob);
+        self.data_bytes += data_bytes(&key, &blob);
+        self.blobs.insert(key, blob);
+    }
+
+    fn remove(&mut self, key: &str) -> Option<Blob> {
+        let blob = self.blobs.remove(key)?;
+        self.metadata_bytes -= metadata_bytes(key, &blob);
+        self.data_bytes -= data_bytes(key, &blob);
+        Some(blob)
+    }
+
+    pub(crate) fn list(&self, request: &ListBlobs) -> BlobPage {
+        let (prefix, delimiter) = (&*request.prefix, &*request.delimiter);
+        let (mut page, mut bytes) = (BlobPage::default(), 0);
+        let mut next = self.range(prefix, &request.from).next();
+        while let Some((key, blob)) = next {
+            let end = key[prefix.len()..]
+                .find(delimiter)
+                .filter(|_| !delimiter.is_empty());
+            let group = end.map(|end| &key[..prefix.len() + end + delimiter.len()]);
+            next = match group {
+                Some(group) => self
+                    .range(prefix, &format!("{group}{}", char::MAX))
+                    .find(|(other, _)| !other.starts_with(group)),
+                None => self.range(prefix, key).nth(1),
+            };
+            if group.is_some_and(|group| *group < *request.from) {
+                continue;
+            }
+            if (page.blobs.len() + page.prefixes.len()) as u64 >= request.count_max
+                || bytes >= PAGE_BYTES_MAX
+            {
+                page.is_truncated = true;
+                break;
+            }
+            bytes += key.len();
+            if let Some(group) = group {
+                page.prefixes.push(group.to_owned());
+            } else {
+                bytes += blob.encoded_len();
+                page.blobs.push(Blob {
+                    key: key.clone(),
+                    ..blob.clone()
+                });
+            }
+        }
+        page
+    }
+
+    /// Removes an unreadable block and every blob that has a chunk in it. Returns the number of those blobs.
+    pub(crate) fn discard_block(&mut self, first: u64) -> u64 {
+        let Some((positions, _)) = self.log.discard_block(first) else {
+            return 0;
+        };
+        let is_lost = |chunk: &BlobChunk| positions.contains(&chunk.position);
+        let damaged = self
+            .blobs
+            .iter()
+            .filter(|(_, blob)| blob.chunks.iter().any(is_lost));
+        let keys: Vec<_> = damaged.map(|(key, _)| key.clone()).collect();
+        for key in &keys {
+            self.delete(key, false, Timestamp::ZERO, &mut Effects::default());
+        }
+        keys.len() as u64
+    }
+
+    /// Writes no rows for a table that never had a blob, as in earlier formats.
+    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
+        if self.last_version == 0 {
+            return;
+        }
+        let mut version = Writer::default();
+        version.u64(self.last_version);
+        rows.put(PART_VERSION, 0, version.finish());
+        rows.put_all(PART_BLOBS, &self.blobs, |writer, (key, blob)| {
+            writer.bytes(key.as_bytes());
+            writer.bytes(&blob.encode_to_vec());
+        });
+        self.log.encode(&mut rows.with_part_offset(PART_LOG));
+    }
+
+    /// Reads one row of [`Self::encode`].
+    pub(crate) fn load(
+        &mut self,
+        part: u8,
+        suffix: u64,
+        value: &Bytes,
+    ) -> Result<(), RestoreError> {
+        let mut reader = Reader::new(value, "blob");
+        match part {
+            PART_VERSION => self.last_version = reader.u64()?,
+            PART_BLOBS => {
+                while !reader.is_empty() {
+                    let key = reader.str()?.to_owned();
+                    let blob: Blob = decode(reader.bytes()?, "blob")?;
+                    let is_invalid = |chunk: &BlobChunk| chunk.length > u64::from(u32::MAX);
+                    if self.blobs.contains_key(&key) || blob.chunks.iter().any(is_invalid) {
+                        return Err(RestoreError::Row("blob"));
+                    }
+                    self.insert(key, blob);
+                }
+            }
+            _ => self
+                .log
+                .load(part.saturating_sub(PART_LOG), suffix, value)?,
+        }
+        Ok(())
+    }
+}
+
+fn metadata_bytes(key: &str, blob: &Blob) -> u64 {
+    (BLOB_OVERHEAD_BYTES + key.len() + blob.value.len() + blob.chunks.len() * CHUNK_OVERHEAD_BYTES)
+        as u64
+}
+
+fn data_bytes(key: &str, blob: &Blob) -> u64 {
+    if key.starts_with(RETIRED_PREFIX) {
+        0
+    } else {
+        blob.size()
+    }
+}
+
+impl Blob {
+    /// The length of the blob's data.
+    pub fn size(&self) -> u64 {
+        self.chunks.iter().map(|chunk| chunk.length).sum()
+    }
+}
+
+impl BlobCondition {
+    /// The blob has this version. Version 0 means that it does not exist.
+    pub fn version(key: impl Into<String>, version: u64) -> Self {
+        Self {
+            key: key.into(),
+            is_prefix: false,
+            version_min: version,
+            version_max: version,
+        }
+    }
+
+    /// The blob exists.
+    pub fn exists(key: impl Into<String>) -> Self {
+        Self {
+            version_max: u64::MAX,
+            ..Self::version(key, 1)
+        }
+    }
+
+    /// No key starts with the prefix.
+    pub fn none_with_prefix(prefix: impl Into<String>) -> Self {
+        Self {
+            is_prefix: true,
+            ..Self::version(prefix, 0)
+        }
+    }
+}
+
+impl BlobWrite {
+    /// Creates or replaces a blob, without data.
+    pub fn put(key: impl Into<String>, value: impl Into<Bytes>) -> Self {
+        Self {
+            value: Some(value.into()),
+            ..Self::delete(key)
+        }
+    }
+
+    /// Appends a chunk to a blob that has no value, and creates the blob if necessary.
+    pub fn append(key: &str, data: Bytes) -> Self {
+        Self {
+            sources: vec![key.to_owned()],
+            data,
+            ..Self::put(key, Bytes::new())
+        }
+    }
+
+    /// Deletes a blob, if it exists.
+    pub fn delete(key: impl Into<String>) -> Self {
+        Self {
+            key: key.into(),
+            ..Self::default()
+        }
+    }
+
+    /// Deletes all blobs with a prefix.
+    pub fn delete_prefix(prefix: impl Into<String>) -> Self {
+        Self {
+            is_prefix: true,
+            ..Self::delete(prefix)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,169 @@
+//! Properties of blobs: chunk ownership, snapshots, conditions and pagination.
+
+use std::collections::BTreeSet;
+
+use levada_types::PartitionId;
+use proptest::collection::{btree_set, vec};
+use proptest::prelude::*;
+
+use super::*;
+use crate::Partition;
+use crate::proto::{
+    Command, ConfigureTable, DropQueue, Proposal, TableConfig, WriteBlobs, command,
+};
+
+const TABLE: QueueId = QueueId(7);
+
+fn apply(partition: &mut Partition, kind: command::Kind) -> Effects {
+    let commands = vec![Command { kind: Some(kind) }];
+    let mut effects = Effects::default();
+    partition.apply(
+        Timestamp::from_millis(1),
+        Proposal {
+            commands,
+            ..Proposal::default()
+        },
+        &mut effects,
+    );
+    effects
+}
+
+fn partition() -> Partition {
+    let mut partition = Partition::new(PartitionId(1));
+    let config = Some(TableConfig {
+        table: TABLE.0,
+        version: 1,
+        ..TableConfig::default()
+    });
+    apply(
+        &mut partition,
+        command::Kind::ConfigureTable(ConfigureTable { config }),
+    );
+    partition
+}
+
+fn write(partition: &mut Partition, conditions: Vec<BlobCondition>, writes: Vec<BlobWrite>) {
+    let request = WriteBlobs {
+        table: TABLE.0,
+        conditions,
+        writes,
+        metadata_bytes_max: 0,
+    };
+    apply(partition, command::Kind::WriteBlobs(request));
+}
+
+fn keys(partition: &Partition) -> Vec<String> {
+    let request = ListBlobs {
+        table: TABLE.0,
+        count_max: 100,
+        ..ListBlobs::default()
+    };
+    partition
+        .list_blobs(&request)
+        .blobs
+        .into_iter()
+        .map(|blob| blob.key)
+        .collect()
+}
+
+fn any_write() -> impl Strategy<Value = BlobWrite> {
+    const KEY: &str = "[ab]{0,2}|~[12]";
+    let length = prop_oneof![Just(0), Just(9), Just(OWN_BLOCK_BYTES)];
+    (KEY, 0..4, vec(KEY, 0..3), length, any::<[bool; 2]>()).prop_map(
+        |(key, kind, sources, length, [retire, is_prefix])| BlobWrite {
+            key,
+            value: (kind > 0).then(|| Bytes::from_static(b"value")),
+            sources,
+            data: vec![0; length].into(),
+            retire,
+            is_prefix,
+        },
+    )
+}
+
+#[test]
+fn a_failed_condition_prevents_all_writes() {
+    let mut partition = partition();
+    write(
+        &mut partition,
+        vec![BlobCondition::version("ab", 0)],
+        vec![BlobWrite::put("ab", "")],
+    );
+    for condition in [
+        BlobCondition::version("ab", 0),
+        BlobCondition::version("ab", 2),
+        BlobCondition::exists("a"),
+        BlobCondition::none_with_prefix("a"),
+    ] {
+        write(
+            &mut partition,
+            vec![condition],
+            vec![BlobWrite::delete("ab"), BlobWrite::put("c", "")],
+        );
+        assert_eq!(keys(&partition), ["ab"]);
+    }
+}
+
+#[test]
+fn a_lost_block_removes_only_its_blob() {
+    let mut partition = partition();
+    let writes = ["a", "b", "a"].map(|key| BlobWrite::append(key, vec![0; OWN_BLOCK_BYTES].into()));
+    write(&mut partition, Vec::new(), writes.into());
+    let blocks = partition.blocks();
+    assert_eq!(partition.discard_block(blocks[0]), 1);
+    assert_eq!(keys(&partition), ["b"]);
+    let effects = apply(
+        &mut partition,
+        command::Kind::DropQueue(DropQueue { queue: TABLE.0 }),
+    );
+    assert_eq!(effects.dropped, [blocks[1]]);
+}
+
+proptest! {
+    #[test]
+    fn every_live_position_belongs_to_one_blob(writes in vec(any_write(), 0..40)) {
+        let (mut blobs, mut effects) = (Blobs::new(TABLE), Effects::default());
+        for write in writes.into_iter().chain([BlobWrite::delete_prefix("")]) {
+            blobs.write(write, Timestamp::ZERO, &mut effects);
+            let mut owned = BTreeSet::new();
+            for chunk in blobs.blobs.values().flat_map(|blob| &blob.chunks) {
+                prop_assert!(owned.insert(chunk.position) && blobs.log.is_live(chunk.position));
+            }
+            prop_assert_eq!(owned.len() as u64, blobs.log.live_count());
+        }
+        prop_assert_eq!((blobs.metadata_bytes, blobs.data_bytes), (0, 0));
+        prop_assert_eq!(effects.sealed.len(), effects.dropped.len());
+    }
+
+    #[test]
+    fn a_restored_partition_continues_identically(before in vec(any_write(), 0..20), after in vec(any_write(), 0..20)) {
+        let mut original = partition();
+        write(&mut original, Vec::new(), before);
+        let mut restored = Partition::restore(original.id(), original.snapshot()).unwrap();
+        write(&mut original, Vec::new(), after.clone());
+        write(&mut restored, Vec::new(), after);
+        prop_assert_eq!(original.snapshot(), restored.snapshot());
+        prop_assert_eq!(original.blob_bytes(TABLE), restored.blob_bytes(TABLE));
+    }
+
+    #[test]
+    fn pages_return_each_key_or_prefix_once(keys in btree_set("[a/é\u{10ffff}]{1,4}", 0..30), count_max in 1..4_u64) {
+        let mut blobs = Blobs::new(TABLE);
+        for key in &keys {
+            blobs.write(BlobWrite::put(key, ""), Timestamp::ZERO, &mut Effects::default());
+        }
+        let mut request = ListBlobs { delimiter: "/".into(), count_max, ..ListBlobs::default() };
+        let mut listed = Vec::new();
+        loop {
+            let page = blobs.list(&request);
+            listed.extend(page.blobs.into_iter().map(|blob| blob.key).chain(page.prefixes));
+            listed.sort();
+            if !page.is_truncated {
+                break;
+            }
+            request.from = format!("{}\0", listed.last().unwrap());
+        }
+        let expected: BTreeSet<_> = keys.iter().filter_map(|key| key.split_inclusive('/').next()).collect();
+        prop_assert_eq!(listed, Vec::from_iter(expected));
+    }
+}

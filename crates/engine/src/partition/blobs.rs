@@ -1,0 +1,65 @@
+//! Writes and reads the blobs of a partition's tables.
+
+use levada_types::QueueId;
+
+use super::Partition;
+use crate::effects::Effects;
+use crate::proto::{
+    BlobPage, ListBlobs, Misconfigured, Misread, WriteBlobs, WriteBlobsOutcome, outcome,
+};
+
+impl Partition {
+    /// Applies all writes or none.
+    pub(super) fn write_blobs(
+        &mut self,
+        command: WriteBlobs,
+        effects: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
+        let metadata_bytes: u64 = self
+            .tables
+            .values()
+            .map(|table| table.blobs.metadata_bytes)
+            .sum();
+        let Some(table) = self.tables.get_mut(&QueueId(command.table)) else {
+            return Err(self.misconfigured(command.table));
+        };
+        let failed = command
+            .conditions
+            .iter()
+            .position(|condition| !table.blobs.holds(condition));
+        let is_full = (1..=metadata_bytes).contains(&command.metadata_bytes_max);
+        if failed.is_none() && !is_full {
+            for write in command.writes {
+                table.blobs.write(write, self.at, effects);
+            }
+        }
+        Ok(outcome::Kind::WriteBlobs(WriteBlobsOutcome {
+            failed_condition: failed.map(|index| index as u64),
+            is_full,
+            at: self.at.as_millis(),
+        }))
+    }
+
+    /// A page of a table's blobs, in key order.
+    pub fn list_blobs(&self, request: &ListBlobs) -> BlobPage {
+        let id = QueueId(request.table);
+        match self.tables.get(&id) {
+            Some(table) => table.blobs.list(request),
+            None => BlobPage {
+                misread: Some(Misread {
+                    table: id.0,
+                    dropped: self.was_dropped(id),
+                }),
+                ..BlobPage::default()
+            },
+        }
+    }
+
+    /// The size of a table's blobs, including metadata and excluding the data of retired blobs.
+    pub fn blob_bytes(&self, table: QueueId) -> u64 {
+        let table = self.tables.get(&table);
+        table.map_or(0, |table| {
+            table.blobs.data_bytes + table.blobs.metadata_bytes
+        })
+    }
+}

@@ -2,6 +2,8 @@
 //!
 //! Nothing is logged for a request except an internal error, with the request id that the caller received.
 
+pub(crate) mod s3;
+
 use std::net::IpAddr;
 use std::time::Instant;
 
@@ -332,12 +334,18 @@ impl<'a> Call<'a> {
         }
     }
 
-    fn success(&self, caller: &Caller, response: Response) -> Result<HttpResponse, Failure> {
+    fn check_authorized(&self, caller: &Caller) -> Result<(), Failure> {
         let action = self.route.action_name();
         if caller.proof().is_some_and(|proof| !proof.is_judged()) {
             error!(request_id = %self.id, action, "internal error: the service handled a request without an authorization check");
             return Err(AwsError::access_denied("").into());
         }
+        Ok(())
+    }
+
+    fn success(&self, caller: &Caller, response: Response) -> Result<HttpResponse, Failure> {
+        self.check_authorized(caller)?;
+        let action = self.route.action_name();
         Ok(match response {
             Response::Stream(frames, content_type) => {
                 self.metered(response::stream(frames, content_type, &self.id))

@@ -199,6 +199,10 @@ impl Audit {
                 (rest.audit_parameters)(&head.method, &head.uri),
             );
         }
+        if let Some(rest) = &route.api.rest_xml {
+            call.parameters =
+                parameters::with_url(serde_json::Value::Null, (rest.audit_parameters)(head));
+        }
         Pending {
             audit: Arc::clone(self),
             call: Some(call),

@@ -81,17 +81,7 @@ impl Gateway {
         let now = BasicTime::of(Timestamp::from_millis(now_ms));
         let terms = signature.terms(&head.uri, &head.headers, now)?;
         let (key, token) = (&signature.access_key, terms.token.as_deref());
-        let found = match identity.known(key, token, now_ms) {
-            Some(known) => Some(known),
-            None => {
-                let found = identity.look_up(key, token, now_ms).await;
-                found.map_err(|_| AwsError::service_unavailable())?
-            }
-        };
-        let principal = found.ok_or_else(AwsError::invalid_client_token_id)?;
-        if principal.is_expired(now_ms) {
-            return Err(AwsError::expired_token());
-        }
+        let principal = find_principal(identity, key, token, now_ms).await?;
         Ok(Claim::Named(Box::new(Named {
             signature,
             terms,
@@ -102,7 +92,7 @@ impl Gateway {
 
     /// The names by which a client may have called this server: the one that came with the request, and the public one, which a
     /// proxy may have replaced.
-    fn names<'h>(&'h self, head: &'h Parts) -> impl Iterator<Item = &'h [u8]> {
+    pub(crate) fn names<'h>(&'h self, head: &'h Parts) -> impl Iterator<Item = &'h [u8]> {
         let host = head.headers.get(header::HOST).map(HeaderValue::as_bytes);
         let authority = || head.uri.authority().map(|name| name.as_str().as_bytes());
         let public = self.public_url().into_iter().flat_map(|url| {
@@ -116,6 +106,27 @@ impl Gateway {
     fn public_url(&self) -> Option<&str> {
         self.options.shared.public_url.as_deref()
     }
+}
+
+/// The owner of an access key that has not expired.
+pub(crate) async fn find_principal(
+    identity: &Identity,
+    key: &str,
+    token: Option<&str>,
+    now_ms: u64,
+) -> Result<Arc<Principal>, AwsError> {
+    let found = match identity.known(key, token, now_ms) {
+        Some(known) => Some(known),
+        None => {
+            let found = identity.look_up(key, token, now_ms).await;
+            found.map_err(|_| AwsError::service_unavailable())?
+        }
+    };
+    let principal = found.ok_or_else(AwsError::invalid_client_token_id)?;
+    if principal.is_expired(now_ms) {
+        return Err(AwsError::expired_token());
+    }
+    Ok(principal)
 }
 
 impl Claim {

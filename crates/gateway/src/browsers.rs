@@ -32,8 +32,7 @@ const ALLOW_PRIVATE_NETWORK: HeaderName =
     HeaderName::from_static("access-control-allow-private-network");
 
 /// Headers of answers that SDKs read besides those that browsers show to any page.
-const SHOWN: &str =
-    "date, smithy-protocol, x-amz-crc32, x-amzn-query-error, x-amzn-requestid, x-amzn-trace-id";
+const SHOWN: &str = "content-range, date, etag, smithy-protocol, x-amz-crc32, x-amz-request-id, x-amzn-query-error, x-amzn-requestid, x-amzn-trace-id";
 
 /// A site whose pages may call: `https://app.example.com`, or `*` for all.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -176,7 +175,10 @@ impl Browsers {
         let headers = answer.headers_mut();
         headers.remove(header::CONTENT_TYPE);
         for (name, value) in [
-            (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, POST"),
+            (
+                header::ACCESS_CONTROL_ALLOW_METHODS,
+                "GET, HEAD, POST, PUT, DELETE",
+            ),
             (header::ACCESS_CONTROL_MAX_AGE, "7200"),
         ] {
             headers.insert(name, HeaderValue::from_static(value));

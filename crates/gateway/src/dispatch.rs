@@ -9,7 +9,7 @@ use hyper::body::Incoming as IncomingBody;
 use levada_service::web::memory::Room;
 use levada_service::web::response::{self, HttpResponse};
 use levada_service::web::{body, is_read_only};
-use levada_wire::BODY_BYTES_MAX;
+use levada_wire::{BODY_BYTES_MAX, s3};
 
 use crate::api_call::{self, Client};
 use crate::connection::Connection;
@@ -28,19 +28,21 @@ pub(crate) async fn handle(
     let (head, body) = request.into_parts();
     let is_head = head.method == Method::HEAD;
     let terms = connection.terms();
+    let is_s3 = s3::is_request(&head);
     let is_public = !terms.is_for_health
+        && !is_s3
         && endpoints::find(gateway, &head).is_some_and(|found| found.endpoint.allows_any_origin);
     // A public endpoint sets its own CORS headers, and the console has none.
-    let has_cors = !is_public && !console::is_for(head.uri.path());
+    let has_cors = is_s3 || !(is_public || console::is_for(head.uri.path()));
     let origin = has_cors
         .then(|| gateway.browsers.named(&head.headers))
         .flatten();
     let mut response = match (!is_public)
-        .then(|| gateway.answer_to_head(&head, terms))
+        .then(|| gateway.answer_to_head(&head, terms, is_s3))
         .flatten()
     {
         Some(response) => response,
-        None => dispatch(gateway, connection, peer, head, body, is_h2).await,
+        None => dispatch(gateway, connection, peer, head, body, is_h2, is_s3).await,
     };
     if let Some(origin) = origin {
         browsers::show(&mut response, origin);
@@ -62,8 +64,9 @@ async fn dispatch(
     head: Parts,
     body: IncomingBody,
     is_h2: bool,
+    is_s3: bool,
 ) -> HttpResponse {
-    if console::is_for(head.uri.path()) {
+    if !is_s3 && console::is_for(head.uri.path()) {
         let connection = (connection, is_h2);
         return Box::pin(console::answer(gateway, connection, peer, &head, body)).await;
     }
@@ -74,6 +77,9 @@ async fn dispatch(
         body_room: connection.body_room(&gateway.process.bodies, is_h2),
         response_room: connection.answer_room(&gateway.process.responses, is_h2),
     };
+    if is_s3 {
+        return Box::pin(api_call::s3::handle(gateway, client, head, body)).await;
+    }
     let source = (peer, client.terms.is_tls);
     if is_read_only(&head.method)
         && let Some(view) = Box::pin(admin_access::view(gateway, source, &head)).await
@@ -107,6 +113,9 @@ async fn dispatch(
     }
     match endpoint {
         Some(endpoint) => Box::pin(endpoint.serve(gateway, client, &head, body)).await,
+        None if api_call::s3::is_unsigned_request(gateway, &head) => {
+            Box::pin(api_call::s3::handle(gateway, client, head, body)).await
+        }
         None => api_call::handle(gateway, client, head, body).await,
     }
 }

@@ -17,8 +17,14 @@ use levada_service::web::response::{self, HttpResponse, TEXT};
 
 impl Gateway {
     /// The answer to a request whose body need not be read.
-    pub(crate) fn answer_to_head(&self, head: &Parts, terms: Terms) -> Option<HttpResponse> {
-        let is_reading = is_read_only(&head.method);
+    pub(crate) fn answer_to_head(
+        &self,
+        head: &Parts,
+        terms: Terms,
+        is_s3: bool,
+    ) -> Option<HttpResponse> {
+        // A bucket can be named `health` or `metrics`.
+        let is_reading = is_read_only(&head.method) && !is_s3;
         let path = head.uri.path();
         let health = is_reading.then(|| self.health(path)).flatten();
         if terms.is_for_health {

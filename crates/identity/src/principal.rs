@@ -214,6 +214,11 @@ impl Principal {
         mark
     }
 
+    /// The key of S3's Signature Version 2.
+    pub fn signing_key_v2(&self) -> hmac::Key {
+        hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, self.secret.as_bytes())
+    }
+
     /// The key by which its signatures of this scope are checked.
     pub fn signing_key(&self, signature: &Signature) -> SigningKey {
         let is_of = |((day, region, service), _): &&(Scope, SigningKey)| {

@@ -12,6 +12,9 @@ pub trait Buckets: Send + Sync {
     /// Whether this node serves built-in buckets. Otherwise it uses an external object store.
     fn is_built_in(&self) -> bool;
 
+    /// Whether the local catalog has a built-in bucket with this name, in any account.
+    fn exists(&self, host: &Host, bucket: &str) -> bool;
+
     /// Stores an object in a built-in bucket, together with its event notifications.
     fn put<'a>(
         &'a self,

@@ -21,6 +21,7 @@ use crate::topology::Topology;
 use crate::web::endpoint::{Endpoint, EndpointRequest};
 use crate::web::memory::{Room, Share};
 use crate::web::response::{self, Frames, HttpResponse};
+use crate::web::transfer::{Transfer, TransferError};
 
 /// An operation in flight.
 pub type Pending<'a, T = Response> = BoxFuture<'a, Result<T, Failure>>;
@@ -47,6 +48,15 @@ pub trait Service: Send + Sync {
         _request: ApiRequest<'a>,
         _body: &'a mut Option<Incoming>,
     ) -> Pending<'a, Frames> {
+        ready(Err(AwsError::unknown_operation().into())).boxed()
+    }
+
+    /// Executes a client's call of an API with [`Api::rest_xml`]. Calls from inside the node use [`Self::call`].
+    fn transfer<'a>(
+        &'a self,
+        _cx: Context<'a>,
+        _request: Transfer<'a>,
+    ) -> BoxFuture<'a, Result<HttpResponse, TransferError>> {
         ready(Err(AwsError::unknown_operation().into())).boxed()
     }
 

@@ -1,5 +1,6 @@
 //! The static description of a service's API: how its requests are recognized, bounded and audited, and how it formats errors.
 
+use http::request::Parts;
 use http::{Method, Uri};
 
 use crate::error::AwsError;
@@ -31,6 +32,8 @@ pub struct Api {
     pub query: Option<Query>,
     /// How `rest-json` requests are recognized.
     pub rest: Option<Rest>,
+    /// How S3's requests are routed.
+    pub rest_xml: Option<RestXml>,
     /// The namespace of XML responses.
     pub xmlns: &'static str,
     /// The limit of a request body.
@@ -90,6 +93,15 @@ pub struct Rest {
     pub encode_error: fn(&AwsError) -> Encoded,
 }
 
+/// The routes of S3, whose actions also depend on the host name and on headers.
+#[derive(Debug)]
+pub struct RestXml {
+    /// The action of a request, or an error that names the unsupported feature.
+    pub action: fn(&Parts) -> Result<usize, AwsError>,
+    /// The bucket and key of a request.
+    pub audit_parameters: fn(&Parts) -> AuditParameters,
+}
+
 /// The differences between services' errors in the JSON, CBOR and Query protocols.
 #[derive(Debug)]
 pub struct ErrorFormat {
@@ -123,6 +135,7 @@ impl Api {
             has_rpc_cbor: false,
             query: None,
             rest: None,
+            rest_xml: None,
             xmlns: "",
             body_bytes_max: BODY_BYTES_MAX,
             uploads: &[],

@@ -83,13 +83,13 @@ impl AwsError {
         }
     }
 
-    /// S3 is asked for something. Its clients read no error but in its own form.
+    /// An S3 request reached a node that uses an external object store.
     pub fn no_buckets() -> Self {
         Self::sender(
             "com.amazon.coral.service#UnknownOperationException",
             "NotImplemented",
             501,
-            format!("Levada does not serve S3. {ADDRESS_BY_SERVICE}").into(),
+            format!("Levada does not serve S3 on this node, because an external object store is configured. To use built-in buckets instead, set s3.built_in = true. {ADDRESS_BY_SERVICE}").into(),
         )
     }
 

@@ -21,6 +21,7 @@ mod model;
 pub mod printed;
 pub mod protocol;
 mod route;
+pub mod s3;
 pub mod sigv4;
 pub mod sns;
 pub mod sqs;

@@ -12,7 +12,7 @@ use crate::error::AwsError;
 use crate::footprint::Decoded;
 use crate::protocol::form::Form;
 use crate::protocol::{self, Encoded, Protocol, encode_error, gzip};
-use crate::{sigv4, sqs};
+use crate::{s3, sigv4, sqs};
 
 /// Services that Levada lacks and whose REST clients expect XML errors.
 const REST_XML_SERVICES: [&str; 3] = ["cloudfront", "route53", "s3control"];
@@ -46,6 +46,16 @@ pub struct Route {
 impl Route {
     /// Routes a request by its head.
     pub fn of(apis: &[&'static Api], head: &Parts) -> Self {
+        if s3::is_request(head)
+            && let Some(api) = scoped(apis, Some("s3"))
+            && let Some(rest) = &api.rest_xml
+        {
+            return Self {
+                api,
+                protocol: Protocol::Query,
+                action: (rest.action)(head).ok(),
+            };
+        }
         if let Some(route) = Self::of_path(apis, head) {
             return route;
         }
@@ -141,6 +151,15 @@ impl Route {
         head: &'a Parts,
         body: &Bytes,
     ) -> Result<ApiRequest<'a>, AwsError> {
+        if let Some(rest) = &self.api.rest_xml {
+            return Ok(ApiRequest {
+                action: (rest.action)(head)?,
+                protocol: self.protocol,
+                head,
+                body: body.clone(),
+                form: Form::default(),
+            });
+        }
         let body = self
             .decompress(head, body)?
             .0
@@ -169,9 +188,6 @@ impl Route {
         body: &[u8],
     ) -> Result<Form, AwsError> {
         let scope = scope(head);
-        if scope.as_deref() == Some("s3") {
-            return Err(AwsError::no_buckets());
-        }
         let body = if head.method == Method::POST {
             body
         } else {

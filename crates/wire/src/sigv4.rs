@@ -4,6 +4,7 @@
 //! whether to believe it.
 
 mod canonical;
+mod s3;
 mod verify;
 #[cfg(test)]
 mod verify_tests;
@@ -14,6 +15,7 @@ use levada_types::AccountId;
 use crate::error::AwsError;
 
 pub use canonical::Signed;
+pub use s3::ChunkVerifier;
 pub use verify::{SigningKey, Terms};
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";

@@ -573,11 +573,4 @@ fn who_wants_a_service_of_another_server_is_told_how() {
     );
     assert_eq!(status, 400);
     assert!(body.contains("Levada does not serve Logs_20140328. Set Levada's endpoint"));
-    let scope = "AWS4-HMAC-SHA256 Credential=any/20260101/eu-west-3/s3/aws4_request, SignedHeaders=host, Signature=00";
-    let (status, body) = said(Method::GET, "/photos", "authorization", scope);
-    assert_eq!(status, 501);
-    // S3's clients look for the code right below the root.
-    assert!(body.contains(
-        "<Error xmlns=\"\"><Code>NotImplemented</Code><Message>Levada does not serve S3. "
-    ));
 }

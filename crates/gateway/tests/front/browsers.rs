@@ -48,7 +48,10 @@ async fn a_browser_that_asks_first_is_told() {
     for (name, value) in [
         ("access-control-allow-origin", "https://app.example"),
         ("access-control-allow-headers", "authorization,x-amz-target"),
-        ("access-control-allow-methods", "GET, HEAD, POST"),
+        (
+            "access-control-allow-methods",
+            "GET, HEAD, POST, PUT, DELETE",
+        ),
     ] {
         assert_eq!(told.header(name), Some(value));
     }

@@ -6,6 +6,7 @@ pub mod hostnames;
 pub mod memory;
 pub mod pacer;
 pub mod response;
+pub mod transfer;
 
 use http::Method;
 

@@ -147,14 +147,6 @@ fn query_error(error: &AwsError, protocol: Protocol, api: &Api, request_id: &str
         return b"<UnknownOperationException/>\n".to_vec();
     }
     let mut xml = query_writer(&mut buffer, protocol);
-    if *error == AwsError::no_buckets() {
-        xml.document("Error", "", |xml| {
-            xml.text_element("Code", error.query_code);
-            xml.text_element("Message", message);
-            xml.text_element("RequestId", request_id);
-        });
-        return buffer;
-    }
     let write = |xml: &mut XmlWriter<'_>| {
         xml.open("Error");
         xml.text_element("Type", error.fault.as_str());
@@ -294,6 +286,9 @@ struct SerializationErrorBody<'a> {
 
 /// Encodes an error.
 pub fn encode_error(error: &AwsError, protocol: Protocol, api: &Api, request_id: &str) -> Encoded {
+    if api.rest_xml.is_some() {
+        return crate::s3::encode_error(error, &[], request_id);
+    }
     if let Some(rest) = &api.rest {
         return (rest.encode_error)(error);
     }

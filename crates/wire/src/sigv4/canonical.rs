@@ -33,10 +33,26 @@ pub(super) fn names(signed_headers: &str) -> impl Iterator<Item = &[u8]> {
 impl Signed<'_> {
     /// The canonical request, with `host` as the host that the client called.
     pub(super) fn canonical(&self, signed_headers: &str, host: &[u8], body_hash: &[u8]) -> Vec<u8> {
+        self.canonical_with(
+            |text| write_path(text, self.uri.path()),
+            signed_headers,
+            host,
+            body_hash,
+        )
+    }
+
+    /// The same with another canonical path.
+    pub(super) fn canonical_with(
+        &self,
+        write_path: impl FnOnce(&mut String),
+        signed_headers: &str,
+        host: &[u8],
+        body_hash: &[u8],
+    ) -> Vec<u8> {
         let mut text = String::with_capacity(512);
         text.push_str(self.method.as_str());
         text.push('\n');
-        write_path(&mut text, self.uri.path());
+        write_path(&mut text);
         text.push('\n');
         write_query(&mut text, self.uri.query().unwrap_or(""));
         text.push('\n');
@@ -153,7 +169,7 @@ fn write_query(text: &mut String, query: &str) {
 }
 
 /// All but letters, digits and `-._~` becomes `%XX`.
-fn encode(text: &mut String, bytes: &[u8]) {
+pub(super) fn encode(text: &mut String, bytes: &[u8]) {
     for byte in bytes {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(byte) {
             text.push(char::from(*byte));

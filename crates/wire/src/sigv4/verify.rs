@@ -211,7 +211,7 @@ impl Signature {
         )))
     }
 
-    fn string_to_sign(&self, time: &[u8], canonical_hash: &[u8]) -> Vec<u8> {
+    pub(super) fn string_to_sign(&self, time: &[u8], canonical_hash: &[u8]) -> Vec<u8> {
         let mut text = Vec::with_capacity(192);
         text.extend_from_slice(ALGORITHM.as_bytes());
         text.push(b'\n');
@@ -228,18 +228,18 @@ impl Signature {
 }
 
 /// A SHA-256 in small hexadecimal digits.
-fn digits(hash: &[u8]) -> [u8; DIGITS] {
+pub(super) fn digits(hash: &[u8]) -> [u8; DIGITS] {
     let mut digits = [0; DIGITS];
     write_hex(hash, &mut digits);
     digits
 }
 
-fn hash_digits(bytes: &[u8]) -> [u8; DIGITS] {
+pub(super) fn hash_digits(bytes: &[u8]) -> [u8; DIGITS] {
     digits(digest::digest(&digest::SHA256, bytes).as_ref())
 }
 
 /// How long it takes does not tell how much of a signature is right.
-fn is_same(right: &[u8; DIGITS], given: &[u8]) -> bool {
+pub(super) fn is_same(right: &[u8; DIGITS], given: &[u8]) -> bool {
     let words = |digits: &[u8; DIGITS]| -> [u64; 8] {
         std::array::from_fn(|n| u64::from_ne_bytes(digits.as_chunks().0[n]))
     };
@@ -287,7 +287,7 @@ fn check_time(time: BasicTime, now: BasicTime, expires: Option<i64>) -> Result<(
 
 /// What signs: a secret, bound to a day, a region and a service.
 #[derive(Clone)]
-pub struct SigningKey(hmac::Key);
+pub struct SigningKey(pub(super) hmac::Key);
 
 impl std::fmt::Debug for SigningKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

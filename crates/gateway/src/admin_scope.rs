@@ -38,7 +38,11 @@ pub(crate) fn authorize(
     let host = gateway
         .host()
         .map_err(|_| AwsError::service_unavailable())?;
-    host.access.permit_account(caller, &action)?;
+    let operation = gateway.admin_operation(name);
+    if let Some(permission) = operation.map_or(Some(name), |operation| operation.permission) {
+        host.access
+            .permit_account(caller, &format!("levada:{permission}"))?;
+    }
     let denied = |why: &str| {
         let user = caller.arn();
         AwsError::access_denied(format!(
@@ -51,9 +55,7 @@ pub(crate) fn authorize(
             "keys from GetSessionToken and GetFederationToken cannot manage identities; use a long-term key or a role",
         ));
     }
-    let audience = gateway
-        .admin_operation(name)
-        .map_or(Audience::Operator, |operation| operation.audience);
+    let audience = operation.map_or(Audience::Operator, |operation| operation.audience);
     if caller.account == gateway.options.shared.default_account
         || audience == Audience::CheckedByService
     {

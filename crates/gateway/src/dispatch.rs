@@ -151,7 +151,14 @@ async fn operate(
     match operator {
         Err(refusal) => refusal,
         Ok(admin_access::Authorized { caller, body }) => {
-            admin_access::answered(gateway.operate(name, caller.as_ref(), body).await)
+            let response = gateway.operate(name, caller.as_ref(), body.clone()).await;
+            // The service denied an operation that the gateway had authorized.
+            if let (403, Some(audit)) = (response.status, &gateway.audit) {
+                let operation = gateway.admin_operation(name);
+                Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), Err(())))
+                    .await;
+            }
+            admin_access::answered(response)
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use levada_admin_model::common::Origin;
 use levada_broker::{Broker, PartHolds, QueuePart, RouteError};
 use levada_types::{AccountId, QueueId, Region};
+use levada_wire::AwsError;
 use serde::Deserialize;
 use thiserror::Error;
 
@@ -14,8 +15,10 @@ use crate::host::Host;
 /// An admin operation.
 #[derive(Clone, Copy, Debug)]
 pub struct AdminOperation {
-    /// The path after `/_levada/`. Callers need the permission `levada:NAME`.
+    /// The path after `/_levada/`.
     pub name: &'static str,
+    /// Callers need `levada:PERMISSION`, by default the operation's name. If it is None, the service checks permissions itself.
+    pub permission: Option<&'static str>,
     /// Which accounts may call it.
     pub audience: Audience,
     /// Whether it changes something, and is therefore audited.
@@ -38,6 +41,7 @@ impl AdminOperation {
     pub const fn view(name: &'static str) -> Self {
         Self {
             name,
+            permission: Some(name),
             audience: Audience::OwnAccount,
             is_change: false,
         }
@@ -49,6 +53,11 @@ impl AdminOperation {
             is_change: true,
             ..Self::view(name)
         }
+    }
+
+    /// The same operation with another [permission](Self::permission).
+    pub const fn requiring(self, permission: Option<&'static str>) -> Self {
+        Self { permission, ..self }
     }
 
     /// The same operation for another audience.
@@ -96,6 +105,13 @@ impl AdminCall<'_> {
         Ok((scope, request))
     }
 
+    /// The caller as an API request to `region` would have it.
+    pub fn caller_in(&self, region: &Region) -> Option<Caller> {
+        let mut caller = self.caller?.clone();
+        caller.region = region.clone();
+        Some(caller)
+    }
+
     /// The error for an operation that does not exist.
     pub fn unknown(&self) -> ViewError {
         ViewError::Unknown(format!("unknown admin operation {}", self.name))
@@ -123,6 +139,11 @@ pub enum ViewError {
 }
 
 impl ViewError {
+    /// Converts an API's authorization error.
+    pub fn denied(error: impl Into<AwsError>) -> Self {
+        Self::Forbidden(error.into().message.into_owned())
+    }
+
     /// The HTTP status.
     pub fn status(&self) -> u16 {
         match self {
@@ -162,8 +183,16 @@ pub struct Request {
     pub policy_scope: Option<String>,
     /// The ARN of one of the things that a function is given.
     pub source: Option<String>,
-    /// Where a function begins anew.
+    /// The position to rewind a function to, or the queue to redrive messages to.
     pub to: Option<String>,
+    /// Messages, each as `PARTITION:POSITION:MESSAGE_ID`.
+    pub messages: Vec<String>,
+    /// The text to search for.
+    pub text: String,
+    /// The JSON field to search in.
+    pub field: String,
+    /// The largest number of messages to examine.
+    pub limit: Option<u64>,
 }
 
 /// One question's surroundings.

@@ -173,8 +173,13 @@ impl<'a> Desk<'a> {
         }
         let answer = self
             .gateway
-            .operate(view, self.principal.as_ref().map(|_| &caller), body)
+            .operate(view, self.principal.as_ref().map(|_| &caller), body.clone())
             .await;
+        // The service denied an operation that the gateway had authorized.
+        if let (403, Some(audit)) = (answer.status, &self.gateway.audit) {
+            Box::pin(audit.operated(view, operation, (self.head, &body), self.peer.ip(), Err(())))
+                .await;
+        }
         read(answer.status, &answer.body, "error")
     }
 

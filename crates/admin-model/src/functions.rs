@@ -26,6 +26,8 @@ pub struct Function {
     pub invocations: Option<u64>,
     pub errors: Option<u64>,
     pub average_ms: Option<u64>,
+    /// Asynchronous events that have not been processed yet.
+    pub pending_events: Option<u64>,
     pub undelivered_events: Option<u64>,
     pub destination_error: Option<String>,
     pub sources: Vec<EventSource>,
@@ -37,9 +39,10 @@ impl Function {
         Some(self.idle? + self.busy?)
     }
 
-    /// The backlog of all sources.
+    /// The backlog of all sources and of asynchronous invocations.
     pub fn waiting(&self) -> Option<u64> {
-        self.sources.iter().map(|source| source.waiting).sum()
+        let sources: Option<u64> = self.sources.iter().map(|source| source.waiting).sum();
+        Some(sources? + self.pending_events.unwrap_or(0))
     }
 }
 

@@ -18,6 +18,7 @@ pub mod outbox;
 pub mod queues;
 pub mod quotas;
 pub mod report;
+pub mod search;
 pub mod status;
 pub mod streams;
 pub mod tiering;

@@ -148,3 +148,11 @@ impl Attribute {
             .unwrap_or_default()
     }
 }
+
+/// `queues/delete-messages` and `queues/redrive-messages`. A `missing` message is in flight or no longer exists.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Removed {
+    pub removed: u64,
+    pub missing: u64,
+}

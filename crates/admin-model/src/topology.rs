@@ -26,7 +26,7 @@ pub enum Kind {
     DeliveryStream,
     LogGroup,
     Alarm,
-    /// A destination outside the account, or one that the caller may not list.
+    /// Any other destination, such as a URL or an email address.
     #[default]
     #[serde(other)]
     External,
@@ -65,14 +65,39 @@ pub struct Node {
     /// Messages that wait in the resource itself.
     pub backlog: Option<u64>,
     pub in_flight: Option<u64>,
+    pub delayed: Option<u64>,
     pub oldest_age_ms: Option<u64>,
     /// All messages ever accepted, if the service counts them.
     pub accepted: Option<u64>,
     /// Why the resource is failing now.
     pub error: Option<String>,
+    /// Whether it is a function without a running process.
+    pub is_stopped: bool,
+
+    // Services leave the remaining fields unset.
+    /// Accepted messages per second.
+    pub rate: Option<f64>,
+    /// The change in stored messages per second.
+    pub growth: Option<f64>,
+    /// The highest severity of its findings.
+    pub severity: Option<Severity>,
+    pub is_dead_letter_queue: bool,
+    /// Whether only its ID is known: it is external, missing, or not visible to the caller.
+    pub is_placeholder: bool,
+    pub is_missing: bool,
+    /// Connected resources that the response omits.
+    pub hidden_neighbors: usize,
 }
 
 impl Node {
+    /// Messages in any state.
+    pub fn stored(&self) -> u64 {
+        [self.backlog, self.in_flight, self.delayed]
+            .into_iter()
+            .flatten()
+            .sum()
+    }
+
     /// A healthy resource without counts.
     pub fn new(kind: Kind, arn: String, region: &str, name: &str) -> Self {
         Self {
@@ -119,4 +144,79 @@ impl Edge {
             ..Self::new(from, to)
         }
     }
+}
+
+/// `topology/graph`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Neighborhood {
+    pub at_ms: u64,
+    pub graph: Graph,
+    /// Resources that match the request but exceed the size of a response.
+    pub omitted: usize,
+    /// Whether a service was unavailable, or has more resources than it reports.
+    pub is_incomplete: bool,
+}
+
+/// `topology/checks`, for all regions. The counts include findings that exceed the size of a response.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Checks {
+    pub at_ms: u64,
+    pub findings: Vec<Check>,
+    pub problems: usize,
+    pub warnings: usize,
+    /// Whether a service was unavailable, or has more resources than it reports.
+    pub is_incomplete: bool,
+    /// Whether resources were skipped because the caller may not list them.
+    pub is_restricted: bool,
+    pub queues: QueueTotals,
+}
+
+impl Checks {
+    /// Descriptions of everything that the list of findings omits.
+    pub fn caveats(&self) -> Vec<String> {
+        let omitted = (self.problems + self.warnings).saturating_sub(self.findings.len());
+        let caveats = [
+            (omitted > 0, format!("findings of lower priority are not listed ({omitted})")),
+            (self.is_incomplete, "some resources were not checked: a partition is unavailable, or a service has too many resources".to_owned()),
+            (self.is_restricted, "resources that you are not permitted to list were not checked".to_owned()),
+        ];
+        caveats
+            .into_iter()
+            .filter_map(|(applies, text)| applies.then_some(text))
+            .collect()
+    }
+}
+
+/// A failed check.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Check {
+    pub severity: Severity,
+    pub summary: String,
+    /// The last error, or the recommended action.
+    pub detail: String,
+    pub resource: Node,
+}
+
+/// The severity of a failed check.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Severity {
+    #[default]
+    Warning,
+    Problem,
+}
+
+/// Sums over all queues. Rates are per second.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct QueueTotals {
+    pub count: u64,
+    pub available: u64,
+    pub rate_in: Option<f64>,
+    pub rate_out: Option<f64>,
+    /// The queue with the oldest message, excluding dead-letter queues.
+    pub oldest: Option<Node>,
 }

@@ -17,6 +17,7 @@ pub mod prometheus;
 pub mod quotas;
 pub mod random;
 pub mod seal;
+pub mod search;
 mod service;
 pub mod stacks;
 pub mod tags;

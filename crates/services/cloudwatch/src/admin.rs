@@ -1,5 +1,7 @@
 //! Admin operations: lists and shows alarms, and creates the recommended alarms for queues.
 
+pub(crate) mod topology;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 

@@ -13,6 +13,7 @@ use levada_service::auth::resource::Arn;
 use levada_service::ports::{self, Metric, Ports};
 use levada_service::prometheus::Page;
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_service::topology::Topology;
 use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::api::{ErrorFormat, Query};
@@ -92,6 +93,10 @@ impl Service for CloudWatch {
             let output = actions::dispatch(&call, request).await?;
             Ok(Response::Encoded(output.encode(cx.protocol, cx.request_id)))
         }))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&admin::topology::AlarmActions)
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -1,5 +1,7 @@
 //! The admin operations behind `levada firehose`: status, flush and preview.
 
+pub(crate) mod topology;
+
 use std::collections::BTreeMap;
 
 use futures::future::join_all;

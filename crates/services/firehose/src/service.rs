@@ -10,6 +10,7 @@ use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_service::auth::resource::{Arn, Resource, Target};
 use levada_service::ports::{self, Ports};
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_service::topology::Topology;
 use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
@@ -62,6 +63,10 @@ impl Service for Firehose {
                 response.encode(cx.protocol, cx.request_id),
             ))
         }))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&admin::topology::DeliveryStreams)
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

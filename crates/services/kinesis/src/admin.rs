@@ -2,6 +2,9 @@
 //!
 //! A figure of a shard whose leader did not answer is null.
 
+mod search;
+pub(crate) mod topology;
+
 use levada_admin_model::streams as model;
 use levada_broker::{ShardEnds, Stream, hash_of};
 use serde_json::{Value, json};
@@ -13,6 +16,7 @@ use levada_service::admin::{
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("streams/list"),
     AdminOperation::view("streams/show"),
+    AdminOperation::view("streams/search").requiring(Some("streams/show")),
 ];
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
@@ -20,6 +24,14 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     match call.name {
         "streams/list" => Ok(list(&scope, &request)),
         "streams/show" => show(&scope, request.name()?).await,
+        "streams/search" => {
+            let name = request.name()?;
+            let stream = scope
+                .broker
+                .known_stream(scope.account, &scope.region, name);
+            let stream = stream.ok_or_else(|| scope.missing("stream", name))?;
+            Ok(json!(search::step(call, &stream, &request).await?))
+        }
         _ => Err(call.unknown()),
     }
 }

@@ -9,6 +9,7 @@ use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, Ports};
 use levada_service::tags::Taggable;
+use levada_service::topology::Topology;
 use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::kinesis as wire;
 use levada_wire::protocol::member::Blob;
@@ -54,6 +55,10 @@ impl Service for Kinesis {
                 }
             }
         }))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&admin::topology::Streams)
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -1,5 +1,7 @@
 //! The admin operations behind `levada functions` and the console.
 
+pub(crate) mod topology;
+
 use futures::future::join_all;
 use levada_admin_model::functions as model;
 use levada_broker::{Broker, DocumentError, RouteError};
@@ -158,6 +160,7 @@ async fn describe(scope: &Scope, function: &Function) -> model::Function {
         &scope.broker,
         ResourceKey::new(scope.account, &scope.region, &function.name),
     );
+    let pending = EventQueue::Pending.count(broker, &key).await.ok();
     let undelivered = EventQueue::Undelivered.count(broker, &key).await.ok();
     let status = fetch_status(broker, &key).await.ok();
     let mappings = Mapping::of_function(broker, &key);
@@ -185,6 +188,7 @@ async fn describe(scope: &Scope, function: &Function) -> model::Function {
         invocations: stats.map(|stats| stats.invocations),
         errors: stats.map(|stats| stats.errors),
         average_ms: stats.and_then(|stats| stats.duration_ms.checked_div(stats.invocations)),
+        pending_events: pending,
         undelivered_events: undelivered,
         destination_error: results
             .get(RESULT_KEY)

@@ -9,6 +9,7 @@ use levada_broker::Broker;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_service::ports::Ports;
 use levada_service::tags::Taggable;
+use levada_service::topology::Topology;
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
 use levada_service::web::response::{Frames, HttpResponse};
 use levada_service::{Context, Failure, Host, Pending, Response, Service};
@@ -85,6 +86,10 @@ impl Service for Lambda {
         request: EndpointRequest<'a>,
     ) -> BoxFuture<'a, HttpResponse> {
         Box::pin(function_urls::serve(host, &self.dispatcher, request))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&admin::topology::Functions)
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -11,6 +11,7 @@ use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, Ports};
 use levada_service::prometheus::Page;
 use levada_service::tags::Taggable;
+use levada_service::topology::Topology;
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
 use levada_service::web::response::HttpResponse;
 use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
@@ -71,6 +72,10 @@ impl Service for Sns {
                 response.encode(cx.protocol, cx.request_id),
             ))
         }))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&admin::topology::Topics)
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -2,6 +2,10 @@
 //!
 //! A figure of which a part's leader did not answer is null.
 
+mod removal;
+mod search;
+pub(crate) mod topology;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -23,6 +27,9 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("queues/list"),
     AdminOperation::view("queues/show"),
     AdminOperation::view("queues/peek"),
+    AdminOperation::view("queues/search").requiring(Some("queues/peek")),
+    AdminOperation::change("queues/delete-messages").requiring(Some("queues/peek")),
+    AdminOperation::change("queues/redrive-messages").requiring(Some("queues/peek")),
 ];
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
@@ -31,6 +38,21 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
         "queues/list" => Ok(list(&scope, &request).await),
         "queues/show" => show(&scope, request.name()?).await,
         "queues/peek" => peek(call.host, &scope, &request).await,
+        "queues/search" => {
+            let queue = find(&scope, request.name()?).await?;
+            Ok(json!(search::step(&scope.broker, &queue, &request).await?))
+        }
+        "queues/delete-messages" | "queues/redrive-messages" => {
+            let queue = find(&scope, request.name()?).await?;
+            let target = match &request.to {
+                _ if call.name == "queues/delete-messages" => removal::Target::Delete,
+                Some(name) => removal::Target::Queue(find(&scope, name).await?),
+                None => removal::Target::Source,
+            };
+            Ok(json!(
+                removal::remove(call, &queue, &request.messages, target).await?
+            ))
+        }
         _ => Err(call.unknown()),
     }
 }

@@ -8,6 +8,7 @@ use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, Claimed, Ports};
 use levada_service::tags::Taggable;
+use levada_service::topology::Topology;
 use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::sqs as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
@@ -56,6 +57,10 @@ impl Service for Sqs {
             cx.room.correct(&mut share, bytes, encoded.len());
             Ok(Response::Reserved(encoded, share))
         }))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&admin::topology::Queues)
     }
 
     fn admin_operations(&self) -> &'static [AdminOperation] {

@@ -2,6 +2,7 @@
 
 mod outbox;
 mod topics;
+pub(crate) mod topology;
 
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult, Audience};
 

@@ -69,7 +69,7 @@ pub(super) async fn show(scope: &Scope, request: &Request) -> Result<Value, View
     }))
 }
 
-fn subscription(row: &Subscription, holds: &Holds) -> model::Subscription {
+pub(super) fn subscription(row: &Subscription, holds: &Holds) -> model::Subscription {
     let attributes = row
         .attributes()
         .map(|(name, value)| (name.to_owned(), value.to_owned()));

@@ -12,7 +12,7 @@ use levada_service::encryption::NO_MASTER_KEY;
 use levada_service::encryption::{KeyProblem, KeyRefusal, KeyUse};
 
 /// What a sender needs of the key. Source: SQS's guide, "Amazon SQS key management".
-pub(super) const TO_SEND: &[KeyOperation] = &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt];
+pub(crate) const TO_SEND: &[KeyOperation] = &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt];
 /// What a receiver needs.
 pub(crate) const TO_RECEIVE: &[KeyOperation] = &[KeyOperation::Decrypt];
 

@@ -37,7 +37,7 @@ mod untag_queue;
 
 pub use declared::QueueDeclaration;
 pub(crate) use declared::{EnsureQueueError, ensure_queue};
-pub(crate) use encryption::{TO_RECEIVE, check_key};
+pub(crate) use encryption::{TO_RECEIVE, TO_SEND, check_key};
 pub(crate) use receive_message::receive_for_function;
 pub(crate) use shown::shown_message;
 

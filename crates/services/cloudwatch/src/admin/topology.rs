@@ -1,0 +1,63 @@
+//! Alarms and their actions in the topology.
+
+use futures::future::BoxFuture;
+use levada_broker::Broker;
+use levada_service::Host;
+use levada_service::admin::ViewError;
+use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_types::AccountId;
+
+use crate::alarms::{Alarms, scopes};
+use crate::shapes::{AlarmType, StateValue};
+
+pub(crate) struct AlarmActions;
+
+impl Topology for AlarmActions {
+    fn list_action(&self) -> &'static str {
+        "levada:alarms/list"
+    }
+
+    fn graph<'a>(
+        &'a self,
+        host: &'a Host,
+        account: AccountId,
+    ) -> BoxFuture<'a, Result<Graph, ViewError>> {
+        Box::pin(async move { Ok(graph(host.broker(), account)) })
+    }
+}
+
+fn graph(broker: &Broker, account: AccountId) -> Graph {
+    let mut graph = Graph::default();
+    for alarm_type in [AlarmType::MetricAlarm, AlarmType::CompositeAlarm] {
+        for (_, region) in scopes(broker, alarm_type)
+            .iter()
+            .filter(|(owner, _)| *owner == account)
+        {
+            let alarms = Alarms::new(broker, account, region);
+            for alarm in alarms
+                .of_type(alarm_type)
+                .take(NODES_MAX - graph.nodes.len())
+            {
+                let mut node = Node::new(
+                    Kind::Alarm,
+                    alarms.arn(&alarm.name),
+                    region.as_str(),
+                    &alarm.name,
+                );
+                for action in &alarm.settings.alarm_actions {
+                    graph.edges.push(Edge {
+                        is_disabled: !alarm.settings.actions_enabled,
+                        ..Edge::new(&node.id, action)
+                    });
+                }
+                if alarm.state == StateValue::Alarm {
+                    node.oldest_age_ms =
+                        Some(broker.now_ms().saturating_sub(alarm.transitioned_ms));
+                    node.error = Some(alarm.reason);
+                }
+                graph.nodes.push(node);
+            }
+        }
+    }
+    graph
+}

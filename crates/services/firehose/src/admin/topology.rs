@@ -1,0 +1,81 @@
+//! Delivery streams with their sources and destinations in the topology.
+
+use futures::future::{BoxFuture, join_all};
+use levada_broker::Broker;
+use levada_service::Host;
+use levada_service::admin::ViewError;
+use levada_service::topology::{
+    CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology, is_internal,
+};
+use levada_types::AccountId;
+
+use super::status;
+use crate::destination::Destination;
+use crate::model::{DeliveryStream, StreamHeader, StreamKey};
+
+pub(crate) struct DeliveryStreams;
+
+impl Topology for DeliveryStreams {
+    fn list_action(&self) -> &'static str {
+        "levada:firehose/list"
+    }
+
+    fn graph<'a>(
+        &'a self,
+        host: &'a Host,
+        account: AccountId,
+    ) -> BoxFuture<'a, Result<Graph, ViewError>> {
+        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+    }
+}
+
+async fn graph(broker: &Broker, account: AccountId) -> Graph {
+    let mut keys = Vec::from_iter(StreamHeader::all(broker).into_keys());
+    keys.retain(|key| key.account == account && !is_internal(&key.region));
+    keys.truncate(NODES_MAX);
+    let mut graph = Graph::default();
+    for batch in keys.chunks(CONCURRENCY) {
+        let described = join_all(batch.iter().map(|key| describe(broker, key))).await;
+        for (node, edges) in described.into_iter().flatten() {
+            graph.nodes.push(node);
+            graph.edges.extend(edges);
+        }
+    }
+    graph
+}
+
+async fn describe(broker: &Broker, key: &StreamKey) -> Option<(Node, Vec<Edge>)> {
+    let (row, arn) = (DeliveryStream::find(broker, key)?, key.arn());
+    let mut node = Node::new(
+        Kind::DeliveryStream,
+        arn.clone(),
+        key.region.as_str(),
+        &key.name,
+    );
+    let destination = match Destination::new(&row.destination) {
+        Ok(destination) => destination,
+        Err(error) => {
+            node.error = Some(error);
+            return Some((node, Vec::new()));
+        }
+    };
+    let status = status(broker, key, &row, &destination).await;
+    let target = match status.destination.strip_prefix("s3://") {
+        Some(bucket) => format!("arn:{}:s3:::{bucket}", key.region.partition()),
+        None => status.destination.clone(),
+    };
+    let mut edges = vec![Edge {
+        backlog: status.waiting,
+        // Records are not late while they are being buffered.
+        oldest_age_ms: status
+            .oldest_age_ms
+            .filter(|age| *age > 2 * status.buffer_interval_ms),
+        error: status.last_error.map(|error| error.message),
+        ..Edge::new(&arn, &target)
+    }];
+    edges.extend(status.source.map(|source| Edge::new(&source, &arn)));
+    if let Some(function) = &destination.processors.function {
+        edges.push(Edge::new(&arn, function.arn()));
+    }
+    Some((node, edges))
+}

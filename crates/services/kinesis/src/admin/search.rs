@@ -1,0 +1,83 @@
+//! `streams/search`: finds records by content. It requires the permissions of `GetRecords`, but does not count against a shard's read limits.
+
+use levada_admin_model::search::{Match, SearchStep};
+use levada_broker::{RouteError, Stream};
+use levada_engine::proto::{Record, ShardRow};
+use levada_service::admin::{AdminCall, Request, ViewError};
+use levada_service::search::{Matcher, Search};
+use levada_service::web::memory::reserve_shard_read;
+use levada_wire::kinesis::SequenceNumber;
+
+use crate::actions::{TO_READ, check_key};
+
+/// The size of one read, which limits the memory that a search uses.
+const READ_RECORDS_MAX: usize = 4_096;
+const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+pub(super) async fn step(
+    call: AdminCall<'_>,
+    stream: &Stream,
+    request: &Request,
+) -> Result<SearchStep, ViewError> {
+    let (host, broker) = (call.host, call.host.broker());
+    if let Some(caller) = call.caller_in(&stream.region) {
+        host.on_behalf_of(&caller)
+            .read_stream(stream)
+            .map_err(ViewError::denied)?;
+        check_key(host, &caller, stream, TO_READ).map_err(ViewError::denied)?;
+    }
+    let mut search = Search::new(request, broker.now_ms())?;
+    if request.after.is_none() {
+        let shards = broker.look_at_shards(stream).await.into_iter();
+        search.step.total = shards
+            .map(|(_, ends)| ends.map(|ends| ends.next.saturating_sub(ends.horizon)))
+            .sum();
+    }
+    for shard in stream.shards() {
+        if search.position_in(shard.number).is_none() {
+            continue;
+        }
+        // Without a fixed end, the search would follow a busy shard indefinitely.
+        let end = broker.shard_ends(shard, None).await?.next;
+        while let Some(from) = search.position_in(shard.number).filter(|from| *from < end) {
+            if search.is_overdue(broker.now_ms()) {
+                return Ok(search.pause());
+            }
+            let _permit = reserve_shard_read()
+                .await
+                .map_err(|_| RouteError::Overloaded)?;
+            let read = broker
+                .read_shard_current(shard, from, READ_RECORDS_MAX, READ_BYTES_MAX)
+                .await?;
+            if read.records.is_empty() {
+                break;
+            }
+            for record in &read.records {
+                if search.is_full() {
+                    return Ok(search.pause());
+                }
+                let found = examine(&search.matcher, shard, record);
+                search.advance(record.position, found);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+    Ok(search.step)
+}
+
+fn examine(matcher: &Matcher, shard: &ShardRow, record: &Record) -> Option<Match> {
+    let is_match =
+        matcher.matches_body(&record.payload) || matcher.matches_metadata(record.group.as_bytes());
+    let number = SequenceNumber {
+        opened_secs: shard.opened_at / 1_000,
+        position: record.position,
+        shard: shard.number,
+    };
+    is_match.then(|| Match {
+        partition: shard.number,
+        position: record.position,
+        id: number.to_string(),
+        sent_at_ms: record.sent_at,
+        excerpt: matcher.excerpt(&record.payload),
+    })
+}

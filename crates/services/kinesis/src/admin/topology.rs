@@ -1,0 +1,53 @@
+//! Streams in the topology. Their consumers report the connections.
+
+use futures::future::{BoxFuture, join_all};
+use levada_broker::{Broker, Stream};
+use levada_service::Host;
+use levada_service::admin::ViewError;
+use levada_service::topology::{CONCURRENCY, Graph, Kind, NODES_MAX, Node, Topology, is_internal};
+use levada_types::AccountId;
+
+pub(crate) struct Streams;
+
+impl Topology for Streams {
+    fn list_action(&self) -> &'static str {
+        "levada:streams/list"
+    }
+
+    fn graph<'a>(
+        &'a self,
+        host: &'a Host,
+        account: AccountId,
+    ) -> BoxFuture<'a, Result<Graph, ViewError>> {
+        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+    }
+}
+
+async fn graph(broker: &Broker, account: AccountId) -> Graph {
+    let mut streams = broker.every_stream();
+    streams.retain(|stream| stream.account == account && !is_internal(&stream.region));
+    streams.truncate(NODES_MAX);
+    let mut graph = Graph::default();
+    for batch in streams.chunks(CONCURRENCY) {
+        graph
+            .nodes
+            .extend(join_all(batch.iter().map(|stream| node(broker, stream))).await);
+    }
+    graph
+}
+
+async fn node(broker: &Broker, stream: &Stream) -> Node {
+    let (region, account, name) = (&stream.region, stream.account, &stream.row.name);
+    let arn = format!(
+        "arn:{}:kinesis:{region}:{account}:stream/{name}",
+        region.partition()
+    );
+    let shards = join_all(stream.shards().map(|shard| broker.shard_ends(shard, None))).await;
+    Node {
+        accepted: shards
+            .into_iter()
+            .map(|ends| Some(ends.ok()?.next.saturating_sub(1)))
+            .sum(),
+        ..Node::new(Kind::Stream, arn, region.as_str(), name)
+    }
+}

@@ -1,0 +1,82 @@
+//! Topics and their subscriptions in the topology.
+
+use futures::future::BoxFuture;
+use levada_broker::Broker;
+use levada_engine::Subscription;
+use levada_service::Host;
+use levada_service::admin::{Holds, ViewError};
+use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology, is_internal};
+use levada_types::{AccountId, QueueId};
+use serde::Deserialize;
+
+use super::topics::subscription;
+
+pub(crate) struct Topics;
+
+impl Topology for Topics {
+    fn list_action(&self) -> &'static str {
+        "levada:topics/list"
+    }
+
+    fn graph<'a>(
+        &'a self,
+        host: &'a Host,
+        account: AccountId,
+    ) -> BoxFuture<'a, Result<Graph, ViewError>> {
+        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RedrivePolicy {
+    dead_letter_target_arn: String,
+}
+
+async fn graph(broker: &Broker, account: AccountId) -> Graph {
+    let mut topics = broker.topics_of_account(account);
+    topics.retain(|topic| !is_internal(&topic.region));
+    topics.truncate(NODES_MAX);
+    let (mut graph, mut rows) = (Graph::default(), Vec::new());
+    for topic in topics {
+        graph.nodes.push(Node::new(
+            Kind::Topic,
+            topic.arn(),
+            topic.region.as_str(),
+            &topic.row.name,
+        ));
+        for row in broker.subscriptions_of_topic(topic.row.topic, 0, NODES_MAX - rows.len()) {
+            rows.push((topic.arn(), row));
+        }
+    }
+    let queues: Vec<_> = rows
+        .iter()
+        .filter_map(|(_, row)| broker.queue(QueueId(row.queue)))
+        .collect();
+    let parts = broker.look_at_queues(&queues).await;
+    for (topic, row) in rows {
+        graph.edges.push(edge(&topic, &row, &parts));
+        let policy = row.attribute("RedrivePolicy");
+        if let Some(Ok(policy)) = policy.map(serde_json::from_str::<RedrivePolicy>) {
+            graph
+                .edges
+                .push(Edge::dead_letter(&topic, &policy.dead_letter_target_arn));
+        }
+    }
+    graph
+}
+
+fn edge(topic: &str, row: &Subscription, parts: &Holds) -> Edge {
+    let status = subscription(row, parts);
+    let error = status.last_error.filter(|error| !error.delivered_since);
+    Edge {
+        is_disabled: !status.confirmed,
+        backlog: status.backlog,
+        oldest_age_ms: status.oldest_age_ms,
+        error: error.map(|error| match error.status {
+            Some(code) => format!("HTTP {code}: {}", error.detail),
+            None => error.detail,
+        }),
+        ..Edge::new(topic, &status.endpoint)
+    }
+}

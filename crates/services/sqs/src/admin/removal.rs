@@ -1,0 +1,152 @@
+//! `queues/delete-messages` and `queues/redrive-messages`: remove chosen messages without receiving any others.
+//!
+//! The caller needs the SQS and KMS permissions to receive, delete and send the messages. Every message is validated before the
+//! first one is removed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use levada_admin_model::queues::Removed;
+use levada_broker::{Broker, PEEKED_MAX, Queue, RouteError};
+use levada_engine::proto::{Record, Removal};
+use levada_service::admin::{AdminCall, ViewError};
+use levada_service::encryption::KeyOperation;
+use levada_service::random;
+use levada_types::{PartitionId, QueueId};
+use levada_wire::message::Uuid;
+
+use crate::actions::{TO_RECEIVE, TO_SEND, check_key};
+
+/// The destination of removed messages.
+pub(super) enum Target {
+    Delete,
+    /// The queue that each dead letter came from.
+    Source,
+    Queue(Arc<Queue>),
+}
+
+pub(super) async fn remove(
+    call: AdminCall<'_>,
+    queue: &Queue,
+    selectors: &[String],
+    target: Target,
+) -> Result<Removed, ViewError> {
+    let broker = call.host.broker();
+    authorize(
+        call,
+        queue,
+        &["sqs:receivemessage", "sqs:deletemessage"],
+        TO_RECEIVE,
+    )?;
+    if !broker.can_remove_messages() {
+        return Err(invalid(
+            "individual messages can be deleted or redriven only after the cluster upgrade is complete; see `levada cluster status`",
+        ));
+    }
+    if selectors.len() > PEEKED_MAX {
+        return Err(invalid(&format!("select at most {PEEKED_MAX} messages")));
+    }
+    // Sorting by position preserves the order within a FIFO group.
+    let selected: Option<BTreeSet<_>> = selectors.iter().map(|text| parse_selector(text)).collect();
+    let selected =
+        selected.ok_or_else(|| invalid("specify each message as PARTITION:POSITION:MESSAGE_ID"))?;
+    let mut commands: BTreeMap<PartitionId, Vec<Removal>> = BTreeMap::new();
+    for &(partition, position, id) in &selected {
+        let Some(record) = read(broker, queue, partition, position, id).await? else {
+            continue;
+        };
+        let mut removal = Removal {
+            position,
+            group: record.group.clone(),
+            ..Removal::default()
+        };
+        if let Some(to) = destination(broker, queue, &record, &target)? {
+            authorize(call, &to, &["sqs:sendmessage"], TO_SEND)?;
+            removal.to_queue = to.id.0;
+            removal.to_partition = to
+                .partition_for(&record.group, position)
+                .ok_or(RouteError::Unavailable)?
+                .0;
+            removal.new_message_id = Bytes::copy_from_slice(&random::uuid().0);
+        }
+        commands.entry(partition).or_default().push(removal);
+    }
+    let mut removed = 0;
+    for (partition, removals) in commands {
+        removed += u64::from(broker.remove_messages(queue, partition, removals).await?);
+    }
+    Ok(Removed {
+        removed,
+        missing: selected.len() as u64 - removed,
+    })
+}
+
+fn parse_selector(text: &str) -> Option<(PartitionId, u64, &str)> {
+    let mut parts = text.splitn(3, ':');
+    Some((
+        PartitionId(parts.next()?.parse().ok()?),
+        parts.next()?.parse().ok()?,
+        parts.next()?,
+    ))
+}
+
+/// Reads an available message. The ID distinguishes it from one at the same position in a recreated queue.
+async fn read(
+    broker: &Broker,
+    queue: &Queue,
+    partition: PartitionId,
+    position: u64,
+    id: &str,
+) -> Result<Option<Record>, RouteError> {
+    if !queue.partitions.contains(&partition) {
+        return Ok(None);
+    }
+    let (mut messages, _) = broker.scan_part(queue, partition, position, 1).await?;
+    let record = messages.pop().and_then(|message| message.record);
+    Ok(record.filter(|record| {
+        record.position == position && Uuid::from_stored(&record.message_id).text().as_str() == id
+    }))
+}
+
+fn destination(
+    broker: &Broker,
+    queue: &Queue,
+    record: &Record,
+    target: &Target,
+) -> Result<Option<Arc<Queue>>, ViewError> {
+    let to = match target {
+        Target::Delete => return Ok(None),
+        Target::Queue(to) => Arc::clone(to),
+        Target::Source => broker.queue(QueueId(record.dead_letter_source)).ok_or_else(|| {
+            invalid("the message's source queue is unknown or was deleted; specify a destination queue")
+        })?,
+    };
+    if to.id == queue.id {
+        return Err(invalid("the destination must be a different queue"));
+    }
+    if to.settings.fifo != queue.settings.fifo {
+        return Err(invalid(
+            "both queues must be of the same type, standard or FIFO",
+        ));
+    }
+    Ok(Some(to))
+}
+
+fn authorize(
+    call: AdminCall<'_>,
+    queue: &Queue,
+    actions: &[&str],
+    key: &[KeyOperation],
+) -> Result<(), ViewError> {
+    let Some(caller) = call.caller_in(&queue.region) else {
+        return Ok(());
+    };
+    let permitted = call.host.on_behalf_of(&caller).use_queue(queue, actions);
+    permitted.map_err(ViewError::denied)?;
+    check_key(call.host, &caller, queue, key).map_err(ViewError::denied)
+}
+
+fn invalid(message: &str) -> ViewError {
+    ViewError::Malformed(message.to_owned())
+}

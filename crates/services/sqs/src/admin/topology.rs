@@ -1,0 +1,55 @@
+//! Queues and their dead-letter queues in the topology.
+
+use futures::future::BoxFuture;
+use levada_broker::Broker;
+use levada_service::Host;
+use levada_service::admin::{ViewError, whole};
+use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology, is_internal};
+use levada_types::AccountId;
+
+pub(crate) struct Queues;
+
+impl Topology for Queues {
+    fn list_action(&self) -> &'static str {
+        "levada:queues/list"
+    }
+
+    fn graph<'a>(
+        &'a self,
+        host: &'a Host,
+        account: AccountId,
+    ) -> BoxFuture<'a, Result<Graph, ViewError>> {
+        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+    }
+}
+
+async fn graph(broker: &Broker, account: AccountId) -> Graph {
+    let mut queues = broker.every_queue();
+    queues.retain(|queue| queue.account == account && !is_internal(&queue.region));
+    queues.truncate(NODES_MAX);
+    let parts = broker.look_at_queues(&queues).await;
+    let mut graph = Graph::default();
+    for queue in queues {
+        let sum = whole(queue.id, &parts);
+        graph.nodes.push(Node {
+            backlog: sum.map(|sum| sum.counts.ready),
+            in_flight: sum.map(|sum| sum.counts.in_flight),
+            delayed: sum.map(|sum| sum.counts.delayed),
+            oldest_age_ms: sum.and_then(|sum| sum.oldest_age_ms),
+            accepted: sum.map(|sum| sum.taken),
+            ..Node::new(
+                Kind::Queue,
+                queue.arn.to_string(),
+                queue.region.as_str(),
+                queue.name.as_str(),
+            )
+        });
+        if let Some(redrive) = broker.dead_letters_of(&queue) {
+            graph.edges.push(Edge::dead_letter(
+                &queue.arn,
+                &redrive.policy.target.to_string(),
+            ));
+        }
+    }
+    graph
+}

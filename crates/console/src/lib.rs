@@ -18,7 +18,7 @@ mod reason;
 mod redrive;
 mod request;
 mod view;
-mod words;
+pub mod words;
 
 pub use console::Console;
 pub use documents::{Answering, Documents, Refusal, Scope};

@@ -9,7 +9,7 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
 /// A duration: the largest unit of which there are two.
-pub(crate) fn age(ms: u64) -> String {
+pub fn age(ms: u64) -> String {
     match ms {
         0..SECOND => "under 1 s".to_owned(),
         SECOND..=119_999 => format!("{} s", ms / SECOND),
@@ -33,12 +33,12 @@ pub(crate) fn count(number: u64) -> String {
 }
 
 /// So many of something, in one word for one.
-pub(crate) fn of(number: u64, one: &str, many: &str) -> String {
+pub fn of(number: u64, one: &str, many: &str) -> String {
     format!("{} {}", count(number), if number == 1 { one } else { many })
 }
 
 /// A rate of events in a second, as what can be imagined.
-pub(crate) fn rate(per_s: f64) -> String {
+pub fn rate(per_s: f64) -> String {
     let per_s = per_s.abs();
     if per_s < 0.005 {
         "0/min".to_owned()
@@ -113,7 +113,7 @@ pub(crate) fn capital(said: &str) -> String {
 }
 
 /// The beginning of a long text, in one line.
-pub(crate) fn beginning(text: &str, chars_max: usize) -> String {
+pub fn beginning(text: &str, chars_max: usize) -> String {
     let mut chars = text.chars().map(|c| if c.is_control() { ' ' } else { c });
     let mut begin: String = chars.by_ref().take(chars_max).collect();
     if chars.next().is_some() {

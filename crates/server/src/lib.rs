@@ -33,6 +33,7 @@ mod services;
 mod status;
 mod tiering;
 mod tls;
+mod topology;
 mod transports;
 mod workers;
 

@@ -16,6 +16,7 @@ use tracing::error;
 
 use crate::config::{self, Config};
 use crate::quotas::QuotaAdmin;
+use crate::topology::TopologyAdmin;
 
 /// What services are built from.
 pub(crate) struct Setup<'a> {
@@ -56,6 +57,7 @@ pub(crate) fn apis() -> Vec<&'static Api> {
 pub(crate) fn build(mut setup: Setup<'_>) -> Vec<Arc<dyn Service>> {
     let mut services: Vec<_> = SERVICES.iter().map(|(_, new)| new(&mut setup)).collect();
     services.push(Arc::new(QuotaAdmin));
+    services.push(Arc::new(TopologyAdmin::default()));
     services
 }
 

@@ -1,6 +1,8 @@
 //! `levada doctor`: looks at a configuration, a data directory and a running cluster, and says in words
 //! what is wrong and what to do. Changes nothing.
 
+mod resources;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -32,7 +34,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// What is looked at; without any of it the node at the default endpoint.
 #[derive(Args)]
 #[command(after_help = "Examples:
-  levada doctor                                   # check the cluster through the local node
+  levada doctor                                   # check the cluster and your resources in all regions
   levada doctor --config /etc/levada.toml         # check a configuration and its data directory
   levada doctor --data ./levada-data              # check a data directory
   levada doctor --endpoint http://10.0.0.2:4566   # check a cluster; run this on one of its nodes
@@ -47,6 +49,9 @@ pub(crate) struct Options {
     data: Option<PathBuf>,
     #[command(flatten)]
     node: NodeArgs,
+    /// Skip the checks of queues, topics, functions and other resources.
+    #[arg(long)]
+    cluster_only: bool,
     /// Print the output as JSON.
     #[arg(long)]
     json: bool,
@@ -83,6 +88,11 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
     }
     if areas.is_empty() || options.node.is_explicit() {
         areas.push(("cluster", ask_cluster(&options.node).await));
+        if !options.cluster_only
+            && let Some(findings) = resources::check(&options.node).await
+        {
+            areas.push(("resources", findings));
+        }
     }
     let text = if options.json {
         format!("{:#}\n", json!(document(&areas)))

@@ -1,10 +1,11 @@
 //! `levada sql`: SQL over streams, by Apache Flink on this machine or on a cluster.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::PathBuf;
 
 use clap::Args;
-use levada_client::Client;
+use levada_client::{Client, Settings};
 use levada_sql::{Access, Engine, Form, From as Beginning, Place, Query, SqlError};
 use thiserror::Error;
 
@@ -22,8 +23,8 @@ pub(crate) const EXAMPLES: &str = "Examples:
   levada sql standing.sql --chart
   levada sql standing.sql --cluster http://flink:8083   # run on a Flink cluster through its SQL Gateway
 
-A table is declared automatically for each stream that the query uses, with columns inferred from
-sample records. Use --declare to see the declarations.";
+A table is declared automatically for each stream, delivery stream and CSV file ('drivers.csv')
+that the query uses, with inferred columns. Use --declare to see the declarations.";
 
 /// What is run, and where.
 #[derive(Args)]
@@ -168,6 +169,11 @@ async fn ask(options: Options) -> Result<(), Error> {
     if gateway.is_some() && credentials.session_token.is_some() {
         return Err(Error::Temporary);
     }
+    let store = if text.contains("s3://") {
+        store_client(&options.aws)?
+    } else {
+        None
+    };
     let is_for_people = io::stdout().is_terminal() && !options.json;
     let query = Query {
         file,
@@ -179,6 +185,7 @@ async fn ask(options: Options) -> Result<(), Error> {
             credentials,
             by_environment: gateway.is_none(),
         },
+        store,
         from: options.from,
         engine: gateway.map_or_else(|| Engine::Here(place(options.flink)), Engine::Cluster),
         parallelism: options.parallelism.map(usize::from),
@@ -243,6 +250,27 @@ fn place(flink: Option<PathBuf>) -> Place {
         launcher: launcher(),
         settings: store(),
     }
+}
+
+/// A client for the external object store, if one is configured.
+fn store_client(aws: &ProfileArgs) -> Result<Option<Client>, levada_client::Error> {
+    let settings: BTreeMap<_, _> = store().into_iter().collect();
+    let Some(endpoint) = settings.get("s3.endpoint") else {
+        return Ok(None);
+    };
+    let options = levada_client::Options {
+        endpoint: Some(endpoint.clone()),
+        region: settings.get("s3.endpoint.region").cloned(),
+        profile: None,
+        ..aws.options()
+    };
+    let store_variable = |name: &str| match name {
+        "AWS_ACCESS_KEY_ID" => settings.get("s3.access-key").cloned(),
+        "AWS_SECRET_ACCESS_KEY" => settings.get("s3.secret-key").cloned(),
+        "AWS_SESSION_TOKEN" if variable("LEVADA_S3_ACCESS_KEY").is_some() => None,
+        _ => variable(name),
+    };
+    Client::new(&Settings::resolve(options, &store_variable)?).map(Some)
 }
 
 /// The store that `s3://` in a query means, by the variables that name it to a node. Without an endpoint Flink's own ways decide.

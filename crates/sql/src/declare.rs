@@ -96,12 +96,13 @@ impl Access {
     /// The table of a stream that is read.
     pub(crate) fn source(
         &self,
+        table: &str,
         stream: &str,
         columns: &Columns,
         time: &Time,
         from: &From,
     ) -> String {
-        let mut sql = format!("CREATE TEMPORARY TABLE {} (\n", quote(stream));
+        let mut sql = format!("CREATE TEMPORARY TABLE {} (\n", quote(table));
         for (name, of) in columns.iter() {
             // Writing to a String does not fail.
             let _ = writeln!(sql, "  {} {of},", quote(name));
@@ -240,7 +241,7 @@ mod tests {
             sql: Some("X".to_owned()),
             wait: Duration::from_millis(2_500),
         };
-        let sql = access(true).source("trucks", &columns, &time, &From::Start);
+        let sql = access(true).source("trucks", "trucks", &columns, &time, &From::Start);
         let expected = "\
 CREATE TEMPORARY TABLE `trucks` (
   `truck-id` STRING,

@@ -6,12 +6,15 @@
 //!
 //! - `tokens` and `names` find the tables of a statement, `edited` brings Flink's complaints back to the user's file.
 //! - `stream` looks into a stream; `columns`, `time` and `watermark` say what its table is; `declare` writes that down.
+//! - `reference` provides the tables of CSV files, which `csv_table` parses.
 //! - `local` starts Flink here; `run` runs the statements, which `prepare` has made ready; `jobs` are those that write; `show` is what people see.
 //!
 //! The binary's `levada sql` calls [`run`], [`declare`] and [`stop`].
 
 mod columns;
+mod csv_table;
 mod declare;
+mod delivery_stream;
 mod edited;
 mod error;
 mod jobs;
@@ -21,6 +24,7 @@ mod log;
 mod names;
 mod prepare;
 mod query;
+mod reference;
 mod run;
 mod say;
 mod scan;

@@ -42,3 +42,11 @@ pub(crate) const FINAL_CHECK_MAX: Duration = Duration::from_secs(3);
 pub(crate) const MISMATCHES_SHOWN_MAX: u64 = 10;
 /// Characters of such a value that are printed.
 pub(crate) const MISMATCH_CHARS_MAX: usize = 100;
+/// Bytes of a CSV file, which is parsed in memory.
+pub(crate) const REFERENCE_BYTES_MAX: usize = 64 << 20;
+/// Rows of a CSV file. Each needs about 200 bytes of memory in addition to its cells.
+pub(crate) const REFERENCE_ROWS_MAX: usize = 1_000_000;
+/// Cells of a CSV file. Each needs about 60 bytes of memory in addition to its text.
+pub(crate) const REFERENCE_CELLS_MAX: usize = 5_000_000;
+/// Rows of a CSV file that is sent to a Flink cluster, which compiles them into the job.
+pub(crate) const REFERENCE_CLUSTER_ROWS_MAX: usize = 1_000;

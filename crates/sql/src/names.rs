@@ -23,6 +23,16 @@ pub(crate) struct Named {
     pub(crate) end: usize,
 }
 
+impl Named {
+    /// Whether the name is a path in single quotes.
+    pub(crate) fn is_file(&self, statement: &str) -> bool {
+        statement[self.at..].starts_with('\'')
+    }
+}
+
+/// Distinguishes paths from other strings that can follow a comma in a `FROM` clause.
+const FILE_EXTENSIONS: [&str; 3] = [".csv", ".tsv", ".txt"];
+
 /// Words that end a list of tables.
 const BEHIND_TABLES: [&str; 11] = [
     "WHERE",
@@ -124,6 +134,17 @@ fn name(tokens: &[Token<'_>], how: Use) -> Option<Named> {
         _ => tokens,
     };
     let first = tokens.first()?;
+    if let Some(path) = first.string() {
+        let is_file = FILE_EXTENSIONS
+            .iter()
+            .any(|extension| path.to_ascii_lowercase().ends_with(extension));
+        return (how == Use::Read && is_file).then_some(Named {
+            name: path,
+            how,
+            at: first.at,
+            end: first.end(),
+        });
+    }
     if first.kind == Kind::Quoted {
         return (!tokens.get(1).is_some_and(|t| t.is_symbol('.'))).then(|| Named {
             name: unquote(first.text),
@@ -186,6 +207,10 @@ mod tests {
     fn tables_are_found_where_sql_has_them() {
         for (sql, expected) in [
             ("SELECT a, b FROM orders", "r:orders"),
+            (
+                "SELECT * FROM a JOIN 'my b.CSV' b ON c = ARRAY['x', 'y']",
+                "r:a r:my b.CSV",
+            ),
             (
                 "select * from a x, `b c` as y join d on x.i = d.i, e where f in (1, 2)",
                 "r:a r:b c r:d r:e",

@@ -1,6 +1,7 @@
 //! What a statement needs before Flink can run it: its tables declared, its names in quotes, the settings of its kind.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use levada_client::Client;
 use levada_flink::{FlinkError, Problem, Session, Statement};
@@ -13,10 +14,11 @@ use crate::jobs::remembered;
 use crate::local::free_port;
 use crate::names::{Named, Use, names};
 use crate::query::{Engine, Query};
+use crate::reference::References;
 use crate::say::saying;
 use crate::sinks::{self, Sink};
 use crate::sources::{Sources, nearest};
-use crate::tokens::{quote, text};
+use crate::tokens::{quote, text, tokens};
 
 /// The view by which a query's columns are asked for.
 const COLUMNS_VIEW: &str = "levada_columns";
@@ -50,6 +52,7 @@ pub(crate) struct Run<'a> {
     query: &'a Query,
     broker: &'a Client,
     pub(crate) sources: Sources,
+    pub(crate) references: References,
     /// Tables that are there, and streams that have one.
     pub(crate) declared: BTreeSet<String>,
 }
@@ -60,6 +63,7 @@ impl<'a> Run<'a> {
             query,
             broker,
             sources: Sources::default(),
+            references: References::default(),
             declared: BTreeSet::new(),
         }
     }
@@ -67,6 +71,7 @@ impl<'a> Run<'a> {
     /// Looks into the streams that are read, while Flink starts. What is missing is said before anything runs.
     #[boxed(?Send)]
     pub(crate) async fn look(&mut self, found: &[Statement<'_>]) -> Result<(), SqlError> {
+        self.references = References::load(self.query, self.broker, found).await?;
         let mut made = BTreeSet::new();
         for statement in found {
             let all = names(statement.text);
@@ -74,8 +79,15 @@ impl<'a> Run<'a> {
                 .iter()
                 .filter(|named| named.how == Use::Read && !made.contains(&named.name))
             {
-                if !self.sources.find(self.broker, &named.name).await? {
-                    return Err(self.missing(statement, named, "").await);
+                if !named.is_file(statement.text)
+                    && !self.sources.find(self.broker, &named.name).await?
+                {
+                    let files = [named.name.clone(), format!("{}.csv", named.name)];
+                    let file = files.iter().find(|file| Path::new(file).is_file());
+                    let hint = file.map(|file| format!("; to read the file, write {}", text(file)));
+                    return Err(self
+                        .missing(statement, named, &hint.unwrap_or_default())
+                        .await);
                 }
             }
             let new = all.into_iter().filter(|named| named.how != Use::Read);
@@ -147,8 +159,15 @@ impl<'a> Run<'a> {
         &mut self,
         session: &Session,
         statement: &Statement<'s>,
+        scratch: Option<&Path>,
     ) -> Result<Edited<'s>, SqlError> {
         let all = names(statement.text);
+        if let Some(replacement) = self
+            .declare_references(session, statement, &all, scratch)
+            .await?
+        {
+            return Ok(replacement);
+        }
         // All of them before the first is declared, as how many there are decides how each is read.
         let is_new =
             |named: &&Named| named.how == Use::Read && !self.declared.contains(&named.name);
@@ -174,6 +193,39 @@ impl<'a> Run<'a> {
         let made = all.iter().filter(|named| named.how == Use::Declare);
         self.declared.extend(made.map(|named| named.name.clone()));
         Ok(quoted(statement.text, 0..statement.text.len(), &all, None))
+    }
+
+    /// Declares the files that a statement reads. If the statement itself declares a file, returns its replacement.
+    async fn declare_references<'s>(
+        &mut self,
+        session: &Session,
+        statement: &Statement<'s>,
+        all: &[Named],
+        scratch: Option<&Path>,
+    ) -> Result<Option<Edited<'s>>, SqlError> {
+        for named in all {
+            let Some(reference) = self.references.take(statement, named) else {
+                continue;
+            };
+            self.declared.insert(named.name.clone());
+            if named.how == Use::Read {
+                saying("declaring tables", session.run(&reference.create(scratch)?)).await?;
+                continue;
+            }
+            let with = tokens(statement.text)
+                .into_iter()
+                .rfind(|token| token.is("WITH"));
+            let (start, sql) = match (with, scratch) {
+                (Some(with), Some(scratch)) if !reference.is_inferred => {
+                    (with.at, reference.copy_to(scratch)?)
+                }
+                _ => (0, reference.create(scratch)?),
+            };
+            let mut replacement = quoted(statement.text, 0..start, all, None);
+            replacement.add(&sql, start);
+            return Ok(Some(replacement));
+        }
+        Ok(None)
     }
 
     #[boxed(?Send)]

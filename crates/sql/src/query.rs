@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use levada_client::Client;
 use levada_flink::Address;
 
 use crate::declare::{Access, From};
@@ -26,6 +27,8 @@ pub struct Query {
     pub text: String,
     /// How Flink comes to the streams.
     pub access: Access,
+    /// The external object store of `s3://` paths. The default is the broker's built-in buckets.
+    pub store: Option<Client>,
     /// From where on they are read.
     pub from: From,
     /// Where the statements run.

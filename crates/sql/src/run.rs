@@ -19,6 +19,7 @@ use crate::local::Local;
 use crate::names::{Use, names};
 use crate::prepare::{Run, set};
 use crate::query::{Engine, Query};
+use crate::reference::built_in_bucket_settings;
 use crate::say::{clear, say, saying};
 use crate::show::{Form, Show};
 use crate::stream::now_ms;
@@ -60,7 +61,7 @@ pub async fn run(query: &Query, broker: &Client, out: &mut dyn Write) -> Result<
     let mut started = Started::default();
     let (mut run, mut checks) = checked_run(query, broker);
     let outcome = tokio::select! {
-        outcome = execute(query, &mut run, &mut started, out) => outcome,
+        outcome = execute(query, broker, &mut run, &mut started, out) => outcome,
         never = checks.run(broker) => match never {},
         () = signals.end() => {
             clear();
@@ -113,7 +114,12 @@ pub async fn declare(query: &Query, broker: &Client, out: &mut dyn Write) -> Res
     run.look(&found).await?;
     for statement in &found {
         for named in names(statement.text) {
-            if named.how == Use::Read && run.declared.insert(named.name.clone()) {
+            let is_new = run.declared.insert(named.name.clone());
+            if let Some(reference) = run.references.take(statement, &named) {
+                if reference.is_inferred {
+                    writeln!(out, "{};\n", reference.describe(&query.engine))?;
+                }
+            } else if named.how == Use::Read && is_new {
                 run.sources.fill(broker, &named.name).await?;
                 let sql = run.source(&named.name).await?;
                 writeln!(out, "{};\n", without_secrets(&sql))?;
@@ -154,6 +160,7 @@ pub async fn stop(
 #[boxed(?Send)]
 async fn execute(
     query: &Query,
+    broker: &Client,
     run: &mut Run<'_>,
     started: &mut Started,
     out: &mut dyn Write,
@@ -168,6 +175,12 @@ async fn execute(
             SqlGateway::new(address.clone())?
         }
         Engine::Here(place) => {
+            let mut place = place.clone();
+            if query.store.is_none() {
+                place
+                    .settings
+                    .extend(built_in_bucket_settings(broker, &query.text).await);
+            }
             let starting = place.start(
                 is_query(last.text),
                 &query.access.variables(),
@@ -212,7 +225,8 @@ async fn execute(
         .clone();
 
     for statement in &found {
-        let sent = run.prepare(&session, statement).await?;
+        let scratch = started.local.as_ref().map(Local::scratch);
+        let sent = run.prepare(&session, statement, scratch).await?;
         let located = |error| run.locate(statement, &sent, error);
         if is_query(statement.text) {
             run.modes(&session, true).await?;

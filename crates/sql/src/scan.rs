@@ -22,6 +22,8 @@ pub(crate) struct Scan {
     behind: usize,
     /// Encoded bytes of the records read so far.
     pub(crate) bytes: usize,
+    /// Records that have data after their first JSON object.
+    pub(crate) truncated: u64,
 }
 
 #[derive(Default)]
@@ -60,6 +62,7 @@ impl Scan {
             known_shards: BTreeSet::new(),
             behind: 0,
             bytes: 0,
+            truncated: 0,
         };
         stream
             .shards
@@ -107,6 +110,8 @@ impl Scan {
             .filter_map(|record| record["Data"].as_str());
         self.bytes += data.map(str::len).sum::<usize>();
         let records = page.records.iter().flat_map(unpacked).flatten();
+        let records =
+            records.inspect(|record| self.truncated += u64::from(record.has_trailing_data));
         Ok(Some(records.map(|record| record.members).collect()))
     }
 }

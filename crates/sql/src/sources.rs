@@ -10,6 +10,7 @@ use tokio::time::sleep;
 
 use crate::columns::Columns;
 use crate::declare::{Access, From, Time};
+use crate::delivery_stream::readable_stream;
 use crate::limits::WIDENING_BYTES_MAX;
 use crate::say::{say, saying};
 use crate::scan::Scan;
@@ -35,21 +36,28 @@ impl Sources {
     /// Looks into a stream, if nobody has. None: there is no such stream.
     #[boxed(?Send)]
     pub(crate) async fn find(&mut self, broker: &Client, name: &str) -> Result<bool, Error> {
-        if self.streams.iter().any(|stream| stream.name == name) {
+        if self.streams.iter().any(|stream| stream.table == name) {
             return Ok(true);
         }
-        match Stream::look(broker, name).await {
-            Ok(stream) => self.streams.push(stream),
-            Err(error) if error.is_missing() => return Ok(false),
-            Err(error) => return Err(error),
-        }
+        let mut stream = match Stream::look(broker, name).await {
+            Err(error) if error.is_missing() || error.is_denied() => {
+                match readable_stream(broker, name).await? {
+                    Some(stream) => Stream::look(broker, &stream).await?,
+                    None if error.is_missing() => return Ok(false),
+                    None => return Err(error),
+                }
+            }
+            stream => stream?,
+        };
+        name.clone_into(&mut stream.table);
+        self.streams.push(stream);
         Ok(true)
     }
 
     /// Waits until a stream has records, which say what its columns are.
     #[boxed(?Send)]
     pub(crate) async fn fill(&mut self, broker: &Client, name: &str) -> Result<(), Error> {
-        let Some(stream) = self.streams.iter_mut().find(|stream| stream.name == name) else {
+        let Some(stream) = self.streams.iter_mut().find(|stream| stream.table == name) else {
             return Ok(());
         };
         if stream.records().next().is_some() {
@@ -81,7 +89,7 @@ impl Sources {
         name: &str,
         (access, from, parallelism): (&Access, &From, usize),
     ) -> Result<String, Error> {
-        let Some(stream) = self.streams.iter().find(|stream| stream.name == name) else {
+        let Some(stream) = self.streams.iter().find(|stream| stream.table == name) else {
             return Err(Error::Invalid(format!("stream {name} does not exist")));
         };
         let mut columns = Columns::default();
@@ -117,7 +125,7 @@ impl Sources {
             sql: said_by.map(|(column, form)| form.sql(column)),
             wait,
         };
-        let declaration = access.source(name, &columns, &time, from);
+        let declaration = access.source(name, &stream.name, &columns, &time, from);
         if let Some(checks) = &self.checks {
             // The receiver lives as long as the query.
             let _ = checks.send(TypeCheck {
@@ -133,7 +141,7 @@ impl Sources {
 }
 
 fn tell(stream: &Stream, columns: &Columns, time_name: &str, time: Option<(&str, Form)>) {
-    let (name, good) = (&stream.name, stream.records().count());
+    let (name, good) = (&stream.table, stream.records().count());
     let time = time.map_or_else(
         || "the arrival time".to_owned(),
         |(column, _)| column.to_owned(),

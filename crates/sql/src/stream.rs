@@ -20,6 +20,8 @@ const HALVINGS: usize = 24;
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub(crate) members: Members,
+    /// Whether more data follows the JSON object.
+    pub(crate) has_trailing_data: bool,
     /// When it arrived.
     pub(crate) arrived_ms: i64,
 }
@@ -38,6 +40,8 @@ pub(crate) struct Shard {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stream {
     pub(crate) name: String,
+    /// The name in the query, which differs for a delivery stream.
+    pub(crate) table: String,
     pub(crate) shards: Vec<Shard>,
     /// How many records were looked at.
     pub(crate) looked_at: usize,
@@ -210,8 +214,11 @@ pub(crate) fn unpacked(record: &Value) -> impl Iterator<Item = Option<Record>> +
     let packed = aggregated::unpacked(&data);
     let all = packed.unwrap_or_else(|| vec![("".into(), data)]);
     all.into_iter().map(move |(_, data)| {
+        // Like Flink, this reads only the first JSON value.
+        let mut values = serde_json::Deserializer::from_slice(&data).into_iter::<Members>();
         Some(Record {
-            members: serde_json::from_slice(&data).ok()?,
+            members: values.next()?.ok()?,
+            has_trailing_data: !data[values.byte_offset()..].trim_ascii().is_empty(),
             arrived_ms,
         })
     })

@@ -34,6 +34,16 @@ impl Token<'_> {
         self.kind == Kind::Symbol && self.text.starts_with(symbol)
     }
 
+    /// The value of a string literal.
+    pub(crate) fn string(&self) -> Option<String> {
+        Some(
+            self.text
+                .strip_prefix('\'')?
+                .strip_suffix('\'')?
+                .replace("''", "'"),
+        )
+    }
+
     /// The byte behind it.
     pub(crate) const fn end(&self) -> usize {
         self.at + self.text.len()

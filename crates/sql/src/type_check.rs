@@ -30,7 +30,15 @@ impl TypeCheck {
     async fn catch_up(&mut self, broker: &Client) -> bool {
         self.scan.resume();
         loop {
-            match self.scan.next(broker).await {
+            let truncated = self.scan.truncated;
+            let page = self.scan.next(broker).await;
+            if truncated == 0 && self.scan.truncated > 0 {
+                say(&format!(
+                    "warning: {}: the query ignores data after the first JSON object of a record; put each object in its own record",
+                    self.stream
+                ));
+            }
+            match page {
                 Ok(Some(records)) => records.iter().for_each(|record| self.check(record)),
                 end => return end.is_ok(),
             }

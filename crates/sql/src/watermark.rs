@@ -82,6 +82,7 @@ mod tests {
         let shard = |(at, times): (usize, &&[i64])| {
             let record = |ms: &i64| Record {
                 members: serde_json::from_value(json!({"at": ms})).unwrap(),
+                has_trailing_data: false,
                 arrived_ms: *ms,
             };
             Shard::new(

@@ -14,7 +14,9 @@ use levada_types::{Number, QueueArn, json, text_of};
 use levada_wire::{kinesis, sns, sqs};
 use serde_json::{Value, json};
 
-use crate::private::{columns, indent, is_hocon, names, reason, script, time};
+use crate::private::{
+    columns, csv_declaration, csv_table, indent, is_hocon, names, reason, script, time,
+};
 
 /// A text file in any encoding: lenient JSON, HOCON, XML, AWS profiles, a message in the console, a resource attribute or an identifier.
 pub fn text(data: &[u8]) -> bool {
@@ -171,11 +173,15 @@ pub fn metric_math(data: &[u8]) -> bool {
 /// A SQL script, or JSON records to infer columns from, one per line.
 pub fn sql(data: &[u8]) -> bool {
     let text = String::from_utf8_lossy(data);
-    let mut has_tables = false;
+    let csv = csv_table::parse(data, &csv_table::Options::default(), &[]);
+    let mut has_tables = csv.is_ok_and(|table| table.columns.len() > 1 && table.row_count > 0);
     for statement in levada_flink::statements(&text) {
         for table in names::names(statement.text) {
             assert!(statement.text.get(table.at..table.end).is_some());
             has_tables = true;
+            if let Some(file) = csv_declaration::Declaration::parse(&statement.text[table.end..]) {
+                drop(csv_table::parse(data, &file.options, &[]));
+            }
         }
     }
     let properties = [(

@@ -16,4 +16,4 @@ pub use stored::{backup_delta, tiered_object};
 
 // The paths under which the included modules import each other.
 use private as dispatch;
-use private::{bounded_json, columns, limits, tokens, words};
+use private::{bounded_json, columns, csv_table, limits, tokens, words};

@@ -15,6 +15,11 @@ pub(crate) mod bounded_json;
 pub(crate) mod cloudwatch;
 #[path = "../../../crates/sql/src/columns.rs"]
 pub(crate) mod columns;
+#[path = "../../../crates/sql/src/reference/declaration.rs"]
+pub(crate) mod csv_declaration;
+#[path = "../../../crates/sql/src/csv_table/mod.rs"]
+#[allow(unused_imports, reason = "only the parsing functions are called")]
+pub(crate) mod csv_table;
 #[path = "../../../crates/services/firehose/generated/shapes.rs"]
 pub(crate) mod firehose;
 #[path = "../../../crates/cli/src/import/hocon/mod.rs"]

@@ -25,6 +25,7 @@ mod service;
 mod shapes;
 mod sinks;
 mod store;
+pub mod view;
 mod workers;
 
 pub use service::{API, Firehose};

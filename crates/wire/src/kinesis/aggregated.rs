@@ -18,7 +18,7 @@ const KEYS_MAX: usize = 128 * 1024;
 
 #[derive(Clone, PartialEq, Message)]
 struct One {
-    #[prost(uint64, tag = "1")]
+    #[prost(uint64, required, tag = "1")]
     partition_key: u64,
     #[prost(bytes = "bytes", tag = "3")]
     data: Bytes,
@@ -88,6 +88,22 @@ pub fn user_records(data: &Bytes) -> Option<UserRecords> {
 /// Collects [`user_records`]. The result can be 24 times as large as `data`, so nodes should iterate instead.
 pub fn unpacked(data: &Bytes) -> Option<Vec<(Arc<str>, Bytes)>> {
     user_records(data).map(Iterator::collect)
+}
+
+/// Builds an aggregated record whose user records share a partition key.
+pub fn aggregate<'a>(partition_key: &str, records: impl Iterator<Item = &'a [u8]>) -> Bytes {
+    let mut output = MAGIC.to_vec();
+    encoding::string::encode(KEY_FIELD, &partition_key.to_owned(), &mut output);
+    for data in records {
+        let record = One {
+            partition_key: 0,
+            data: Bytes::copy_from_slice(data),
+        };
+        encoding::message::encode(RECORD_FIELD, &record, &mut output);
+    }
+    let digest = Md5::digest(&output[MAGIC.len()..]);
+    output.extend_from_slice(&digest[..]);
+    output.into()
 }
 
 #[cfg(test)]

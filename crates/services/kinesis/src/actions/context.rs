@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, Resharding, Stream};
 use levada_engine::proto::{CatalogRefusal, StreamRow, StreamStatus};
+use levada_firehose::view;
 use levada_wire::AwsError;
 use levada_wire::kinesis::{
     Action, KinesisError, KinesisErrorKind, Shape, StreamArn, StreamReference, Values as _,
@@ -119,8 +120,24 @@ impl Context<'_> {
         Err(KinesisError::invalid_argument(message).into())
     }
 
+    /// The name of the caller's delivery stream, if this request reads its view. Other actions do not find views.
+    pub(super) fn delivery_stream<'r>(&self, reference: &StreamReference<'r>) -> Option<&'r str> {
+        let name = reference.name.strip_prefix(view::NAME_PREFIX)?;
+        let is_own = reference.arn.as_ref().is_none_or(|arn| {
+            arn.account == self.caller.account && arn.region == self.caller.region
+        });
+        let is_read = matches!(
+            self.action,
+            Action::ListShards | Action::GetShardIterator | Action::GetRecords
+        );
+        (is_own && is_read).then_some(name)
+    }
+
     /// A stream, if the caller may do this to it.
     async fn find(&self, reference: &StreamReference<'_>) -> Result<Option<Arc<Stream>>, Failure> {
+        if let Some(name) = self.delivery_stream(reference) {
+            return view::open(self.host, self.caller, name).await;
+        }
         let found = self.look_up(reference).await?;
         let arn = match &reference.arn {
             Some(arn) => arn,

@@ -2,6 +2,7 @@
 
 use levada_broker::StreamCounts;
 use levada_engine::proto::StreamRow;
+use levada_firehose::view::NAME_PREFIX;
 use levada_types::limits::{
     MAX_RECORD_SIZE_KIB_MIN, ON_DEMAND_SHARDS, ON_DEMAND_STREAMS_MAX, STREAM_RETENTION_HOURS_MIN,
 };
@@ -16,6 +17,12 @@ use levada_service::Failure;
 pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Result<Empty, Failure> {
     let (owner, region) = (cx.caller.account, &cx.caller.region);
     let name = request.stream_name.clone().unwrap_or_default();
+    if name.starts_with(NAME_PREFIX) {
+        let message = format!(
+            "Stream names that start with {NAME_PREFIX:?} are reserved for reading delivery streams."
+        );
+        return Err(KinesisError::invalid_argument(message).into());
+    }
     let on_demand = request.mode() == StreamMode::OnDemand;
     let shards = match request.shard_count {
         Some(count) if !on_demand => u32::try_from(count).unwrap_or(u32::MAX),

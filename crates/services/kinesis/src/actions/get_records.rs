@@ -1,6 +1,7 @@
 //! `GetRecords`. Any node answers it from its own copy of the shard, if it has one.
 
 use levada_broker::Counted;
+use levada_firehose::view;
 use levada_types::limits::{GET_RECORDS_MAX, RECORDS_BYTES_MAX};
 use levada_wire::kinesis::{GetRecordsRequest, GetRecordsResponse, KinesisError, StreamArn};
 
@@ -39,14 +40,27 @@ pub(super) async fn call(
     let (broker, from) = (cx.broker, iterator.position);
     let throttled = || refusal::throttled(&shards::id_of(shard.number).to_string(), &stream);
     let _reading = reserve_shard_read().await.map_err(|_| throttled())?;
+    let is_view = cx.delivery_stream(&reference_to(&arn)).is_some();
+    let bytes_max = RECORDS_BYTES_MAX / if is_view { view::GROWTH_MAX } else { 1 };
     let read = if stream.row.limited {
-        let read = broker.read_shard_within_limits(shard, from, records_max, RECORDS_BYTES_MAX);
+        let read = broker.read_shard_within_limits(shard, from, records_max, bytes_max);
         read.await
     } else {
-        let read = broker.read_shard(shard, from, records_max, RECORDS_BYTES_MAX);
+        let read = broker.read_shard(shard, from, records_max, bytes_max);
         read.await
     };
-    let read = read.map_err(|error| refusal::of_route(error, &stream))?;
+    let mut read = read.map_err(|error| refusal::of_route(error, &stream))?;
+    if is_view {
+        check_no_gap(
+            &iterator,
+            read.records
+                .first()
+                .map_or(read.next, |record| record.position),
+        )?;
+        for record in &mut read.records {
+            record.payload = view::split_objects(std::mem::take(&mut record.payload));
+        }
+    }
     let number = stream.row.stream;
     if read.throttled {
         broker.count(Counted::ReadThrottled, number, 1);
@@ -81,4 +95,16 @@ pub(super) async fn call(
             .map(|stored| shards::record(&stream, shard, stored, meaning))
             .collect(),
     })
+}
+
+/// Fails if the records between an iterator and the `first` available position have expired. Position 0 is `TRIM_HORIZON`.
+fn check_no_gap(iterator: &ShardIterator, first: u64) -> Result<(), KinesisError> {
+    if iterator.position == 0 || first <= iterator.position {
+        return Ok(());
+    }
+    Err(KinesisError::invalid_argument(format!(
+        "{} records of {} expired before they were read. To continue with the oldest record, restart the reader without its saved state.",
+        first - iterator.position,
+        iterator.name
+    )))
 }

@@ -25,7 +25,7 @@ pub(super) async fn call(
     let iterator = ShardIterator {
         account: stream.account,
         stream: stream.row.stream,
-        name: stream.row.name.clone(),
+        name: reference.name.to_owned(),
         shard: shard.number,
         position,
         issued_ms: cx.host.now_ms(),

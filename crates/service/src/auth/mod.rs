@@ -1,6 +1,7 @@
 //! Callers and their authorization.
 
 pub mod access;
+pub mod bucket_workers;
 pub mod buckets;
 pub mod caller;
 pub mod cross_account;

@@ -6,8 +6,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_broker::Broker;
 use levada_flink::{Cluster, FlinkError, Run as JarRun, SqlGateway};
+use levada_service::buckets::{BucketActor, ObjectLocation};
+use levada_service::{Failure, Host, random};
 use tokio::sync::Semaphore;
 
 use crate::code::{Code, CodeKind, Location};
@@ -36,7 +37,7 @@ pub struct Engine {
     pub cluster: Option<Cluster>,
     /// Flink's SQL gateway, if configured.
     pub gateway: Option<SqlGateway>,
-    /// Downloads code from buckets.
+    /// Downloads code from the external object store.
     pub fetch: Arc<FetchCode>,
 }
 
@@ -76,7 +77,7 @@ impl Engine {
     /// Submits the job. This is idempotent, because the job id comes from the row.
     pub(crate) async fn start(
         &self,
-        broker: &Broker,
+        host: &Host,
         key: &ApplicationKey,
         row: &Application,
         run: &Run,
@@ -97,14 +98,18 @@ impl Engine {
                     CodeKind::Sql => SQL_BYTES_MAX,
                     CodeKind::Jar => CODE_BYTES_MAX,
                 };
-                let fetched = (self.fetch)(location.clone(), bytes_max).await;
+                let actor = BucketActor::Worker {
+                    account: key.account,
+                    role: Some(&row.role_arn),
+                };
+                let fetched = self.download(host, actor, location, bytes_max).await;
                 fetched.map_err(|(reason, is_retryable)| match is_retryable {
                     true => SubmitError::Retryable(reason),
                     false => SubmitError::Permanent(reason),
                 })?
             }
             None => {
-                let read = code.read(broker, key).await;
+                let read = code.read(host.broker(), key).await;
                 read.map_err(|error| SubmitError::Retryable(error.to_string()))?
             }
         };
@@ -113,6 +118,39 @@ impl Engine {
             CodeKind::Sql => self.start_sql(&text, row, settings).await,
             CodeKind::Jar => self.start_jar(&text, row, run, settings).await,
         }
+    }
+
+    /// Reads code from a bucket. An error has a message, and whether it is retryable.
+    async fn download(
+        &self,
+        host: &Host,
+        actor: BucketActor<'_>,
+        location: &Location,
+        bytes_max: usize,
+    ) -> Result<Bytes, (String, bool)> {
+        let Some(buckets) = host.built_in_buckets() else {
+            return (self.fetch)(location.clone(), bytes_max).await;
+        };
+        let (bucket, key) = (location.bucket(), location.key.as_str());
+        let object = ObjectLocation {
+            bucket,
+            key,
+            version: location.version.as_deref(),
+        };
+        buckets
+            .get(host, actor, object, bytes_max)
+            .await
+            .map_err(|failure| {
+                let is_retryable = !matches!(&failure, Failure::Aws(error) if error.status < 500);
+                let error = failure.into_aws("GetObject", &random::uuid().text());
+                (
+                    format!(
+                        "failed to read s3://{bucket}/{key}: {}: {}",
+                        error.query_code, error.message
+                    ),
+                    is_retryable,
+                )
+            })
     }
 
     async fn start_jar(

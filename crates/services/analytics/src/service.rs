@@ -70,7 +70,7 @@ impl Service for Analytics {
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
         match &self.engine {
             Some(engine) => Box::pin(crate::workers::supervise(
-                host.broker().clone(),
+                Arc::clone(host),
                 Arc::clone(engine),
             )),
             None => Box::pin(std::future::pending()),

@@ -29,4 +29,4 @@ pub mod view;
 mod workers;
 
 pub use service::{API, Firehose};
-pub use store::{RetryPolicy, Stores, describe_error, open_bucket};
+pub use store::{RetryPolicy, Stores, describe_error, key_pattern, open_bucket};

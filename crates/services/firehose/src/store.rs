@@ -320,6 +320,12 @@ impl KeyForm {
     }
 }
 
+/// The pattern of the keys that a prefix or a key template can produce, as a policy would specify it.
+pub fn key_pattern(template: &str) -> String {
+    let fixed = template.split("!{").next().unwrap_or_default();
+    KeyForm::Minimal.apply(&format!("{fixed}*"))
+}
+
 /// Whether an object exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stored {

@@ -57,7 +57,7 @@ impl Call<'_> {
             ..Application::default()
         };
         configuration::apply(&mut row, &settings)?;
-        code_access::permit(self.host, self.caller, row.code.as_ref(), &row.role_arn)?;
+        code_access::permit(self.host, self.caller, row.code.as_ref(), &row.role_arn).await?;
         tags::add(&mut row, &new_tags)?;
         configuration::check_size(&row)?;
         self.insert(&key, &row, content.clone()).await?;
@@ -172,7 +172,7 @@ impl Call<'_> {
         let (new_code, content) = code::parse(code_update, previous.code.as_ref())?.unzip();
         let code = new_code.as_ref().or(previous.code.as_ref());
         let role = role.unwrap_or(&previous.role_arn);
-        code_access::permit(self.host, self.caller, code, role)?;
+        code_access::permit(self.host, self.caller, code, role).await?;
         if let Some((code, content)) = new_code.as_ref().zip(content) {
             self.host
                 .quotas

@@ -3,23 +3,47 @@
 use std::sync::Arc;
 
 use levada_service::auth::access::{AccessRequest, denial};
+use levada_service::auth::bucket_workers::BucketAccess;
 use levada_service::auth::buckets::is_bucket_name;
-use levada_service::{Caller, Host};
+use levada_service::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
-use crate::code::Code;
+use crate::code::{Code, Location};
 use crate::shapes::ErrorKind;
 
-/// The caller or the application's role must be allowed `s3:GetObject`, and the caller must not be explicitly denied it.
-pub(super) fn permit(
+/// Applies identity policies and, for a built-in bucket, its ownership and bucket policy.
+pub(super) async fn permit(
     host: &Host,
     caller: &Caller,
     code: Option<&Code>,
     role_arn: &str,
-) -> Result<(), AwsError> {
+) -> Result<(), Failure> {
     let Some(location) = code.and_then(|code| code.location.as_ref()) else {
         return Ok(());
     };
+    permit_identity(host, caller, location, role_arn)?;
+    let access = BucketAccess {
+        action: "s3:GetObject",
+        bucket_arn: &location.bucket_arn,
+        key: &location.key,
+        role_arn,
+        service: "kinesisanalytics.amazonaws.com",
+    };
+    match access.authorize(host, caller).await {
+        Err(Failure::Aws(error)) if error.status == 403 => {
+            Err(ErrorKind::AccessDenied.error(error.message).into())
+        }
+        other => other,
+    }
+}
+
+/// The caller or the application's role must be allowed `s3:GetObject`, and the caller must not be explicitly denied it.
+fn permit_identity(
+    host: &Host,
+    caller: &Caller,
+    location: &Location,
+    role_arn: &str,
+) -> Result<(), AwsError> {
     let bucket = location.bucket();
     if !is_bucket_name(bucket) {
         return Err(

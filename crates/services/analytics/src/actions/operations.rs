@@ -24,7 +24,7 @@ impl Call<'_> {
     ) -> Result<StartApplicationResponse, Failure> {
         let key = self.authorize_name(&input.application_name)?;
         let row = self.find(&key).await?;
-        code_access::permit(self.host, self.caller, row.code.as_ref(), &row.role_arn)?;
+        code_access::permit(self.host, self.caller, row.code.as_ref(), &row.role_arn).await?;
         let missing = match (row.code.as_ref(), self.engine) {
             (None, _) => Some("the application has no code: add it with UpdateApplication"),
             (_, None) => Some(NO_CLUSTER),

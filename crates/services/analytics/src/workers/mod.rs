@@ -7,7 +7,8 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, Document as _};
+use levada_broker::Document as _;
+use levada_service::Host;
 use levada_types::boxed;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -20,7 +21,8 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs on every node, and is idle unless the node leads the catalog.
 #[boxed]
-pub(crate) async fn supervise(broker: Broker, engine: Arc<Engine>) -> Infallible {
+pub(crate) async fn supervise(host: Arc<Host>, engine: Arc<Engine>) -> Infallible {
+    let broker = host.broker();
     let mut rounds = broker.catalog_rounds();
     let mut workers = JoinSet::new();
     let mut tasks: BTreeMap<String, AbortHandle> = BTreeMap::new();
@@ -31,9 +33,9 @@ pub(crate) async fn supervise(broker: Broker, engine: Arc<Engine>) -> Infallible
                 let Some(key) = ApplicationKey::read(&name).filter(|_| row.is_active()) else {
                     continue;
                 };
-                tasks.entry(name).or_insert_with(|| {
-                    workers.spawn(reconcile(broker.clone(), engine.clone(), key))
-                });
+                tasks
+                    .entry(name)
+                    .or_insert_with(|| workers.spawn(reconcile(host.clone(), engine.clone(), key)));
             }
         } else {
             workers.abort_all();
@@ -49,7 +51,8 @@ pub(crate) async fn supervise(broker: Broker, engine: Arc<Engine>) -> Infallible
 }
 
 /// Drives an application to its desired state. Returns once it is idle or deleted.
-async fn reconcile(broker: Broker, engine: Arc<Engine>, key: ApplicationKey) {
+async fn reconcile(host: Arc<Host>, engine: Arc<Engine>, key: ApplicationKey) {
+    let broker = host.broker();
     let name = key.to_string();
     let version = || {
         broker
@@ -58,11 +61,12 @@ async fn reconcile(broker: Broker, engine: Arc<Engine>, key: ApplicationKey) {
     };
     loop {
         let seen = version();
-        let Some(row) = Application::find(&broker, &key).filter(Application::is_active) else {
+        let Some(row) = Application::find(broker, &key).filter(Application::is_active) else {
             return;
         };
         let step = step::Step {
-            broker: &broker,
+            host: &host,
+            broker,
             engine: &engine,
             key: &key,
             row: &row,

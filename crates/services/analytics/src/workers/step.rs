@@ -8,6 +8,7 @@ use std::time::Duration;
 use levada_broker::{Broker, DocumentError};
 use levada_flink::limits::RUN_MAX;
 use levada_flink::{Cluster, FlinkError, Job, JobState, Savepoint};
+use levada_service::Host;
 use tracing::{info, warn};
 
 use crate::engine::{Engine, NO_CLUSTER, SubmitError};
@@ -21,6 +22,7 @@ const JOB_LOST: &str = "Flink lost the job; restarting it from its last checkpoi
 const RECOVERING: &str = "waiting for Flink to recover the job";
 
 pub(crate) struct Step<'a> {
+    pub(crate) host: &'a Host,
     pub(crate) broker: &'a Broker,
     pub(crate) engine: &'a Engine,
     pub(crate) key: &'a ApplicationKey,
@@ -176,10 +178,7 @@ impl Step<'_> {
             }
         })
         .await;
-        let started = self
-            .engine
-            .start(self.broker, self.key, self.row, run)
-            .await;
+        let started = self.engine.start(self.host, self.key, self.row, run).await;
         let reason = match started {
             Ok(()) => {
                 info!(application = %self.key, job = %run.job, from = run.from, "job submitted");

@@ -4,11 +4,13 @@ use std::borrow::Cow;
 
 use levada_broker::{Broker, Stream};
 use levada_service::auth::access::AccessRequest;
+use levada_service::auth::bucket_workers::BucketAccess;
 use levada_service::{Caller, Context, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::model::{ChangeError, DeliveryStream, StreamHeader, StreamKey};
 use crate::shapes::{Action, DestinationSettings, ErrorKind, ProcessorParameterName};
+use crate::store::key_pattern;
 
 const SERVICE_PRINCIPAL: &str = "firehose.amazonaws.com";
 
@@ -112,6 +114,29 @@ impl<'a> Call<'a> {
             .map_err(denied)?;
         let key_check = host.ports.streams()?.check_key(host, caller, stream);
         key_check.map_err(|error| invalid(error.message))
+    }
+
+    /// Checks that the caller or the configured role can write under each prefix in a built-in bucket.
+    pub(super) async fn authorize_prefixes(
+        &self,
+        settings: &DestinationSettings,
+    ) -> Result<(), Failure> {
+        for bucket in settings.buckets() {
+            for prefix in [bucket.prefix, bucket.error_prefix.unwrap_or(bucket.prefix)] {
+                let access = BucketAccess {
+                    action: "s3:PutObject",
+                    bucket_arn: bucket.arn,
+                    key: &key_pattern(prefix),
+                    role_arn: bucket.role.unwrap_or_default(),
+                    service: SERVICE_PRINCIPAL,
+                };
+                match access.authorize(self.host, self.caller).await {
+                    Err(Failure::Aws(error)) if error.status == 403 => return Err(denied(error)),
+                    other => other?,
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the caller may use every bucket, role and function in `settings`, including those of disabled features.

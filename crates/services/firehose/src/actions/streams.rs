@@ -36,6 +36,7 @@ pub(super) async fn create(
     settings::fill_defaults(kind, &mut settings);
     Destination::validate(kind, &settings).map_err(invalid)?;
     call.authorize_destination(&settings).await?;
+    call.authorize_prefixes(&settings).await?;
     let stream_type = input
         .delivery_stream_type
         .unwrap_or(DeliveryStreamType::DirectPut);
@@ -132,14 +133,23 @@ pub(super) async fn update_destination(
     }
     let (kind, update) = settings::from_update(&input)?;
     call.authorize_destination(&update).await?;
+    let DeliveryStream {
+        source,
+        destination,
+        version,
+        ..
+    } = call.load().await?;
+    if let Some(current) = destination.settings() {
+        call.authorize_prefixes(&settings::apply_update(current, update.clone()))
+            .await?;
+    }
     // Redirecting a stream's records amounts to reading them.
-    let source = call.load().await?.source;
     if let Some(stream) = source.and_then(|source| call.broker.numbered_stream(source.stream)) {
         call.authorize_source(&stream)?;
     }
     let expected = &input.current_delivery_stream_version_id;
     call.update(|row| {
-        if row.version.to_string() != *expected {
+        if row.version != version || version.to_string() != *expected {
             let message = format!(
                 "Cannot update firehose: {} since the current version id: {} and specified version id: {expected} do not match",
                 row.name, row.version

@@ -1,6 +1,7 @@
 //! The rows that Firehose stores in the catalog, as JSON. Nodes of the previous release read them too, so serialized names never
 //! change and every field has a default.
 
+pub(crate) mod bucket_use;
 pub(crate) mod checkpoint;
 pub(crate) mod destination;
 mod progress;

@@ -171,7 +171,7 @@ impl Writer<'_, '_> {
                 self.denied = Some(error.into());
                 return Ok(());
             }
-            if output.context.stores.find(&sealed.bucket, &key, size).await != Stored::Yes {
+            if output.objects.find(&sealed.bucket, &key, size).await != Stored::Yes {
                 let failure = RecordError::new("S3.ObjectRejected", &error.message);
                 let mut errors = output.errors(if is_partitioned {
                     partition::ERROR_TYPE

@@ -4,6 +4,7 @@ mod attempt;
 mod batcher;
 mod bucket;
 pub(crate) mod context;
+mod objects;
 pub(crate) mod output;
 mod reader;
 pub(crate) mod retry;

@@ -10,6 +10,7 @@ use crate::model::{ERROR_TYPE_PLACEHOLDER, SealedBatch, StreamKey};
 use crate::record::Record;
 use crate::store::{KeyForm, Stored, WriteError, WriteErrorKind};
 use crate::workers::context::WorkerContext;
+use crate::workers::objects::Objects;
 use crate::workers::retry::Stop;
 
 /// An error object is written as soon as it reaches this size.
@@ -18,6 +19,7 @@ pub(crate) const ERROR_OBJECT_BYTES: usize = 8 << 20;
 /// The results of one delivery attempt.
 pub(crate) struct Output<'a> {
     pub(crate) context: &'a WorkerContext,
+    pub(crate) objects: Objects<'a>,
     pub(crate) stream_key: &'a StreamKey,
     pub(crate) sealed: &'a SealedBatch,
     pub(crate) checkpoint: Checkpoint,
@@ -89,7 +91,7 @@ impl Output<'_> {
         body: Bytes,
         encoding: Option<&'static str>,
     ) -> Result<(), WriteError> {
-        let (stores, key, size) = (&self.context.stores, self.key_form().apply(key), body.len());
+        let (stores, key, size) = (&self.objects, self.key_form().apply(key), body.len());
         let Err(mut error) = stores.put(bucket, &key, body, encoding).await else {
             return Ok(());
         };

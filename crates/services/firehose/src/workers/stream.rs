@@ -21,6 +21,7 @@ use crate::model::{
 use crate::workers::attempt::{Outcome, deliver};
 use crate::workers::batcher::{Flush, gather};
 use crate::workers::context::WorkerContext;
+use crate::workers::objects::Objects;
 use crate::workers::output::Output;
 use crate::workers::retry::{Attempts, BACKOFF, Stop, Updates};
 use crate::workers::source::Source;
@@ -227,6 +228,11 @@ impl Worker<'_> {
         self.attempts.retry_ms = destination.retry_ms;
         let mut output = Output {
             context: self.context,
+            objects: Objects {
+                context: self.context,
+                account: self.stream_key.account,
+                row,
+            },
             stream_key: self.stream_key,
             sealed,
             checkpoint: sealed.checkpoint.clone(),

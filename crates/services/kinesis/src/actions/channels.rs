@@ -6,6 +6,8 @@ use levada_broker::Stream;
 use levada_firehose::channel::{
     CHANNEL_KEY_TEMPLATE, Channel, ChannelSettings, Channels, KinesisSource,
 };
+use levada_firehose::key_pattern;
+use levada_service::auth::bucket_workers::BucketAccess;
 use levada_service::tags::Tags;
 use levada_service::{Failure, random};
 use levada_types::Timestamp;
@@ -86,6 +88,7 @@ pub(super) async fn create(
     let role = request.service_execution_role_arn.unwrap_or_default();
     authorize_delivery(cx, &role, &settings.s3_destination_configuration, &stream)
         .map_err(|error| KinesisError::new(KinesisErrorKind::AccessDenied, error.message))?;
+    authorize_prefixes(cx, &role, &settings.s3_destination_configuration).await?;
     encryption::check_key(cx.host, cx.caller, &stream, encryption::TO_READ)?;
     let channel = Channel {
         created_ms: cx.host.now_ms(),
@@ -130,6 +133,43 @@ fn authorize_delivery(
         cx.host.options.buckets.permit(cx.caller.account, arn)?;
     }
     behalf.read_stream(stream)
+}
+
+/// Checks that the caller or the role can write the channel's objects to built-in buckets.
+async fn authorize_prefixes(
+    cx: &Context<'_>,
+    role_arn: &str,
+    s3: &ChannelBucket,
+) -> Result<(), Failure> {
+    let data = s3
+        .storage_configuration
+        .as_ref()
+        .map(|data| (&data.bucket_arn, &data.output_key_template));
+    let errors = s3
+        .dead_letters
+        .as_ref()
+        .map(|errors| (&errors.bucket_arn, &errors.error_output_prefix));
+    for target in [data, errors] {
+        let Some((Some(bucket_arn), template)) = target else {
+            continue;
+        };
+        let access = BucketAccess {
+            action: "s3:PutObject",
+            bucket_arn,
+            key: &key_pattern(template.as_deref().unwrap_or_default()),
+            role_arn,
+            service: "kinesis.amazonaws.com",
+        };
+        match access.authorize(cx.host, cx.caller).await {
+            Err(Failure::Aws(error)) if error.status == 403 => {
+                return Err(
+                    KinesisError::new(KinesisErrorKind::AccessDenied, error.message).into(),
+                );
+            }
+            other => other?,
+        }
+    }
+    Ok(())
 }
 
 pub(super) async fn describe(

@@ -1,0 +1,47 @@
+//! Lists the buckets in a destination's settings.
+
+use crate::shapes::DestinationSettings;
+
+/// A bucket that receives records, backups or errors.
+pub(crate) struct BucketUse<'a> {
+    pub(crate) arn: &'a str,
+    pub(crate) role: Option<&'a str>,
+    pub(crate) prefix: &'a str,
+    pub(crate) error_prefix: Option<&'a str>,
+}
+
+impl DestinationSettings {
+    /// Includes the buckets of disabled features.
+    pub(crate) fn buckets(&self) -> Vec<BucketUse<'_>> {
+        let own = [
+            &self.bucket_arn,
+            &self.role_arn,
+            &self.prefix,
+            &self.error_output_prefix,
+        ];
+        let nested = self
+            .s3_destination_description
+            .iter()
+            .chain(&self.s3_backup_description);
+        let nested = nested.map(|s3| {
+            [
+                &s3.bucket_arn,
+                &s3.role_arn,
+                &s3.prefix,
+                &s3.error_output_prefix,
+            ]
+        });
+        let uses =
+            std::iter::once(own)
+                .chain(nested)
+                .filter_map(|[arn, role, prefix, error_prefix]| {
+                    Some(BucketUse {
+                        arn: arn.as_deref()?,
+                        role: role.as_deref(),
+                        prefix: prefix.as_deref().unwrap_or_default(),
+                        error_prefix: error_prefix.as_deref().filter(|prefix| !prefix.is_empty()),
+                    })
+                });
+        uses.collect()
+    }
+}

@@ -197,7 +197,7 @@ pub(crate) async fn send(
         .map_err(|failure| format!("{arn}: {}", message_of(failure)))
 }
 
-fn message_of(failure: Failure) -> String {
+pub(crate) fn message_of(failure: Failure) -> String {
     let request_id = levada_service::random::uuid().text();
     failure
         .into_aws("destination delivery", &request_id)

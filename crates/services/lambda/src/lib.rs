@@ -11,6 +11,7 @@ mod actions;
 mod admin;
 mod api;
 mod bounded_json;
+mod bucket_destination;
 mod cross_account;
 mod destination;
 mod dispatch;

@@ -6,12 +6,12 @@ use levada_service::{Caller, Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::LATEST;
 
-use crate::destination;
 use crate::error::invalid;
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::policy::URL_AUTH_TYPE_KEY;
 use crate::shapes::{Action, DestinationConfig, FunctionSettings, FunctionUrlAuthType, Request};
+use crate::{bucket_destination, destination};
 
 /// Whether the action affects only the named version or alias, so that permission on its ARN suffices.
 fn is_scoped_to(action: Action, qualifier: &str) -> bool {
@@ -205,13 +205,21 @@ impl<'a> Authorizer<'a> {
     ) -> Result<(), Failure> {
         self.destination(config.and_then(DestinationConfig::success_arn))
             .await?;
-        self.destination(config.and_then(DestinationConfig::failure_arn))
-            .await
+        let on_failure = config.and_then(DestinationConfig::failure_arn);
+        match on_failure.and_then(bucket_destination::bucket_name) {
+            Some(bucket) => bucket_destination::check(self.host, self.caller, bucket).await,
+            None => self.destination(on_failure).await,
+        }
     }
 
     /// Rejects a destination that the caller may not write to, or that cannot receive records.
     async fn destination(&self, arn: Option<&str>) -> Result<(), Failure> {
         let Some(arn) = arn else { return Ok(()) };
+        if bucket_destination::bucket_name(arn).is_some() {
+            return Err(invalid(format!(
+                "The destination ARN {arn} is invalid: buckets are supported only as OnFailure destinations."
+            )));
+        }
         let allows_functions = matches!(
             self.action,
             Action::PutFunctionEventInvokeConfig | Action::UpdateFunctionEventInvokeConfig

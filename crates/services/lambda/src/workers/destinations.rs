@@ -11,7 +11,6 @@ use levada_pipeline::{Settled, Worker};
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
-use crate::destination;
 use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
@@ -19,6 +18,7 @@ use crate::model::version::Version;
 use crate::workers::context::WorkerContext;
 use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
 use crate::workers::invocation_record::{AGE_EXCEEDED, SUCCESS, ZERO_CONCURRENCY};
+use crate::{bucket_destination, destination};
 
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
@@ -192,6 +192,20 @@ async fn send_record(
     arn: &str,
     event: &mut StoredEvent,
 ) -> Result<(), String> {
+    if let Some(bucket) = bucket_destination::bucket_name(arn) {
+        let (record, has_request) = event.invocation_record(key, usize::MAX, cx.broker.now_ms());
+        bucket_destination::put(
+            &cx.host,
+            key,
+            bucket,
+            &format!("async/{}", key.name),
+            record,
+        )
+        .await?;
+        event.is_record_sent = true;
+        event.is_payload_sent |= has_request;
+        return Ok(());
+    }
     let bytes_max = destination::recheck(&cx.host, key, arn).await?;
     let (record, has_request) = event.invocation_record(key, bytes_max, cx.broker.now_ms());
     if event.is_record_sent && !has_request {

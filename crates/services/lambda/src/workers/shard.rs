@@ -14,7 +14,6 @@ use levada_wire::kinesis::ShardId;
 use tokio::sync::Mutex;
 use tracing::warn;
 
-use crate::destination;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{PROBLEM, Reservation};
 use crate::format::to_json;
@@ -29,6 +28,7 @@ use crate::workers::context::{
 };
 use crate::workers::shard_batch::{Batch, Batcher};
 use crate::workers::stream_event::{StreamEvent, WindowContext};
+use crate::{bucket_destination, destination};
 
 /// The long-poll timeout.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -500,11 +500,6 @@ impl Shard {
         condition: &str,
     ) -> Result<Settled, Exit> {
         let (cx, uuid, shard) = (&self.cx, &config.mapping.uuid, self.id());
-        let window = self
-            .window_context(config)
-            .await
-            .map(|context| context.window);
-        let record = batch.failure_record(config, &shard, condition, window, cx.broker.now_ms());
         let rewound = config.mapping.rewound;
         let settled = loop {
             let config = self.current()?;
@@ -524,9 +519,18 @@ impl Shard {
                 // A window's lost result counts as one record.
                 break cx.drop_records(&config.key, reason, batch.records.len().max(1) as u64);
             };
+            let bucket = bucket_destination::bucket_name(arn);
+            let (window, now_ms) = (self.window_context(&config).await, cx.broker.now_ms());
+            let record =
+                batch.failure_record(&config, &shard, condition, window, bucket.is_some(), now_ms);
             let sent = async {
+                if let Some(bucket) = bucket {
+                    let (host, source) = (&cx.host, format!("{uuid}/{shard}"));
+                    return bucket_destination::put(host, &config.key, bucket, &source, record)
+                        .await;
+                }
                 destination::recheck(&cx.host, &config.key, arn).await?;
-                destination::send(&cx.host, &config.key, arn, record.clone(), Vec::new()).await
+                destination::send(&cx.host, &config.key, arn, record, Vec::new()).await
             };
             let Err(error) = sent.await else {
                 break Settled::confirmed();

@@ -22,7 +22,7 @@ use crate::workers::checkpoint::Failed;
 use crate::workers::context::MappingConfig;
 use crate::workers::invocation_record::{RecordHeader, RequestContext, ResponseContext};
 use crate::workers::stream_event::{
-    BatchInfo, EventRecord, FailureRecord, KinesisData, TimeWindowInfo, WindowBounds,
+    BatchInfo, EventRecord, FailureRecord, KinesisData, StreamEvent, TimeWindowInfo, WindowContext,
 };
 
 /// The delays between attempts with the same batch.
@@ -251,7 +251,8 @@ impl Batch {
         config: &MappingConfig,
         shard: &str,
         condition: &str,
-        window: Option<WindowBounds>,
+        window: Option<WindowContext>,
+        with_payload: bool,
         now_ms: u64,
     ) -> String {
         let (first, last) = (self.records.first(), self.records.last());
@@ -283,7 +284,17 @@ impl Batch {
                 batch_size: self.records.len(),
                 stream_arn: &config.mapping.source_arn,
             },
-            time_window_info: window.map(|window| TimeWindowInfo { window }),
+            time_window_info: window.as_ref().map(|context| TimeWindowInfo {
+                window: context.window.clone(),
+            }),
+            payload: with_payload.then(|| {
+                let records = self
+                    .records
+                    .iter()
+                    .map(|record| record.to_event(config, shard))
+                    .collect();
+                to_json(&StreamEvent { records, window })
+            }),
         })
     }
 }

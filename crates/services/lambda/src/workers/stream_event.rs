@@ -51,7 +51,7 @@ pub(crate) struct WindowContext {
     pub(crate) is_window_terminated_early: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub(crate) struct WindowBounds {
     pub(crate) start: String,
     pub(crate) end: String,
@@ -66,6 +66,9 @@ pub(crate) struct FailureRecord<'a> {
     pub(crate) batch_info: BatchInfo<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_window_info: Option<TimeWindowInfo>,
+    /// The failed event. Only buckets receive it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) payload: Option<String>,
 }
 
 #[derive(Serialize)]

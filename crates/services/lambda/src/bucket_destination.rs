@@ -1,0 +1,98 @@
+//! Built-in buckets as on-failure destinations. Each invocation record is one object, with the key that AWS documents.
+
+use levada_service::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_service::{Caller, Failure, Host, random};
+
+use crate::destination::message_of;
+use crate::error::invalid;
+use crate::format::iso_time;
+use crate::model::function::Function;
+use crate::model::name::ResourceKey;
+
+const KEY_PREFIX: &str = "aws/lambda/";
+
+/// The name in a bucket's ARN.
+pub(crate) fn bucket_name(arn: &str) -> Option<&str> {
+    let (_, resource) = arn.strip_prefix("arn:")?.split_once(':')?;
+    resource.strip_prefix("s3:::")
+}
+
+/// Checks that the bucket exists, and that the caller can write to it.
+pub(crate) async fn check(host: &Host, caller: &Caller, bucket: &str) -> Result<(), Failure> {
+    let partition = caller.region.partition();
+    let rejected = |reason: &str| {
+        invalid(format!(
+            "The destination ARN arn:{partition}:s3:::{bucket} is invalid: {reason}."
+        ))
+    };
+    let buckets = host.built_in_buckets().ok_or_else(|| {
+        rejected("only built-in buckets are supported, but this node uses an external object store")
+    })?;
+    let key = &format!("{KEY_PREFIX}*");
+    buckets
+        .authorize(host, caller, "s3:PutObject", bucket, key)
+        .await?;
+    let actor = BucketActor::Worker {
+        account: caller.account,
+        role: None,
+    };
+    match buckets
+        .get(
+            host,
+            actor,
+            ObjectLocation {
+                bucket,
+                key,
+                version: None,
+            },
+            0,
+        )
+        .await
+    {
+        Err(Failure::Aws(error))
+            if matches!(error.query_code, "NoSuchBucket" | "InvalidBucketName") =>
+        {
+            Err(rejected(
+                "the destination does not exist; create it or specify another one",
+            ))
+        }
+        Ok(_) | Err(Failure::Aws(_)) => Ok(()),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Stores a record as `aws/lambda/SOURCE/YYYY/MM/DD/YYYY-MM-DDTHH.MM.SS-UUID`.
+pub(crate) async fn put(
+    host: &Host,
+    from: &ResourceKey,
+    bucket: &str,
+    source: &str,
+    record: String,
+) -> Result<(), String> {
+    let buckets = host
+        .built_in_buckets()
+        .ok_or_else(|| format!("bucket {bucket}: this node does not serve built-in buckets"))?;
+    let now = iso_time(host.now_ms());
+    let (date, time) = now.split_once('T').unwrap_or_default();
+    let time = time.split('.').next().unwrap_or_default().replace(':', ".");
+    let object = NewObject {
+        bucket,
+        key: &format!(
+            "{KEY_PREFIX}{source}/{}/{date}T{time}-{}",
+            date.replace('-', "/"),
+            random::uuid().text().as_str()
+        ),
+        body: record.into(),
+        content_type: Some("application/json"),
+        content_encoding: None,
+    };
+    let function = Function::find(host.broker(), from);
+    let actor = BucketActor::Worker {
+        account: from.account,
+        role: function.as_ref().and_then(Function::role),
+    };
+    buckets
+        .put(host, actor, object)
+        .await
+        .map_err(|failure| format!("bucket {bucket}: {}", message_of(failure)))
+}

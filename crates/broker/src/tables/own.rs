@@ -79,6 +79,13 @@ impl OwnTable {
         broker.find_any_table(account, &region, &self.name()).await
     }
 
+    /// Whether the local catalog has the table.
+    pub(crate) fn is_known(self, broker: &Broker) -> bool {
+        self.owner().is_ok_and(|(account, region)| {
+            broker.known_table(account, &region, &self.name()).is_some()
+        })
+    }
+
     /// The table, which is created if it is not there.
     pub(crate) async fn make(self, broker: &Broker) -> Result<Arc<Table>, RouteError> {
         for _ in 0..ATTEMPTS_MAX {

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::destination::Destination;
 use crate::model::{ChangeError, DeliveryStream, Progress, StreamKey};
+use crate::processors::decompression;
 use crate::processors::partition::{self, Partitioner};
 use crate::record::Record;
 use crate::store::KeyForm;
@@ -162,12 +163,18 @@ fn preview(row: &DeliveryStream, record: Record) -> Result<Value, String> {
     let key = destination
         .key
         .data_key(&row.name, row.version, record.at_ms);
-    let records = match &processors.split {
-        Some(split) => split.apply(record),
-        None => vec![record],
-    };
+    let mut records = Vec::new();
+    processors.unpack(record, &mut records);
     let (mut objects, mut failures) = (BTreeMap::new(), Vec::new());
-    if partition::has_partition_keys(&key) && processors.function.is_none() {
+    if let Some(error) = records
+        .first()
+        .and_then(|record| processors.unpack_error(record))
+    {
+        failures.push(model::PreviewFailure {
+            kind: decompression::ERROR_TYPE.to_owned(),
+            message: error.message.to_string(),
+        });
+    } else if partition::has_partition_keys(&key) && processors.function.is_none() {
         let mut partitioner =
             Partitioner::new(records, processors.query.clone(), key, KeyForm::Minimal);
         while !partitioner.is_finished() {

@@ -21,6 +21,8 @@ pub(crate) struct Record {
     pub(crate) number: usize,
     /// Set if the source is Kinesis and a function or a format conversion reports it.
     pub(crate) origin: Option<Arc<KinesisOrigin>>,
+    /// Whether its decompression failed.
+    pub(crate) is_corrupt: bool,
 }
 
 /// A record's location in its source stream.

@@ -1,5 +1,6 @@
 //! The processors of a `ProcessingConfiguration`, and the format check of channels.
 
+pub(crate) mod decompression;
 pub(crate) mod function;
 pub(crate) mod partition;
 
@@ -8,6 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde::de::IgnoredAny;
 
+use self::decompression::Decompression;
 use self::function::Function;
 use crate::error_record::RecordError;
 use crate::query::Query;
@@ -22,6 +24,7 @@ pub(crate) const SUBRECORDS_MAX: usize = 500;
 /// The processing steps, in the order in which they run.
 #[derive(Default)]
 pub(crate) struct Processors {
+    pub(crate) decompression: Option<Decompression>,
     pub(crate) split: Option<Deaggregation>,
     pub(crate) format: Option<RecordFormat>,
     pub(crate) function: Option<Function>,
@@ -34,6 +37,7 @@ impl Processors {
     pub(crate) fn new(configuration: Option<&ProcessingConfiguration>) -> Result<Self, String> {
         let enabled = configuration.filter(|configuration| configuration.enabled == Some(true));
         let (mut steps, mut seen) = (Self::default(), Vec::new());
+        let mut extracts_messages = false;
         for processor in enabled
             .iter()
             .flat_map(|enabled| &enabled.processors)
@@ -63,14 +67,54 @@ impl Processors {
                 ProcessorType::RecordDeAggregation => {
                     steps.split = Some(Deaggregation::new(processor)?)
                 }
-                ProcessorType::Decompression | ProcessorType::CloudWatchLogProcessing => {
-                    return Err(format!(
-                        "The {kind} processor is not supported. Use a Lambda processor instead."
-                    ));
+                ProcessorType::Decompression => {
+                    let format = processor.parameter(Parameter::CompressionFormat);
+                    if format.is_some_and(|format| !format.eq_ignore_ascii_case("GZIP")) {
+                        return Err(format!("The CompressionFormat of {kind} must be GZIP."));
+                    }
+                }
+                ProcessorType::CloudWatchLogProcessing => {
+                    let value = processor
+                        .parameter(Parameter::DataMessageExtraction)
+                        .unwrap_or_default()
+                        .to_ascii_lowercase();
+                    extracts_messages = value.parse().map_err(|_| {
+                        format!("The DataMessageExtraction of {kind} must be true or false.")
+                    })?;
                 }
             }
         }
+        if seen.contains(&ProcessorType::Decompression) {
+            steps.decompression = Some(Decompression { extracts_messages });
+        } else if extracts_messages {
+            return Err("CloudWatchLogProcessing requires the Decompression processor.".to_owned());
+        }
         Ok(steps)
+    }
+
+    /// Decompresses and splits a source record. A record that cannot be decompressed is unchanged, and marked as corrupt.
+    /// Returns the number of decompressed bytes.
+    pub(crate) fn unpack(&self, mut record: Record, records: &mut Vec<Record>) -> usize {
+        let mut bytes = 0;
+        match self.decompression.map(|step| step.apply(&record.data)) {
+            None => {}
+            Some(Ok(Some(data))) => (bytes, record.data) = (data.len(), data),
+            Some(Ok(None)) => return 0,
+            Some(Err(_)) => record.is_corrupt = true,
+        }
+        match &self.split {
+            Some(split) if !record.is_corrupt => records.extend(split.apply(record)),
+            _ => records.push(record),
+        }
+        bytes
+    }
+
+    /// Why [`Self::unpack`] marked a record as corrupt. Errors are not stored in records, to limit a batch's memory.
+    pub(crate) fn unpack_error(&self, record: &Record) -> Option<RecordError> {
+        self.decompression
+            .filter(|_| record.is_corrupt)?
+            .apply(&record.data)
+            .err()
     }
 }
 

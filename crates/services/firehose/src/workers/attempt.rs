@@ -9,7 +9,7 @@ use crate::destination::Destination;
 use crate::error_record::Details;
 use crate::model::{Progress, SealedBatch};
 use crate::processors::function::{self, CONCURRENT_INVOCATIONS, Function, Invoker};
-use crate::processors::{Processors, RecordFormat, SUBRECORDS_MAX};
+use crate::processors::{Processors, RecordFormat, SUBRECORDS_MAX, decompression};
 use crate::record::{KINESIS_KEY_BYTES_MAX, Record};
 use crate::workers::bucket;
 use crate::workers::context::{BATCH_KEY_BYTES_MAX, BATCH_RECORDS_MAX, MIB};
@@ -51,9 +51,8 @@ pub(crate) async fn deliver(
         let age_ms = context.broker.now_ms().saturating_sub(sealed.oldest_ms);
         output.count(Counted::DeliveryAge, age_ms / 1_000);
     }
-    let split = Processors::new(output.checkpoint.numbered_with.as_ref())
-        .map_err(Stop::Uncertain)?
-        .split;
+    let unpacking =
+        Processors::new(output.checkpoint.numbered_with.as_ref()).map_err(Stop::Uncertain)?;
     let calls_endpoint = destination.http_sink.is_some()
         || processors.function.is_some()
         || destination.redshift.is_some();
@@ -63,19 +62,14 @@ pub(crate) async fn deliver(
         &context.bucket_memory
     };
     let with_origins = source.kinesis_arn.is_some() && destination.reports_origins();
-    let memory = budget.reserve(memory_needed(
-        sealed,
-        destination,
-        split.is_some(),
-        with_origins,
-    ));
+    let memory = budget.reserve(memory_needed(sealed, destination, &unpacking, with_origins));
     let _memory = memory.await.map_err(Stop::Uncertain)?;
     let read = read(
         &context.broker,
         source,
         progress,
         sealed,
-        split.as_ref(),
+        &unpacking,
         with_origins,
     )
     .await;
@@ -87,6 +81,9 @@ pub(crate) async fn deliver(
     let mut records = contents.records;
     let numbers: Vec<usize> = records.iter().map(|record| record.number).collect();
     back_up(output, contents.originals).await?;
+    if unpacking.decompression.is_some() {
+        reject_corrupt(output, &unpacking, &mut records).await?;
+    }
     if let Some(format) = processors.format {
         let mut errors = output.errors(RecordFormat::ERROR_TYPE);
         for record in &records {
@@ -125,19 +122,22 @@ pub(crate) async fn deliver(
 fn memory_needed(
     sealed: &SealedBatch,
     destination: &Destination,
-    is_split: bool,
+    unpacking: &Processors,
     with_origins: bool,
 ) -> u64 {
     let mut records = sealed
         .records
         .unwrap_or(u64::MAX)
         .min(BATCH_RECORDS_MAX as u64);
-    if is_split {
+    let expanded = unpacking
+        .decompression
+        .map_or(0, |_| decompression::expanded_bytes_max(sealed.bytes));
+    if unpacking.split.is_some() {
         records = (records * SUBRECORDS_MAX as u64)
-            .min(records + sealed.bytes)
+            .min(records + sealed.bytes + expanded)
             .min(BATCH_RECORDS_MAX as u64);
     }
-    let mut bytes = sealed.bytes;
+    let mut bytes = sealed.bytes + expanded;
     let mut extra =
         records * RECORD_OVERHEAD + (records * LINE_OVERHEAD).min(2 * ERROR_OBJECT_BYTES as u64);
     if with_origins {
@@ -148,7 +148,7 @@ fn memory_needed(
         let invocations = function.invocations_max(records, bytes, with_origins);
         extra += INVOCATION_BYTES * invocations.min(CONCURRENT_INVOCATIONS as u64);
         if invocations > CONCURRENT_INVOCATIONS as u64 {
-            bytes = sealed.output_bytes_max() as u64;
+            bytes = sealed.output_bytes_max() as u64 + expanded;
         }
     }
     if destination.conversion.is_some() {
@@ -156,6 +156,23 @@ fn memory_needed(
     }
     // The records, the object or request made of them, and its compressed form.
     3 * bytes + extra
+}
+
+/// Moves the records that could not be decompressed to the error output.
+async fn reject_corrupt(
+    output: &mut Output<'_>,
+    processors: &Processors,
+    records: &mut Vec<Record>,
+) -> Result<(), Stop> {
+    let mut errors = output.errors(decompression::ERROR_TYPE);
+    for record in records.iter() {
+        if let Some(failure) = processors.unpack_error(record) {
+            output.reject(&mut errors, record, &failure, None).await?;
+            tokio::task::yield_now().await;
+        }
+    }
+    records.retain(|record| !record.is_corrupt);
+    output.flush(&mut errors).await
 }
 
 async fn back_up(output: &mut Output<'_>, records: Vec<Bytes>) -> Result<(), Stop> {

@@ -10,7 +10,7 @@ use levada_wire::kinesis::SequenceNumber;
 
 use crate::model::checkpoint::Checkpoint;
 use crate::model::{Offset, Progress, SealedBatch};
-use crate::processors::Deaggregation;
+use crate::processors::{Processors, decompression};
 use crate::record::{KinesisOrigin, Record};
 use crate::workers::context::{BATCH_RECORDS_MAX, READ_LIMIT};
 use crate::workers::source::Source;
@@ -30,17 +30,15 @@ pub(crate) struct Contents {
     pub(crate) records: Vec<Record>,
     /// How many of `records` each shard contributed.
     counts: BTreeMap<u32, usize>,
+    decompressed_bytes: u64,
     /// Source records that expired before they were read.
     pub(crate) expired: u64,
 }
 
 impl Contents {
-    fn push(&mut self, shard: u32, record: Record, split: Option<&Deaggregation>) {
+    fn push(&mut self, shard: u32, record: Record, processors: &Processors) {
         let before = self.records.len();
-        match split {
-            Some(split) => self.records.extend(split.apply(record)),
-            None => self.records.push(record),
-        }
+        self.decompressed_bytes += processors.unpack(record, &mut self.records) as u64;
         *self.counts.entry(shard).or_default() += self.records.len() - before;
     }
 
@@ -90,7 +88,7 @@ pub(crate) async fn read(
     source: &Source,
     progress: &Progress,
     sealed: &SealedBatch,
-    split: Option<&Deaggregation>,
+    processors: &Processors,
     with_origins: bool,
 ) -> Result<Read, String> {
     let mut contents = Contents::default();
@@ -122,7 +120,8 @@ pub(crate) async fn read(
                 for (index, (key, data)) in
                     user_records.skip(progress.delivered_of(number, position))
                 {
-                    if contents.records.len() >= BATCH_RECORDS_MAX
+                    if (contents.records.len() >= BATCH_RECORDS_MAX
+                        || contents.decompressed_bytes >= decompression::BATCH_BYTES_MAX)
                         && sealed.checkpoint.counts.is_empty()
                     {
                         let offset = Offset {
@@ -152,8 +151,11 @@ pub(crate) async fn read(
                             origin,
                             ..Record::new(data, record.sent_at)
                         },
-                        split,
+                        processors,
                     );
+                    if processors.decompression.is_some() {
+                        tokio::task::yield_now().await;
+                    }
                 }
             }
             tokio::task::yield_now().await;
@@ -184,7 +186,7 @@ mod tests {
                 ..Contents::default()
             };
             for shard in shards {
-                contents.push(*shard, Record::new(Bytes::new(), 0), None);
+                contents.push(*shard, Record::new(Bytes::new(), 0), &Processors::default());
             }
             contents.resume(checkpoint);
             let numbers = contents.records.iter().map(|record| record.number);

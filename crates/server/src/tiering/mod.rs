@@ -11,12 +11,12 @@ use serde_json::json;
 pub use s3::open_tier_store;
 pub(crate) use s3::parse_url;
 
-/// Selects Kinesis streams and the media of video streams. Firehose buffers, CloudWatch metrics and video indexes stay
+/// Selects Kinesis streams, log events and the media of video streams. Firehose buffers, CloudWatch metrics and indexes stay
 /// local, so that deliveries, alarms and live video work while the store is down. Services put their streams into pseudo-regions.
 pub(crate) fn applies_to(region: &str, shard: u32) -> bool {
     match region.rsplit('-').next() {
         Some("firehose" | "metrics") => false,
-        Some("video") => shard == 0,
+        Some("video" | "logs") => shard == 0,
         _ => true,
     }
 }

@@ -1,1 +1,18 @@
-//! Amazon CloudWatch Logs.
+//! Amazon CloudWatch Logs: log groups, log streams, filter patterns and subscription filters.
+//!
+//! A log group is an internal stream, with one shard for its events and one for their index. ADR 68 gives the reasons.
+
+mod actions;
+mod destination;
+mod limits;
+mod model;
+mod pattern;
+mod service;
+#[path = "../generated/shapes.rs"]
+mod shapes;
+mod store;
+mod topology;
+mod workers;
+
+pub use pattern::Pattern;
+pub use service::{API, Logs};

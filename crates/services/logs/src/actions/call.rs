@@ -1,0 +1,246 @@
+//! What all handlers share: authorization, finding and updating a group, pagination, and common errors.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use levada_broker::{Broker, RouteError};
+use levada_service::auth::access::{AccessRequest, denial};
+use levada_service::auth::resource::Arn;
+use levada_service::encryption::{KeyOperation, KeyUse};
+use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_service::tags::Tags;
+use levada_service::{Caller, Failure, Host};
+
+use crate::limits::PAGE_DEFAULT;
+use crate::model::{Group, Settings, name_in_arn};
+use crate::shapes::{Action, ErrorKind};
+
+#[derive(Clone, Copy)]
+pub(super) struct Call<'a> {
+    pub(super) host: &'a Host,
+    pub(super) broker: &'a Broker,
+    pub(super) caller: &'a Caller,
+    pub(super) action: Action,
+}
+
+type Edit<'a> = dyn Fn(&mut Settings) -> Result<(), Failure> + Sync + 'a;
+
+impl<'a> Call<'a> {
+    /// Catches up with the catalog, so that no request uses a group that was deleted and recreated.
+    pub(super) async fn start(
+        host: &'a Host,
+        caller: &'a Caller,
+        action: Action,
+    ) -> Result<Self, Failure> {
+        let broker = host.broker();
+        broker.catch_up_catalog().await?;
+        Ok(Self {
+            host,
+            broker,
+            caller,
+            action,
+        })
+    }
+
+    pub(super) fn group_arn(self, name: &str) -> String {
+        self.caller
+            .regional_arn("logs", &format!("log-group:{name}"))
+    }
+
+    /// Authorizes the action on a stream or a group. Policies can specify a group's ARN with or without `:*`.
+    pub(super) fn authorize(
+        self,
+        group: &str,
+        stream: Option<&str>,
+        tags: Option<&Tags>,
+    ) -> Result<(), Failure> {
+        let (action, group_arn) = (&format!("logs:{}", self.action), self.group_arn(group));
+        let stream_arn = format!("{group_arn}:log-stream:{}", stream.unwrap_or_default());
+        let check = |resource: &str| {
+            let request = AccessRequest {
+                action,
+                resource,
+                owner: self.caller.account,
+                keys: &[],
+                tags,
+            };
+            self.host.access.check(self.caller, None, request)
+        };
+        let refusal = match (
+            check(&stream_arn),
+            stream.is_none().then(|| check(&group_arn)),
+        ) {
+            (Err(refusal), _) | (_, Some(Err(refusal))) if refusal.is_explicit => refusal,
+            (Ok(()), _) | (_, Some(Ok(()))) => return Ok(()),
+            (Err(refusal), _) => refusal,
+        };
+        Err(ErrorKind::AccessDenied
+            .error(denial(self.caller, action, &stream_arn, refusal))
+            .into())
+    }
+
+    /// Looks a group up without authorization.
+    pub(super) fn find(self, name: &str) -> Option<Group> {
+        Group::find(self.broker, self.caller.account, &self.caller.region, name)
+    }
+
+    /// Finds a group by name or ARN, and authorizes the action on it or on one of its streams.
+    pub(super) fn group(self, identifier: &str, stream: Option<&str>) -> Result<Group, Failure> {
+        let name = match Arn::parse(identifier) {
+            None => identifier,
+            Some(arn) if arn.account != self.caller.account => {
+                return Err(ErrorKind::AccessDenied
+                    .error("Cross-account access to log groups is not allowed.")
+                    .into());
+            }
+            Some(arn) => name_in_arn(arn.resource)
+                .filter(|_| arn.service == "logs" && arn.region == self.caller.region)
+                .ok_or_else(|| {
+                    invalid("The ARN must identify a log group in the region of the request.")
+                })?,
+        };
+        let group = self.find(name);
+        self.authorize(
+            name,
+            stream,
+            group.as_ref().map(|group| &group.settings.tags),
+        )?;
+        group.ok_or_else(|| not_found("log group"))
+    }
+
+    /// The current version of a group, after a concurrent change.
+    pub(super) async fn reload(self, group: &Group) -> Result<Group, Failure> {
+        self.broker.catch_up_catalog().await?;
+        let current = self
+            .broker
+            .numbered_stream(group.id())
+            .and_then(Group::from_stream);
+        current.ok_or_else(|| not_found("log group"))
+    }
+
+    /// Changes a group's settings. `edit` runs again after a concurrent change.
+    pub(super) async fn update(self, mut group: Group, edit: &Edit<'_>) -> Result<(), Failure> {
+        for _ in 0..CHANGE_ATTEMPTS_MAX {
+            edit(&mut group.settings)?;
+            let mut row = group.stream.row.clone();
+            group.settings.write_to(&mut row);
+            if row == group.stream.row || self.broker.change_stream(row).await?.is_ok() {
+                return Ok(());
+            }
+            group = self.reload(&group).await?;
+        }
+        Err(conflict())
+    }
+
+    /// Checks that a group's KMS key is usable, and that the caller may perform `operations` with it.
+    pub(super) fn check_key(
+        self,
+        group: &str,
+        key: Option<&str>,
+        operations: &[KeyOperation],
+    ) -> Result<(), Failure> {
+        let Some(key) = key else { return Ok(()) };
+        let key_use = KeyUse {
+            key,
+            service: "logs",
+            place: (self.caller.account, &self.caller.region),
+            context: ("aws:logs:arn", &self.group_arn(group)),
+            operations,
+        };
+        self.host
+            .check_key(self.caller, &key_use)
+            .map_err(|refusal| ErrorKind::AccessDenied.error(refusal.message).into())
+    }
+}
+
+/// Requires exactly one of `logGroupName` and `logGroupIdentifier`.
+pub(super) fn identifier(
+    name: Option<String>,
+    identifier: Option<String>,
+) -> Result<String, Failure> {
+    name.xor(identifier).ok_or_else(|| {
+        ErrorKind::Validation
+            .error("LogGroup name and LogGroup ARN are mutually exclusive parameters.")
+            .into()
+    })
+}
+
+/// The requested page of a Describe action.
+pub(super) struct Paging {
+    /// The sort key of the previous page's last item.
+    pub(super) after: Option<String>,
+    pub(super) limit: usize,
+}
+
+impl Paging {
+    pub(super) fn new(token: Option<&str>, limit: Option<u32>) -> Result<Self, Failure> {
+        let decode = |token: &str| {
+            String::from_utf8(
+                BASE64_URL_SAFE_NO_PAD
+                    .decode(token.strip_prefix("p/")?)
+                    .ok()?,
+            )
+            .ok()
+        };
+        Ok(Self {
+            after: token
+                .map(|token| decode(token).ok_or_else(invalid_token))
+                .transpose()?,
+            limit: limit.unwrap_or(PAGE_DEFAULT) as usize,
+        })
+    }
+
+    /// Whether an item with this key follows the previous page in ascending order.
+    pub(super) fn includes(&self, key: &str) -> bool {
+        self.after.as_deref() < Some(key)
+    }
+
+    /// Shortens the sorted `items` to one page, and returns the token for the rest.
+    pub(super) fn truncate<T>(
+        &self,
+        items: &mut Vec<T>,
+        key: impl Fn(&T) -> String,
+    ) -> Option<String> {
+        items.get(self.limit)?;
+        items.truncate(self.limit);
+        Some(format!(
+            "p/{}",
+            BASE64_URL_SAFE_NO_PAD.encode(key(items.last()?))
+        ))
+    }
+}
+
+pub(super) fn invalid(message: impl Into<String>) -> Failure {
+    ErrorKind::InvalidParameter.error(message.into()).into()
+}
+
+pub(super) fn invalid_token() -> Failure {
+    invalid("The specified nextToken is invalid.")
+}
+
+pub(super) fn not_found(resource: &str) -> Failure {
+    ErrorKind::ResourceNotFound
+        .error(format!("The specified {resource} does not exist."))
+        .into()
+}
+
+pub(super) fn already_exists(resource: &str) -> Failure {
+    ErrorKind::ResourceAlreadyExists
+        .error(format!("The specified {resource} already exists"))
+        .into()
+}
+
+pub(super) fn limit_exceeded(message: impl Into<String>) -> Failure {
+    ErrorKind::LimitExceeded.error(message.into()).into()
+}
+
+pub(super) fn conflict() -> Failure {
+    ErrorKind::OperationAborted.error("A conflicting operation is currently in progress against this resource. Please try again.").into()
+}
+
+/// Reports a group that was deleted during the request as missing.
+pub(super) fn map_deleted_group(failure: Failure) -> Failure {
+    match failure {
+        Failure::Route(RouteError::NoSuchStream) => not_found("log group"),
+        other => other,
+    }
+}

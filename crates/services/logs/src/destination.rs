@@ -1,0 +1,153 @@
+//! Encodes subscription messages in AWS's format, and sends them to a stream, a delivery stream or a function.
+
+use std::io;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use levada_delivery::{Invocation, Standing, Verdict};
+use levada_service::auth::resource::Arn;
+use levada_service::{Caller, Failure, Host};
+use serde::Serialize;
+use serde_json::json;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Message<'a> {
+    pub(crate) message_type: &'a str,
+    pub(crate) owner: &'a str,
+    pub(crate) log_group: &'a str,
+    pub(crate) log_stream: &'a str,
+    pub(crate) subscription_filters: &'a [&'a str],
+    pub(crate) log_events: &'a [MessageEvent],
+}
+
+#[derive(Serialize)]
+pub(crate) struct MessageEvent {
+    pub(crate) id: String,
+    pub(crate) timestamp: u64,
+    pub(crate) message: String,
+}
+
+impl Message<'_> {
+    pub(crate) fn compress(&self) -> io::Result<Bytes> {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        io::Write::write_all(&mut encoder, &serde_json::to_vec(self)?)?;
+        Ok(encoder.finish()?.into())
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind<'a> {
+    Stream,
+    DeliveryStream,
+    /// With the function's unqualified name.
+    Function(&'a str),
+}
+
+pub(crate) struct Destination<'a> {
+    pub(crate) arn: Arn<'a>,
+    pub(crate) kind: Kind<'a>,
+}
+
+impl<'a> Destination<'a> {
+    pub(crate) fn parse(arn: &'a str) -> Option<Self> {
+        let arn = Arn::parse(arn)?;
+        let kind = match (arn.service, arn.resource.split_once(['/', ':'])?) {
+            ("kinesis", ("stream", _)) => Kind::Stream,
+            ("firehose", ("deliverystream", _)) => Kind::DeliveryStream,
+            ("lambda", ("function", name)) => Kind::Function(name.split(':').next()?),
+            _ => return None,
+        };
+        Some(Self { arn, kind })
+    }
+
+    /// The name of the function that `arn` identifies, if any.
+    pub(crate) fn function(arn: &'a str) -> Option<&'a str> {
+        match Self::parse(arn)?.kind {
+            Kind::Function(name) => Some(name),
+            Kind::Stream | Kind::DeliveryStream => None,
+        }
+    }
+
+    /// Sends a compressed [`Message`]. On success, the destination has stored it.
+    pub(crate) async fn send(
+        &self,
+        host: &Host,
+        partition_key: String,
+        data: Bytes,
+    ) -> Result<(), String> {
+        let arn = self.arn.text;
+        let report = match self.kind {
+            Kind::Stream => {
+                let caller = Caller::internal(self.arn.account, self.arn.region.clone());
+                let streams = host.ports.streams().map_err(|error| error.to_string())?;
+                return streams
+                    .put_record(host, &caller, arn, partition_key, data)
+                    .await
+                    .map_err(describe);
+            }
+            Kind::DeliveryStream => {
+                let streams = host
+                    .ports
+                    .delivery_streams()
+                    .map_err(|error| error.to_string())?;
+                streams.intake().put(arn, data).await
+            }
+            Kind::Function(_) => {
+                let event = json!({"awslogs": {"data": BASE64_STANDARD.encode(data)}});
+                let invocation = Invocation {
+                    function_arn: arn.to_owned(),
+                    payload: event.to_string().into(),
+                };
+                host.outbound
+                    .functions
+                    .send(&invocation, Standing::Healthy)
+                    .await
+            }
+        };
+        match report.verdict {
+            Verdict::Delivered => Ok(()),
+            _ => Err(report.detail),
+        }
+    }
+
+    /// Checks that the destination exists. As on AWS, a stream or delivery stream receives a control message.
+    pub(crate) async fn test(&self, host: &Host) -> Result<(), String> {
+        let (name, service) = match self.kind {
+            Kind::Stream => ("Kinesis stream", "Kinesis"),
+            Kind::DeliveryStream => ("Firehose", "Firehose"),
+            Kind::Function(_) if host.outbound.functions.has(self.arn.text) => return Ok(()),
+            Kind::Function(_) => return Err(FUNCTION_ERROR.to_owned()),
+        };
+        let message = Message {
+            message_type: "CONTROL_MESSAGE",
+            owner: "CloudwatchLogs",
+            log_group: "",
+            log_stream: "",
+            subscription_filters: &[],
+            log_events: &[MessageEvent {
+                id: String::new(),
+                timestamp: host.now_ms(),
+                message: format!("CWL CONTROL MESSAGE: Checking health of destination {name}."),
+            }],
+        };
+        let data = message.compress().map_err(|error| error.to_string())?;
+        self.send(host, message.owner.to_owned(), data).await.map_err(|cause| {
+            format!("Could not deliver test message to specified {service} stream. Check if the given {service} stream is in ACTIVE state. Cause: {cause}")
+        })
+    }
+}
+
+/// AWS's message for a function that does not exist or cannot be invoked.
+pub(crate) const FUNCTION_ERROR: &str = "Could not execute the lambda function. Make sure you have given CloudWatch Logs permission to execute your function.";
+
+fn describe(failure: Failure) -> String {
+    match failure {
+        Failure::Aws(error) => error.message.into_owned(),
+        Failure::Route(error) => error.to_string(),
+        Failure::DynamoDb(error) => levada_wire::AwsError::from(*error).message.into_owned(),
+    }
+}

@@ -1,0 +1,79 @@
+//! Reports log groups and their subscription filters to the topology page and the health checks.
+
+use futures::future::{BoxFuture, join_all};
+use levada_broker::{Broker, RouteError};
+use levada_service::Host;
+use levada_service::admin::ViewError;
+use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_types::AccountId;
+
+use crate::model::{Filter, Group};
+use crate::store::progress::Progress;
+
+/// Groups whose filters are inspected concurrently.
+const CONCURRENT_GROUPS_MAX: usize = 32;
+
+pub(crate) struct LogTopology;
+
+impl Topology for LogTopology {
+    fn list_action(&self) -> &'static str {
+        "logs:DescribeLogGroups"
+    }
+
+    fn graph<'a>(
+        &'a self,
+        host: &'a Host,
+        account: AccountId,
+    ) -> BoxFuture<'a, Result<Graph, ViewError>> {
+        Box::pin(async move {
+            let (mut graph, mut groups) = (Graph::default(), Group::all(host.broker()));
+            groups.retain(|group| group.account() == account);
+            groups.truncate(NODES_MAX);
+            for chunk in groups.chunks(CONCURRENT_GROUPS_MAX) {
+                let mut edges = Vec::new();
+                for group in chunk {
+                    graph.nodes.push(Node::new(
+                        Kind::LogGroup,
+                        group.arn(),
+                        group.region.as_str(),
+                        &group.name,
+                    ));
+                    for filter in &group.settings.filters {
+                        edges.push(edge(host.broker(), group, filter));
+                    }
+                }
+                graph.edges.extend(join_all(edges).await);
+            }
+            Ok(graph)
+        })
+    }
+}
+
+async fn edge(broker: &Broker, group: &Group, filter: &Filter) -> Edge {
+    let mut edge = Edge::new(&group.arn(), &filter.destination);
+    if let Err(error) = add_status(broker, group, filter, &mut edge).await {
+        edge.error = Some(error.to_string());
+    }
+    edge
+}
+
+async fn add_status(
+    broker: &Broker,
+    group: &Group,
+    filter: &Filter,
+    edge: &mut Edge,
+) -> Result<(), RouteError> {
+    let progress = Progress::load(broker, filter).await?;
+    let ends = broker.shard_ends(group.event_shard(), None).await?;
+    let oldest = broker
+        .read_shard(group.event_shard(), progress.next, 1, 1)
+        .await?;
+    // Counts batches, because the number of matching events is unknown until they are read.
+    edge.backlog = Some(ends.next.saturating_sub(progress.next.max(ends.horizon)));
+    edge.oldest_age_ms = oldest
+        .records
+        .first()
+        .map(|record| broker.now_ms().saturating_sub(record.sent_at));
+    edge.error = progress.error;
+    Ok(())
+}

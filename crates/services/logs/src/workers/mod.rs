@@ -1,0 +1,54 @@
+//! Runs a worker for each subscription filter, on the node that leads the catalog.
+
+mod batch;
+mod subscription;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_service::Host;
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::model::Group;
+use crate::store::progress;
+
+/// Limits how often the groups are reloaded while the catalog changes.
+const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(250);
+const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+/// Starts the missing workers. A worker exits when its filter is deleted.
+pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
+    let broker = host.broker();
+    let mut rounds = broker.catalog_rounds();
+    let mut tasks = JoinSet::new();
+    let mut workers: BTreeMap<String, AbortHandle> = BTreeMap::new();
+    let mut needs_cleanup = true;
+    loop {
+        while tasks.try_join_next().is_some() {
+            needs_cleanup = true;
+        }
+        if rounds.begin() {
+            workers.retain(|_, worker| !worker.is_finished());
+            for group in Group::all(broker) {
+                for filter in &group.settings.filters {
+                    workers.entry(filter.id.clone()).or_insert_with(|| {
+                        tasks.spawn(subscription::run(
+                            Arc::clone(host),
+                            group.id(),
+                            filter.id.clone(),
+                        ))
+                    });
+                }
+            }
+            needs_cleanup = needs_cleanup && progress::remove_orphans(broker).await.is_err();
+        } else {
+            tasks.abort_all();
+            workers.clear();
+            needs_cleanup = true;
+        }
+        rounds.next(RECONCILE_INTERVAL_MAX).await;
+        tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
+    }
+}

@@ -8,6 +8,11 @@ pub fn resource_types() -> Vec<Provider> {
     [
         levada_sqs::RESOURCE_TYPES,
         levada_sns::RESOURCE_TYPES,
+        levada_kinesis::RESOURCE_TYPES,
+        levada_firehose::RESOURCE_TYPES,
+        levada_glue::RESOURCE_TYPES,
+        levada_analytics::RESOURCE_TYPES,
+        levada_video::RESOURCE_TYPES,
     ]
     .concat()
 }

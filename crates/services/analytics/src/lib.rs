@@ -9,6 +9,7 @@ mod engine;
 mod lifecycle;
 mod limits;
 mod model;
+mod resource_types;
 mod script;
 mod service;
 #[path = "../generated/shapes.rs"]
@@ -17,4 +18,5 @@ mod workers;
 
 pub use code::Location;
 pub use engine::{Engine, FetchCode};
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Analytics};

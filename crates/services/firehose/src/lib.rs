@@ -20,6 +20,7 @@ mod parquet;
 mod processors;
 mod query;
 mod record;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
@@ -28,5 +29,6 @@ mod store;
 pub mod view;
 mod workers;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Firehose};
 pub use store::{RetryPolicy, Stores, describe_error, key_pattern, open_bucket};

@@ -2,8 +2,10 @@
 
 mod actions;
 mod model;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Glue};

@@ -6,7 +6,9 @@
 mod actions;
 mod admin;
 mod authorization;
+mod resource_types;
 mod service;
 mod tagging;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Kinesis};

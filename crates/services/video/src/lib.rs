@@ -9,9 +9,11 @@ mod errors;
 mod limits;
 mod model;
 mod playback;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
 mod store;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Video};

@@ -2,7 +2,7 @@
 
 mod call;
 mod records;
-mod settings;
+pub(crate) mod settings;
 mod streams;
 mod tags;
 

@@ -12,7 +12,7 @@ use crate::shapes::{
 };
 use crate::sinks::splunk::ACK_SECS_DEFAULT;
 
-pub(super) const DESTINATION_ID: &str = "destinationId-000000000001";
+pub(crate) const DESTINATION_ID: &str = "destinationId-000000000001";
 
 type Requested = (Kind, DestinationSettings);
 
@@ -115,7 +115,7 @@ fn bucket_defaults() -> S3DestinationUpdate {
 }
 
 /// Sets omitted members to AWS's defaults.
-pub(super) fn fill_defaults(kind: Kind, settings: &mut DestinationSettings) {
+pub(crate) fn fill_defaults(kind: Kind, settings: &mut DestinationSettings) {
     let mut defaults: DestinationSettings = bucket_defaults().convert();
     if kind != Kind::S3 {
         defaults.compression_format = None;

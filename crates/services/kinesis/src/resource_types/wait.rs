@@ -1,0 +1,36 @@
+//! Waits for asynchronous changes of a stream, its consumers and its queues.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_broker::{RouteError, Stream};
+use levada_engine::proto::StreamStatus;
+use levada_service::Failure;
+use levada_service::stacks::StackContext;
+use levada_wire::kinesis::KinesisError;
+
+/// After this time the step fails with a retryable error.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// Returns a stream once no change is in progress. A completed deletion gives a not-found error.
+pub(super) async fn settled(cx: &StackContext<'_>, name: &str) -> Result<Arc<Stream>, Failure> {
+    let (broker, deadline) = (cx.host.broker(), tokio::time::Instant::now() + WAIT_MAX);
+    broker.catch_up_catalog().await?;
+    loop {
+        let generation = broker.catalog_generation();
+        let stream = broker.find_stream(cx.account, cx.region, name).await?;
+        let stream = stream.ok_or_else(|| KinesisError::stream_not_found(name, cx.account))?;
+        let row = &stream.row;
+        if row.status() == StreamStatus::Active
+            && row.consumers.iter().all(|consumer| consumer.active)
+            && row
+                .queues
+                .iter()
+                .all(|queue| queue.status() == StreamStatus::Active)
+        {
+            return Ok(stream);
+        }
+        let changed = tokio::time::timeout_at(deadline, broker.catalog_changed(generation));
+        changed.await.map_err(|_| RouteError::Unavailable)?;
+    }
+}

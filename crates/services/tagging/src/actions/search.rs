@@ -53,12 +53,20 @@ async fn scan(
     for (service, taggable) in services.into_iter().enumerate().skip(start.service) {
         let (kind, mut after) = (taggable.resource_type(), start.after.take());
         let selects = |filter: &String| filter == kind || kind.split(':').next() == Some(filter);
-        let mut has_more = type_filters.is_empty() || type_filters.iter().any(selects);
+        let selects_all = type_filters.is_empty() || type_filters.iter().any(selects);
+        // A service with several resource types reports `SERVICE:*`, and its ARNs contain the type.
+        let types: Vec<_> = type_filters
+            .iter()
+            .filter_map(|filter| filter.strip_prefix(kind.strip_suffix('*')?))
+            .collect();
+        let mut has_more = selects_all || !types.is_empty();
         while has_more {
             let batch = taggable.list(host, caller, after.as_deref(), BATCH).await?;
             has_more = batch.len() >= BATCH;
             for resource in batch {
-                if !visit(resource.arn, resource.tags) {
+                let resource_type = resource.arn.split([':', '/']).nth(5).unwrap_or_default();
+                let is_selected = selects_all || types.contains(&resource_type);
+                if is_selected && !visit(resource.arn, resource.tags) {
                     return Ok(Some(Cursor { service, after }));
                 }
                 after = Some(resource.name);

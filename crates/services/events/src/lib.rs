@@ -1,1 +1,22 @@
-//! Amazon EventBridge.
+//! Amazon EventBridge (CloudWatch Events): event buses, rules and their targets.
+//!
+//! A bus stores no events. The node that receives an event matches it against the bus's compiled `rules`, and `delivery`
+//! writes it to each target before the response. Only a failed delivery is stored, for the `workers` to retry. See ADR 69.
+
+mod actions;
+mod delivery;
+mod event;
+mod limits;
+mod metrics;
+mod model;
+mod rules;
+mod service;
+#[path = "../generated/shapes.rs"]
+mod shapes;
+mod topology;
+mod workers;
+
+pub use rules::path::JsonPath;
+pub use rules::schedule::Schedule;
+pub use rules::template::Template;
+pub use service::{API, EventBridge};

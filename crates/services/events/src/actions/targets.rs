@@ -1,0 +1,121 @@
+//! The actions on targets. A request changes all its targets or none.
+
+use levada_service::auth::cross_account::requester;
+use levada_service::{Failure, random};
+
+use super::call::{Call, limit_exceeded, paginate};
+use crate::delivery::{authorization, retry_queue};
+use crate::limits::TARGETS_MAX;
+use crate::model::TargetRow;
+use crate::rules::target::CompiledTarget;
+use crate::shapes::{self, ErrorKind};
+
+pub(super) async fn put(
+    call: Call<'_>,
+    input: &shapes::PutTargetsRequest,
+) -> Result<shapes::PutTargetsResponse, Failure> {
+    let keys: Vec<_> = input
+        .targets
+        .iter()
+        .map(|target| ("events:TargetArn", target.arn.as_str()))
+        .collect();
+    let key = call.rule(input.event_bus_name.as_deref(), &input.rule, &keys)?;
+    let mut rows = Vec::new();
+    for settings in &input.targets {
+        let row = TargetRow {
+            uuid: random::uuid().text().to_string(),
+            settings: settings.clone(),
+            requester: requester(call.caller),
+        };
+        let target = CompiledTarget::new(&key, row)
+            .map_err(|message| ErrorKind::Validation.error(message))?;
+        authorization::check_caller(call.host, call.caller, &target).await?;
+        rows.push(target.row);
+    }
+    call.modify_rule(&key, &|rule| {
+        for mut row in rows.iter().cloned() {
+            if let Some(previous) = rule.targets.remove(&row.settings.id) {
+                row.uuid = previous.uuid;
+            }
+            rule.targets.insert(row.settings.id.clone(), row);
+        }
+        if rule.targets.len() > TARGETS_MAX {
+            return Err(limit_exceeded());
+        }
+        Ok(())
+    })
+    .await?;
+    Ok(shapes::PutTargetsResponse {
+        failed_entry_count: Some(0),
+        failed_entries: Some(Vec::new()),
+    })
+}
+
+pub(super) async fn remove(
+    call: Call<'_>,
+    input: &shapes::RemoveTargetsRequest,
+) -> Result<shapes::RemoveTargetsResponse, Failure> {
+    let key = call.rule(input.event_bus_name.as_deref(), &input.rule, &[])?;
+    let previous = call.read_rule(&key)?;
+    call.modify_rule(&key, &|rule| {
+        rule.targets.retain(|id, _| !input.ids.contains(id));
+        Ok(())
+    })
+    .await?;
+    for target in previous.targets.values() {
+        if let Some(queue) = retry_queue::find(call.broker(), key.bus.account, target) {
+            // After an error, the periodic cleanup deletes the queue.
+            let _ = retry_queue::delete_if_orphaned(call.broker(), &queue).await;
+        }
+    }
+    Ok(shapes::RemoveTargetsResponse {
+        failed_entry_count: Some(0),
+        failed_entries: Some(Vec::new()),
+    })
+}
+
+pub(super) async fn list(
+    call: Call<'_>,
+    input: &shapes::ListTargetsByRuleRequest,
+) -> Result<shapes::ListTargetsByRuleResponse, Failure> {
+    let key = call.rule(input.event_bus_name.as_deref(), &input.rule, &[])?;
+    let mut targets: Vec<_> = call
+        .read_rule(&key)?
+        .targets
+        .into_values()
+        .map(|target| target.settings)
+        .collect();
+    let next_token = paginate(
+        &mut targets,
+        |target| &target.id,
+        input.next_token.as_ref(),
+        input.limit,
+    );
+    Ok(shapes::ListTargetsByRuleResponse {
+        targets: Some(targets),
+        next_token,
+    })
+}
+
+pub(super) async fn list_rule_names(
+    call: Call<'_>,
+    input: &shapes::ListRuleNamesByTargetRequest,
+) -> Result<shapes::ListRuleNamesByTargetResponse, Failure> {
+    let mut rules = call.rules(input.event_bus_name.as_deref(), "")?;
+    rules.retain(|(_, rule)| {
+        rule.targets
+            .values()
+            .any(|target| target.settings.arn == input.target_arn)
+    });
+    let next_token = paginate(
+        &mut rules,
+        |(key, _)| &key.name,
+        input.next_token.as_ref(),
+        input.limit,
+    );
+    let names = rules.into_iter().map(|(key, _)| key.name);
+    Ok(shapes::ListRuleNamesByTargetResponse {
+        rule_names: Some(names.collect()),
+        next_token,
+    })
+}

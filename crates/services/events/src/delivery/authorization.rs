@@ -1,0 +1,208 @@
+//! Decides whether a rule may write to a target or a dead-letter queue.
+//!
+//! The caller of `PutTargets` is checked once. The destination's policy is also checked at delivery: in the rule's account it
+//! must not deny EventBridge, and in another account it must allow the rule's account or role.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use levada_policy::iam::{self, Outcome};
+use levada_service::auth::access::AccessRequest;
+use levada_service::auth::cross_account::{Requester, SharedResource};
+use levada_service::auth::on_behalf::Writer;
+use levada_service::auth::resource::{Resource, Target};
+use levada_service::{Caller, Failure, Host};
+
+use crate::delivery::error::{DeliveryError, ErrorCode};
+use crate::event::Event;
+use crate::model::{BusKey, PRINCIPAL};
+use crate::rules::path::JsonPath;
+use crate::rules::target::CompiledTarget;
+use crate::shapes::ErrorKind;
+
+pub(crate) const PUT_EVENTS: &str = "events:PutEvents";
+
+async fn find(host: &Host, arn: &str) -> Result<Target, Failure> {
+    let Some(key) = BusKey::from_arn(arn) else {
+        let invalid = || {
+            ErrorKind::Validation
+                .error(format!("{arn} is not a valid target."))
+                .into()
+        };
+        return Target::find(host, arn).await?.ok_or_else(invalid);
+    };
+    let bus = key.find(host.broker()).unwrap_or_default();
+    Ok(Target {
+        action: PUT_EVENTS,
+        arn: key.arn(),
+        owner: key.account,
+        resource: Resource {
+            policy: bus.policy,
+            tags: bus.tags,
+        },
+    })
+}
+
+/// Checks that the caller may add a target: either the caller may write to each destination, or its policy admits the rule.
+pub(crate) async fn check_caller(
+    host: &Host,
+    caller: &Caller,
+    target: &CompiledTarget,
+) -> Result<(), Failure> {
+    let (settings, on_behalf) = (&target.row.settings, host.on_behalf_of(caller));
+    let role = settings.role_arn.as_deref();
+    on_behalf.pass_role(role.unwrap_or_default(), PRINCIPAL)?;
+    let writer = Writer {
+        service: PRINCIPAL,
+        source: &target.rule_arn,
+        account: caller.account,
+    };
+    for arn in [settings.arn.as_str()]
+        .into_iter()
+        .chain(settings.dead_letter_arn())
+    {
+        let found = find(host, arn).await?;
+        let policy = found.resource.policy.as_deref();
+        let names_role = policy
+            .zip(role)
+            .is_some_and(|(policy, role)| policy.contains(&format!("\"{role}\"")));
+        if on_behalf.lets_in(&found, writer)
+            || (names_role
+                && outcome_for_account(host, target, &found, &target.row.requester)
+                    == Outcome::Allow)
+        {
+            continue;
+        }
+        let request = AccessRequest {
+            action: found.action,
+            resource: &found.arn,
+            owner: found.owner,
+            keys: &[],
+            tags: Some(&found.resource.tags),
+        };
+        host.access.permit_too(caller, policy, request)?;
+    }
+    Ok(())
+}
+
+/// [`check_destination`] for the target itself. Within an account, a success is cached for up to a second while the catalog is unchanged.
+pub(super) async fn check_target(
+    host: &Host,
+    target: &CompiledTarget,
+    event: &Event,
+    bytes: usize,
+) -> Result<(), DeliveryError> {
+    let (generation, second) = (host.broker().catalog_generation(), host.now_ms() / 1_000);
+    let is_cached = target.authorized_generation.load(Relaxed) == generation
+        && target.authorized_second.load(Relaxed) == second;
+    if !is_cached || target.owner.account != target.rule.bus.account {
+        Box::pin(check_destination(
+            host,
+            target,
+            &target.row.settings.arn,
+            event,
+            bytes,
+        ))
+        .await?;
+        target.authorized_generation.store(generation, Relaxed);
+        target.authorized_second.store(second, Relaxed);
+    }
+    Ok(())
+}
+
+/// Checks the destination's policy, and the storage quota of another account.
+pub(crate) async fn check_destination(
+    host: &Host,
+    target: &CompiledTarget,
+    arn: &str,
+    event: &Event,
+    bytes: usize,
+) -> Result<(), DeliveryError> {
+    let mut found = find(host, arn).await?;
+    if !is_allowed(host, target, &found, event) {
+        // Another node may have just changed the policy.
+        host.broker().catch_up_catalog().await?;
+        found = find(host, arn).await?;
+        if !is_allowed(host, target, &found, event) {
+            return Err(ErrorCode::NoPermissions.error(format!(
+                "The policy of {arn} does not allow {} for {}.",
+                found.action, target.rule_arn
+            )));
+        }
+    }
+    if found.owner != target.rule.bus.account && !host.quotas.try_deliver(found.owner, bytes) {
+        return Err(
+            ErrorCode::Throttling.error("The target's account has reached its storage quota.")
+        );
+    }
+    Ok(())
+}
+
+fn is_allowed(host: &Host, target: &CompiledTarget, found: &Target, event: &Event) -> bool {
+    let bus = &target.rule.bus;
+    let policy = found
+        .resource
+        .policy
+        .as_deref()
+        .and_then(|text| host.access.policies.parsed(text));
+    let Some(policy) = policy else {
+        return found.owner == bus.account;
+    };
+    let (owner, account) = (found.owner.to_string(), bus.account.to_string());
+    let as_service = |source: (&str, &str)| {
+        let context = iam::Context::of_service(
+            PRINCIPAL,
+            (&owner, target.owner.region.as_str()),
+            source,
+            host.now_ms(),
+        );
+        let request = iam::Request {
+            caller: iam::Caller::Service(PRINCIPAL),
+            action: found.action,
+            resource: &found.arn,
+            context: &context,
+        };
+        policy.evaluate(&request).outcome
+    };
+    let outcome = as_service((&account, &target.rule_arn));
+    if found.owner == bus.account {
+        return outcome != Outcome::Deny;
+    }
+    let mut requester = target.row.requester.clone();
+    if found.action == PUT_EVENTS {
+        for field in ["source", "detail-type"] {
+            let value = JsonPath::parse(&format!("$.{field}"))
+                .and_then(|path| path.select_text(&event.json));
+            requester
+                .condition_keys
+                .insert(format!("events:{field}"), value.unwrap_or_default());
+        }
+        requester
+            .condition_keys
+            .insert("events:eventBusInvocation".to_owned(), "true".to_owned());
+    }
+    match outcome_for_account(host, target, found, &requester) {
+        // A statement for the service counts only if it depends on the source. Otherwise it would admit every account.
+        Outcome::NoMatch => outcome == Outcome::Allow && as_service(("", "")) != Outcome::Allow,
+        decided => decided == Outcome::Allow,
+    }
+}
+
+fn outcome_for_account(
+    host: &Host,
+    target: &CompiledTarget,
+    found: &Target,
+    requester: &Requester,
+) -> Outcome {
+    let resource = SharedResource {
+        arn: &found.arn,
+        owner: found.owner,
+        region: &target.owner.region,
+        policy: found.resource.policy.as_deref(),
+        tags: &found.resource.tags,
+    };
+    let principal = (
+        target.rule.bus.account,
+        target.row.settings.role_arn.as_deref(),
+    );
+    resource.evaluate(&host.access, principal, requester, found.action)
+}

@@ -1,0 +1,148 @@
+//! `rate(...)` and `cron(...)` expressions. All times are UTC.
+
+use croner::Cron;
+use croner::parser::CronParser;
+use levada_types::calendar::utc;
+
+const MINUTE_MS: u64 = 60_000;
+/// The years that AWS allows. They also limit the search for a date that never occurs.
+const ALL_YEARS: &str = "1970-2199";
+
+/// A parsed `ScheduleExpression`.
+#[derive(Debug)]
+pub struct Schedule(Kind);
+
+#[derive(Debug)]
+enum Kind {
+    Rate { interval_ms: u64 },
+    Cron(Box<Cron>),
+}
+
+impl Schedule {
+    /// Returns `None` if the expression is invalid.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (function, arguments) = text.strip_suffix(')')?.split_once('(')?;
+        let fields: Vec<_> = arguments.split_whitespace().collect();
+        match (function, fields.as_slice()) {
+            ("rate", &[count, unit]) => rate(count.parse().ok()?, unit).map(Self),
+            ("cron", fields) => cron(fields).map(Self),
+            _ => None,
+        }
+    }
+
+    /// The first occurrence after both times. A rate counts from `start_ms`.
+    pub fn next(&self, start_ms: u64, after_ms: u64) -> Option<u64> {
+        let after_ms = after_ms.max(start_ms);
+        match &self.0 {
+            Kind::Rate { interval_ms } => {
+                after_ms.checked_add(interval_ms - (after_ms - start_ms) % interval_ms)
+            }
+            Kind::Cron(cron) => {
+                let minute = utc((after_ms - after_ms % MINUTE_MS).try_into().ok()?);
+                cron.find_next_occurrence(&minute, false)
+                    .ok()?
+                    .timestamp_millis()
+                    .try_into()
+                    .ok()
+            }
+        }
+    }
+}
+
+fn rate(count: u32, unit: &str) -> Option<Kind> {
+    let minutes = match (count, unit) {
+        (1, "minute") | (2.., "minutes") => 1,
+        (1, "hour") | (2.., "hours") => 60,
+        (1, "day") | (2.., "days") => 24 * 60,
+        _ => return None,
+    };
+    Some(Kind::Rate {
+        interval_ms: u64::from(count) * minutes * MINUTE_MS,
+    })
+}
+
+fn cron(fields: &[&str]) -> Option<Kind> {
+    let &[minute, hour, day, month, weekday, year] = fields else {
+        return None;
+    };
+    if (day == "?") == (weekday == "?") {
+        return None;
+    }
+    let (minute, hour) = (
+        expand_wrapping_ranges(minute, 60),
+        expand_wrapping_ranges(hour, 24),
+    );
+    let weekday = if weekday == "L" { "SAT" } else { weekday };
+    let year = if year == "*" { ALL_YEARS } else { year };
+    // AWS numbers Sunday as 1, and allows steps such as `0/5`.
+    let parser = CronParser::builder()
+        .alternative_weekdays(true)
+        .sloppy_ranges(true)
+        .build();
+    let cron = parser.parse(&format!("0 {minute} {hour} {day} {month} {weekday} {year}"));
+    Some(Kind::Cron(Box::new(cron.ok()?)))
+}
+
+/// Rewrites ranges such as the hours `22-2` as lists. AWS accepts them, but the cron parser does not.
+fn expand_wrapping_ranges(field: &str, modulus: u8) -> String {
+    let expand = |item: &str| {
+        let (range, step) = item.split_once('/').unwrap_or((item, "1"));
+        let (first, last) = range.split_once('-')?;
+        let (first, last, step): (u8, u8, usize) =
+            (first.parse().ok()?, last.parse().ok()?, step.parse().ok()?);
+        (last < first && first < modulus && step > 0).then(|| {
+            let values = (first..modulus).chain(0..=last).step_by(step);
+            values
+                .map(|value| value.to_string())
+                .collect::<Vec<_>>()
+                .join(",")
+        })
+    };
+    let items = field
+        .split(',')
+        .map(|item| expand(item).unwrap_or_else(|| item.to_owned()));
+    items.collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_service::clock;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Wednesday, 2025-01-01T00:00:30Z.
+    const START_MS: u64 = 1_735_689_630_000;
+
+    #[test]
+    fn finds_the_first_occurrence() {
+        for (text, expected) in [
+            ("rate(2 hours)", Some("2025-01-01T02:00:30Z")),
+            ("cron(0/15 * * * ? *)", Some("2025-01-01T00:15:00Z")),
+            ("cron(0 22-4/3 * * ? *)", Some("2025-01-01T01:00:00Z")),
+            ("cron(0 8 ? * 1 *)", Some("2025-01-05T08:00:00Z")),
+            ("cron(0 2 ? * SAT#3 *)", Some("2025-01-18T02:00:00Z")),
+            ("cron(15 10 ? * 6L *)", Some("2025-01-31T10:15:00Z")),
+            ("cron(0 0 L FEB ? 2028)", Some("2028-02-29T00:00:00Z")),
+            ("cron(0 0 30 2 ? *)", None),
+            ("cron(0 0 * * ? 2022)", None),
+        ] {
+            let next = Schedule::parse(text).expect(text).next(START_MS, 0);
+            assert_eq!(next.map(clock::iso).as_deref(), expected, "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn occurrences_do_not_depend_on_when_they_are_computed(
+            text in r"rate\([2-9] minutes\)|cron\([0-9]/[1-9] \* \* \* \? \*\)",
+            elapsed_ms in 0..100_000_000_u64,
+        ) {
+            let schedule = Schedule::parse(&text).unwrap();
+            let next_ms = schedule.next(START_MS, START_MS + elapsed_ms).unwrap();
+            prop_assert!(next_ms > START_MS + elapsed_ms);
+            prop_assert_eq!(schedule.next(START_MS, next_ms - 1), Some(next_ms));
+            prop_assert!(schedule.next(START_MS, next_ms) > Some(next_ms));
+        }
+    }
+}

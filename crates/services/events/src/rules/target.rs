@@ -1,0 +1,242 @@
+//! Validates a target's settings, and parses them once for all deliveries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use levada_service::Caller;
+use levada_service::auth::resource::Arn;
+use levada_types::QueueArn;
+use levada_types::json::compact;
+use levada_wire::sns::TopicArn;
+
+use crate::event::Event;
+use crate::model::{BusKey, RuleKey, TargetRow};
+use crate::rules::path::JsonPath;
+use crate::rules::template::Template;
+use crate::shapes::Target;
+
+/// A target that is ready for deliveries.
+#[derive(Debug)]
+pub(crate) struct CompiledTarget {
+    pub(crate) rule: RuleKey,
+    pub(crate) rule_arn: Arc<str>,
+    pub(crate) row: TargetRow,
+    pub(crate) destination: Destination,
+    /// The destination's account, as which an authorized delivery is written.
+    pub(crate) owner: Caller,
+    pub(crate) dead_letter_queue: Option<QueueArn>,
+    input: Input,
+    /// The catalog generation and the second in which a delivery was last authorized on this node.
+    pub(crate) authorized_generation: AtomicU64,
+    pub(crate) authorized_second: AtomicU64,
+    /// Until this time, this node stores events without attempting a delivery.
+    pub(crate) suspended_until_ms: AtomicU64,
+}
+
+impl PartialEq for CompiledTarget {
+    fn eq(&self, other: &Self) -> bool {
+        self.row == other.row
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Destination {
+    Queue {
+        arn: QueueArn,
+        group: Option<MessageGroup>,
+    },
+    Topic,
+    Stream {
+        partition_key: Option<JsonPath>,
+    },
+    DeliveryStream,
+    Function,
+    LogGroup {
+        name: String,
+    },
+    Bus(BusKey),
+}
+
+#[derive(Debug)]
+pub(crate) enum MessageGroup {
+    Constant(String),
+    Path(JsonPath),
+}
+
+#[derive(Debug)]
+enum Input {
+    Event,
+    Constant(String),
+    Path(JsonPath),
+    Template(Template),
+}
+
+impl CompiledTarget {
+    /// The error is the message of a `ValidationException`.
+    pub(crate) fn new(rule: &RuleKey, row: TargetRow) -> Result<Self, String> {
+        let (settings, id) = (&row.settings, &row.settings.id);
+        let arn = Arn::parse(&settings.arn).ok_or_else(|| invalid_arn(&settings.arn))?;
+        let (destination, input) = (Destination::parse(&arn, settings)?, Input::parse(settings)?);
+        match (&destination, &input) {
+            (Destination::Bus(bus), _) if *bus == rule.bus => {
+                return Err("Source EventBus and Target EventBus must not be the same.".to_owned());
+            }
+            (Destination::Bus(_), Input::Template(_))
+            | (
+                Destination::Bus(_) | Destination::LogGroup { .. },
+                Input::Constant(_) | Input::Path(_),
+            ) => {
+                return Err(format!(
+                    "Modifying the input for target {id} is not supported."
+                ));
+            }
+            _ => {}
+        }
+        let dead_letter_queue = settings.dead_letter_arn().map(|arn| {
+            let queue = arn
+                .parse::<QueueArn>()
+                .ok()
+                .filter(|queue| !queue.name.is_fifo());
+            queue.ok_or_else(|| {
+                format!("DeadLetterConfig for target {id} must specify a standard SQS queue.")
+            })
+        });
+        Ok(Self {
+            rule: rule.clone(),
+            rule_arn: rule.arn().into(),
+            destination,
+            owner: Caller::internal(arn.account, arn.region.clone()),
+            dead_letter_queue: dead_letter_queue.transpose()?,
+            input,
+            row,
+            authorized_generation: AtomicU64::default(),
+            authorized_second: AtomicU64::default(),
+            suspended_until_ms: AtomicU64::default(),
+        })
+    }
+
+    pub(crate) const fn has_template(&self) -> bool {
+        matches!(self.input, Input::Template(_))
+    }
+
+    /// The text that the target receives for an event.
+    pub(crate) fn payload(&self, event: &Event) -> Result<String, &'static str> {
+        match &self.input {
+            Input::Event => Ok(event.json.clone()),
+            Input::Constant(text) => Ok(text.clone()),
+            Input::Path(path) => Ok(path.select(&event.json).unwrap_or("{}".into()).into_owned()),
+            Input::Template(template) => template.render(&self.rule, event),
+        }
+    }
+}
+
+impl Destination {
+    fn parse(arn: &Arn<'_>, target: &Target) -> Result<Self, String> {
+        let id = &target.id;
+        for (member, is_set, service) in [
+            ("SqsParameters", target.sqs_parameters.is_some(), "sqs"),
+            (
+                "KinesisParameters",
+                target.kinesis_parameters.is_some(),
+                "kinesis",
+            ),
+        ] {
+            if is_set && arn.service != service {
+                return Err(format!(
+                    "Parameter(s) {member} not supported for target: {id}."
+                ));
+            }
+        }
+        let name = |prefix: &str| {
+            arn.resource
+                .strip_prefix(prefix)
+                .filter(|name| !name.is_empty())
+        };
+        let destination = match arn.service {
+            "sqs" => {
+                let group = target
+                    .sqs_parameters
+                    .as_ref()
+                    .and_then(|sqs| sqs.message_group_id.clone());
+                let group = group.filter(|group| !group.is_empty()).map(|group| {
+                    match JsonPath::parse(&group) {
+                        Some(path) => MessageGroup::Path(path),
+                        None => MessageGroup::Constant(group),
+                    }
+                });
+                if group.is_none() && arn.resource.ends_with(".fifo") {
+                    return Err(format!(
+                        "Parameter(s) SqsParameters must be specified for target: {id}."
+                    ));
+                }
+                arn.text.parse().ok().map(|arn| Self::Queue { arn, group })
+            }
+            "sns" if arn.resource.ends_with(".fifo") => {
+                return Err(format!(
+                    "Target {id} is a FIFO topic. Use a standard topic or a FIFO queue."
+                ));
+            }
+            "sns" => TopicArn::parse(arn.text, "Arn").ok().map(|_| Self::Topic),
+            "kinesis" => {
+                let parameters = target.kinesis_parameters.as_ref();
+                let partition_key = parameters
+                    .map(|kinesis| path(&kinesis.partition_key_path, "PartitionKeyPath", id))
+                    .transpose()?;
+                name("stream/").map(|_| Self::Stream { partition_key })
+            }
+            "firehose" => name("deliverystream/").map(|_| Self::DeliveryStream),
+            "lambda" => name("function:").map(|_| Self::Function),
+            "logs" => name("log-group:").map(|name| Self::LogGroup {
+                name: name.trim_end_matches(":*").to_owned(),
+            }),
+            "events" => BusKey::from_arn(arn.text).map(Self::Bus),
+            service => {
+                return Err(format!(
+                    "{service} is not a supported service for a target. Use a queue, topic, stream, delivery stream, function, log group or event bus."
+                ));
+            }
+        };
+        destination.ok_or_else(|| invalid_arn(arn.text))
+    }
+}
+
+impl Input {
+    fn parse(target: &Target) -> Result<Self, String> {
+        let id = &target.id;
+        let [constant, input_path] = [&target.input, &target.input_path]
+            .map(|text| text.as_deref().filter(|text| !text.is_empty()));
+        match (constant, input_path, &target.input_transformer) {
+            (None, None, None) => Ok(Self::Event),
+            (Some(text), None, None) => match compact(text) {
+                Ok(_) => Ok(Self::Constant(text.to_owned())),
+                Err(error) => Err(format!(
+                    "JSON syntax error in input for target {id}: {}",
+                    error.described(text)
+                )),
+            },
+            (None, Some(text), None) => path(text, "InputPath", id).map(Self::Path),
+            (None, None, Some(transformer)) => {
+                let mut paths = BTreeMap::new();
+                for (name, text) in transformer.input_paths_map.iter().flatten() {
+                    paths.insert(name.as_str(), path(text, "InputPathsMap", id)?);
+                }
+                let template = Template::parse(&transformer.input_template, &paths);
+                template
+                    .map(Self::Template)
+                    .map_err(|problem| format!("InputTemplate for target {id} {problem}."))
+            }
+            _ => Err(format!(
+                "Only one of Input, InputPath, or InputTransformer must be provided for target {id}."
+            )),
+        }
+    }
+}
+
+fn path(text: &str, member: &str, id: &str) -> Result<JsonPath, String> {
+    JsonPath::parse(text).ok_or_else(|| format!("{member} for target {id} is invalid: {text:?} is not a path such as $.detail.items[0].id."))
+}
+
+fn invalid_arn(arn: &str) -> String {
+    format!("Parameter {arn} is not valid. Reason: Provided Arn is not in correct format.")
+}

@@ -1,0 +1,197 @@
+//! Input transformers: templates with `<name>` placeholders.
+//!
+//! Outside quotes a placeholder becomes a JSON value. Inside quotes it becomes text, and stays escaped, so an event cannot
+//! change the structure of the output.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use levada_service::clock;
+use serde::de::IgnoredAny;
+
+use crate::event::Event;
+use crate::limits::TRANSFORMED_BYTES_MAX;
+use crate::model::RuleKey;
+use crate::rules::path::JsonPath;
+
+/// A parsed `InputTemplate`.
+#[derive(Debug)]
+pub struct Template {
+    parts: Vec<Part>,
+    /// Whether the output is a sequence of JSON values. As on AWS, only the first value must be valid to add the target.
+    is_json: bool,
+}
+
+#[derive(Debug)]
+enum Part {
+    Literal(String),
+    Placeholder {
+        name: String,
+        variable: Variable,
+        in_string: bool,
+    },
+}
+
+#[derive(Debug)]
+enum Variable {
+    Path(JsonPath),
+    RuleArn,
+    RuleName,
+    IngestionTime,
+    Envelope,
+    Event,
+}
+
+impl Variable {
+    /// Returns `None` if `name` cannot be a placeholder, as in `a < b > c`.
+    fn parse(name: &str, paths: &BTreeMap<&str, JsonPath>) -> Result<Option<Self>, String> {
+        let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"_-".contains(&byte);
+        Ok(Some(match name {
+            "aws.events.rule-arn" => Self::RuleArn,
+            "aws.events.rule-name" => Self::RuleName,
+            "aws.events.event.ingestion-time" => Self::IngestionTime,
+            "aws.events.event" => Self::Envelope,
+            "aws.events.event.json" => Self::Event,
+            _ if name.is_empty() || !name.bytes().all(is_name_byte) => return Ok(None),
+            _ => Self::Path(
+                paths
+                    .get(name)
+                    .cloned()
+                    .ok_or_else(|| format!("contains invalid placeholder {name}"))?,
+            ),
+        }))
+    }
+
+    /// The variable's value as JSON. A missing field is an empty string.
+    fn value<'a>(&self, rule: &RuleKey, event: &'a Event) -> Cow<'a, str> {
+        let quoted = |text: &str| Cow::Owned(format!("\"{text}\""));
+        match self {
+            Self::Path(path) => path.select(&event.json).unwrap_or(Cow::Borrowed("\"\"")),
+            Self::RuleArn => quoted(&rule.arn()),
+            Self::RuleName => quoted(&rule.name),
+            Self::IngestionTime => quoted(&clock::iso_ms(event.ingested_ms)),
+            Self::Envelope => event.envelope().into(),
+            Self::Event => event.json.as_str().into(),
+        }
+    }
+}
+
+impl Template {
+    /// Parses a template whose placeholders are the keys of `paths`.
+    ///
+    /// # Errors
+    /// The problem, as the predicate of a sentence about the template.
+    pub fn parse(text: &str, paths: &BTreeMap<&str, JsonPath>) -> Result<Self, String> {
+        let mut parts = Vec::new();
+        // The template with `null` for each placeholder.
+        let mut sample = String::new();
+        let (mut start, mut in_string, mut is_escaped) = (0, false, false);
+        for (position, character) in text.char_indices() {
+            if character == '<'
+                && !is_escaped
+                && let Some((name, _)) = text[position + 1..].split_once('>')
+                && let Some(variable) = Variable::parse(name, paths)?
+            {
+                let literal = &text[start..position];
+                sample.extend([literal, "null"]);
+                parts.push(Part::Literal(literal.to_owned()));
+                parts.push(Part::Placeholder {
+                    name: name.to_owned(),
+                    variable,
+                    in_string,
+                });
+                start = position + name.len() + 2;
+            }
+            in_string ^= character == '"' && !is_escaped;
+            is_escaped = character == '\\' && !is_escaped;
+        }
+        sample.push_str(&text[start..]);
+        parts.push(Part::Literal(text[start..].to_owned()));
+        let mut values = serde_json::Deserializer::from_str(&sample).into_iter::<IgnoredAny>();
+        if !matches!(values.next(), Some(Ok(_))) {
+            return Err(
+                "is not valid JSON. Enclose each line of plain text in double quotes".to_owned(),
+            );
+        }
+        let is_json = values.all(|value| value.is_ok());
+        Ok(Self { parts, is_json })
+    }
+
+    pub(crate) fn render(&self, rule: &RuleKey, event: &Event) -> Result<String, &'static str> {
+        if !self.is_json {
+            return Err(
+                "The InputTemplate is not valid JSON. Enclose each line of plain text in double quotes.",
+            );
+        }
+        let mut values = BTreeMap::new();
+        let mut output = String::new();
+        for part in &self.parts {
+            match part {
+                Part::Literal(text) => output.push_str(text),
+                Part::Placeholder {
+                    name,
+                    variable,
+                    in_string,
+                } => {
+                    let value: &str = values
+                        .entry(name)
+                        .or_insert_with(|| variable.value(rule, event));
+                    if *in_string {
+                        push_unquoted(&mut output, value);
+                    } else {
+                        output.push_str(value);
+                    }
+                }
+            }
+            if output.len() > TRANSFORMED_BYTES_MAX {
+                return Err("The transformed event is larger than 1 MiB.");
+            }
+        }
+        Ok(output)
+    }
+}
+
+/// Appends JSON without the quotes around its strings.
+fn push_unquoted(output: &mut String, json: &str) {
+    let mut is_escaped = false;
+    for character in json.chars() {
+        if is_escaped || character != '"' {
+            output.push(character);
+        }
+        is_escaped = character == '\\' && !is_escaped;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn render(template: &str, value: &Value) -> Result<String, String> {
+        let paths = BTreeMap::from([("v", JsonPath::parse("$.v").unwrap())]);
+        let event = Event {
+            json: json!({ "v": value }).to_string(),
+            ..Event::default()
+        };
+        let rule = RuleKey::from_arn("arn:aws:events:us-east-1:000000000000:rule/r").unwrap();
+        Ok(Template::parse(template, &paths)?.render(&rule, &event)?)
+    }
+
+    proptest! {
+        #[test]
+        fn text_cannot_change_the_structure(text in r#"(<v>|["\\\n,é}]){0,8}"#) {
+            let output = render(r#"[<v>, "\"<v> < 3"]"#, &json!(text)).unwrap();
+            let expected = json!([text, format!("\"{text} < 3")]);
+            prop_assert_eq!(serde_json::from_str::<Value>(&output).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn the_output_is_limited() {
+        let half = json!("x".repeat(TRANSFORMED_BYTES_MAX / 2));
+        assert!(render("[<v>]", &half).is_ok());
+        assert!(render("[<v>,<v>]", &half).unwrap_err().contains("1 MiB"));
+    }
+}

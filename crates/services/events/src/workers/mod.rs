@@ -1,0 +1,98 @@
+//! Starts and stops the workers that this node owns: one for each retry queue, and one for each schedule.
+
+mod retry;
+mod scheduler;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_broker::{Broker, RouteError};
+use levada_service::Host;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::sleep;
+use tracing::debug;
+
+use crate::delivery::dispatcher::Dispatcher;
+use crate::delivery::retry_queue;
+
+/// Limits the work that a frequently changing catalog causes.
+const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The interval while the catalog and the leaders are unchanged.
+const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(5);
+const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(300);
+
+pub(crate) async fn run(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible {
+    tokio::select! {
+        never = reconcile(host, dispatcher) => never,
+        never = flush_metrics(host, dispatcher) => never,
+        never = clean_up_periodically(host.broker()) => never,
+    }
+}
+
+/// Starts missing workers. Each worker exits by itself when its configuration is removed or its owner changes.
+async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible {
+    let broker = host.broker();
+    let mut rounds = broker.catalog_rounds();
+    let mut tasks = JoinSet::new();
+    // By rule ARN for a schedule, and by target UUID for a retry queue.
+    let mut running = BTreeMap::<String, AbortHandle>::new();
+    loop {
+        let leads_catalog = rounds.begin();
+        while tasks.try_join_next().is_some() {}
+        running.retain(|_, task| !task.is_finished());
+        for rule in dispatcher.rules.all_rules(broker) {
+            if leads_catalog && rule.schedule.is_some() {
+                running.entry(rule.arn.to_string()).or_insert_with(|| {
+                    tasks.spawn(scheduler::run(
+                        Arc::clone(host),
+                        Arc::clone(dispatcher),
+                        rule.key.clone(),
+                    ))
+                });
+            }
+            for target in &rule.targets {
+                let queue = retry_queue::find(broker, rule.key.bus.account, &target.row);
+                if let Some(queue) = queue.filter(|queue| retry::is_owner(broker, queue)) {
+                    running.entry(target.row.uuid.clone()).or_insert_with(|| {
+                        tasks.spawn(retry::run(
+                            Arc::clone(host),
+                            Arc::clone(dispatcher),
+                            rule.key.clone(),
+                            queue,
+                        ))
+                    });
+                }
+            }
+        }
+        sleep(RECONCILE_INTERVAL_MIN).await;
+        rounds.next(RECONCILE_INTERVAL_MAX).await;
+    }
+}
+
+async fn flush_metrics(host: &Host, dispatcher: &Dispatcher) -> Infallible {
+    loop {
+        sleep(FLUSH_INTERVAL).await;
+        dispatcher.counters.flush(host);
+    }
+}
+
+async fn clean_up_periodically(broker: &Broker) -> Infallible {
+    loop {
+        sleep(CLEANUP_INTERVAL).await;
+        if broker.catalog_rounds().begin()
+            && let Err(error) = clean_up(broker).await
+        {
+            debug!(%error, "failed to delete the state of removed rules and targets");
+        }
+    }
+}
+
+async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
+    for queue in broker.every_queue() {
+        retry_queue::delete_if_orphaned(broker, &queue).await?;
+    }
+    scheduler::delete_orphaned_progress(broker).await
+}

@@ -1,0 +1,163 @@
+//! Fires a rule's schedule on the catalog's leader.
+//!
+//! A node claims an occurrence with a conditional write, delivers it, and records its completion. Two nodes that both consider
+//! themselves the leader therefore cannot both fire. If the node fails in between, the claim expires and the occurrence is
+//! delivered again, with the same event id.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_broker::{Before, Broker, RouteError, ShelfPut};
+use levada_service::Host;
+use levada_wire::message::Uuid;
+use levada_wire::message::deduplication::hash;
+use prost::Message;
+use tokio::time::sleep;
+use tracing::warn;
+
+use crate::delivery::dispatcher::Dispatcher;
+use crate::event::{Event, NewEvent};
+use crate::model::RuleKey;
+use crate::rules::cache::CompiledRule;
+
+/// The kind of the [`Progress`] rows in the shared store.
+const KIND: &str = "events/schedule";
+/// How long a claim excludes other nodes.
+const CLAIM_MS: u64 = 30_000;
+/// After an outage, every occurrence of this period fires. All older occurrences fire as one.
+const CATCH_UP_MS: u64 = 300_000;
+/// How often the local clock and catalog are checked.
+const TICK: Duration = Duration::from_secs(1);
+const CLEANUP_PAGE_ROWS: usize = 1_000;
+
+#[derive(Clone, Copy, PartialEq, Message)]
+struct Progress {
+    /// All occurrences up to this time have been delivered.
+    #[prost(uint64, tag = "1")]
+    completed_ms: u64,
+    /// When the claim on the next occurrence expires.
+    #[prost(uint64, tag = "2")]
+    claimed_until_ms: u64,
+}
+
+/// Runs while the rule has an enabled schedule and this node leads the catalog.
+pub(super) async fn run(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: RuleKey) {
+    let broker = host.broker();
+    let mut rounds = broker.catalog_rounds();
+    let (mut start_ms, mut wake_ms) = (0, 0);
+    while rounds.begin()
+        && let Some(rule) = dispatcher.rules.rule(broker, &key)
+        && rule.schedule.is_some()
+    {
+        if start_ms != rule.schedule_start_ms {
+            (start_ms, wake_ms) = (rule.schedule_start_ms, 0);
+        }
+        if broker.now_ms() >= wake_ms && !host.process.is_draining() {
+            match fire_if_due(&host, &dispatcher, &key).await {
+                Ok(next_ms) => wake_ms = next_ms,
+                Err(error) => {
+                    warn!(%error, rule = %rule.arn, "failed to run a schedule; it will be retried")
+                }
+            }
+        }
+        sleep(TICK).await;
+    }
+}
+
+/// Fires at most one occurrence, and returns when to check again.
+async fn fire_if_due(
+    host: &Host,
+    dispatcher: &Dispatcher,
+    key: &RuleKey,
+) -> Result<u64, RouteError> {
+    let (broker, name) = (host.broker(), key.row_name());
+    dispatcher.rules.confirm(broker).await?;
+    let stored = broker.shelf_get(KIND, &name).await?;
+    let progress = Progress::decode(stored.clone().unwrap_or_default()).unwrap_or_default();
+    let Some(rule) = dispatcher.rules.rule(broker, key) else {
+        return Ok(0);
+    };
+    let next = rule
+        .schedule
+        .as_ref()
+        .and_then(|schedule| schedule.next(rule.schedule_start_ms, progress.completed_ms));
+    let (due_ms, now_ms) = (next.unwrap_or(u64::MAX), broker.now_ms());
+    if now_ms < due_ms {
+        return Ok(due_ms);
+    }
+    if now_ms < progress.claimed_until_ms {
+        return Ok(progress.claimed_until_ms);
+    }
+    let claim = Progress {
+        claimed_until_ms: now_ms + CLAIM_MS,
+        ..progress
+    };
+    let claim = Bytes::from(claim.encode_to_vec());
+    match broker
+        .shelf_put(
+            KIND,
+            &name,
+            claim.clone(),
+            &stored.map_or(Before::Nothing, Before::Value),
+        )
+        .await?
+    {
+        ShelfPut::Done => {}
+        ShelfPut::Changed => return Ok(0),
+        ShelfPut::Full => return Err(RouteError::DiskFull),
+    }
+    if let Some(event) = scheduled_event(&rule, due_ms, now_ms) {
+        dispatcher.trigger(host, &[&*rule], event).await?;
+    }
+    let completed = Progress {
+        completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_MS)),
+        claimed_until_ms: 0,
+    };
+    let claim = Before::Value(claim);
+    // Giving up here would repeat the delivery.
+    while broker
+        .shelf_put(KIND, &name, completed.encode_to_vec().into(), &claim)
+        .await
+        .is_err()
+    {
+        sleep(TICK).await;
+    }
+    Ok(0)
+}
+
+fn scheduled_event(rule: &CompiledRule, due_ms: u64, now_ms: u64) -> Option<Event> {
+    let event = NewEvent {
+        account: rule.key.bus.account,
+        region: &rule.key.bus.region,
+        source: "aws.events",
+        detail_type: "Scheduled Event",
+        resources: &[rule.key.arn()],
+        time_ms: due_ms,
+        detail: "{}",
+    };
+    event.build(
+        Uuid::of(hash(format!("{} {due_ms}", rule.arn).as_bytes())),
+        now_ms,
+    )
+}
+
+/// Deletes the progress of deleted rules. A rule that is created again ignores it, because its schedule starts later.
+pub(super) async fn delete_orphaned_progress(broker: &Broker) -> Result<(), RouteError> {
+    let mut after: Option<String> = None;
+    loop {
+        let page = broker
+            .shelf_page(KIND, after.as_deref(), CLEANUP_PAGE_ROWS)
+            .await?;
+        if page.is_empty() {
+            return Ok(());
+        }
+        broker.catch_up_catalog().await?;
+        for (name, _) in page {
+            if RuleKey::from_row_name(&name).is_none_or(|key| key.find(broker).is_none()) {
+                broker.shelf_remove(KIND, &name).await?;
+            }
+            after = Some(name);
+        }
+    }
+}

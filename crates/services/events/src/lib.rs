@@ -9,6 +9,7 @@ mod event;
 mod limits;
 mod metrics;
 mod model;
+mod resource_types;
 mod rules;
 mod service;
 #[path = "../generated/shapes.rs"]
@@ -16,6 +17,7 @@ mod shapes;
 mod topology;
 mod workers;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use rules::path::JsonPath;
 pub use rules::schedule::Schedule;
 pub use rules::template::Template;

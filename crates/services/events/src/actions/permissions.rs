@@ -23,7 +23,7 @@ pub(super) async fn put(call: Call<'_>, input: &PutPermissionRequest) -> Result<
             {
                 policy.clone()
             }
-            (None, Some(id)) => {
+            (_, Some(id)) => {
                 let mut statements = statements(bus.policy.as_deref());
                 statements.retain(|statement| !has_id(statement, id));
                 statements.push(new_statement(&key, input)?);
@@ -78,8 +78,20 @@ fn invalid_combination() -> AwsError {
 }
 
 fn new_statement(bus: &BusKey, input: &PutPermissionRequest) -> Result<Value, AwsError> {
-    let (Some(action), Some(account)) = (&input.action, &input.principal) else {
-        return Err(invalid_combination());
+    let (action, account) = match (&input.policy, &input.action, &input.principal) {
+        (None, Some(action), Some(account)) => (action, account),
+        // An extension for `AWS::Events::EventBusPolicy`, which must add an arbitrary statement atomically.
+        (Some(policy), None, None)
+            if policy.len() <= POLICY_BYTES_MAX && input.condition.is_none() =>
+        {
+            let Ok([Value::Object(mut fields)]) = <[Value; 1]>::try_from(statements(Some(policy)))
+            else {
+                return Err(invalid_combination());
+            };
+            fields.insert("Sid".to_owned(), json!(input.statement_id));
+            return Ok(fields.into());
+        }
+        _ => return Err(invalid_combination()),
     };
     if action != PUT_EVENTS {
         return Err(
@@ -100,8 +112,8 @@ fn new_statement(bus: &BusKey, input: &PutPermissionRequest) -> Result<Value, Aw
     Ok(statement)
 }
 
-/// The statements of a stored policy.
-pub(crate) fn statements(policy: Option<&str>) -> Vec<Value> {
+/// The statements of a policy.
+fn statements(policy: Option<&str>) -> Vec<Value> {
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
     struct Document {
@@ -114,10 +126,10 @@ pub(crate) fn statements(policy: Option<&str>) -> Vec<Value> {
     }
 }
 
-pub(crate) fn has_id(statement: &Value, id: &str) -> bool {
+fn has_id(statement: &Value, id: &str) -> bool {
     statement.get("Sid").and_then(Value::as_str) == Some(id)
 }
 
-pub(crate) fn document(statements: &[Value]) -> String {
+fn document(statements: &[Value]) -> String {
     json!({ "Version": "2012-10-17", "Statement": statements }).to_string()
 }

@@ -13,6 +13,8 @@ pub fn resource_types() -> Vec<Provider> {
         levada_glue::RESOURCE_TYPES,
         levada_analytics::RESOURCE_TYPES,
         levada_video::RESOURCE_TYPES,
+        levada_events::RESOURCE_TYPES,
+        levada_ssm::RESOURCE_TYPES,
     ]
     .concat()
 }

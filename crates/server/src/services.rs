@@ -48,6 +48,7 @@ static SERVICES: &[(&Api, Constructor)] = &[
     (&levada_logs::API, |_| Arc::new(levada_logs::Logs::default())),
     (&levada_video::API, |setup| Arc::new(levada_video::Video::new(setup.broker.clone()))),
     (&levada_events::API, |_| Arc::new(levada_events::EventBridge::default())),
+    (&levada_ssm::API, |_| Arc::new(levada_ssm::Ssm)),
     (&levada_tagging::API, |_| Arc::new(levada_tagging::Tagging)),
     (&levada_s3::API, |_| Arc::new(levada_s3::S3)),
 ];

@@ -1,0 +1,85 @@
+//! The tags of parameters.
+
+use levada_service::Failure;
+use levada_service::auth::caller::NamedTag;
+use levada_service::tags::{Tags, added, removed};
+use levada_wire::AwsError;
+
+use super::call::Call;
+use crate::limits::TAGS_MAX;
+use crate::model::ParameterRow;
+use crate::shapes::{self, ErrorKind, Request, ResourceTypeForTagging, Tag};
+
+/// The tags that a request sets or removes, for policy conditions.
+pub(super) fn named_in(request: &Request) -> Vec<NamedTag> {
+    let tags = match request {
+        Request::PutParameter(input) => input.tags.as_ref(),
+        Request::AddTagsToResource(input) => Some(&input.tags),
+        Request::RemoveTagsFromResource(input) => return removed(&input.tag_keys),
+        _ => None,
+    };
+    added(tags.into_iter().flatten().map(|tag| (&tag.key, &tag.value)))
+}
+
+pub(super) fn extend(tags: &mut Tags, new: &[Tag]) -> Result<(), AwsError> {
+    tags.extend(new.iter().map(|tag| (tag.key.clone(), tag.value.clone())));
+    if tags.len() > TAGS_MAX {
+        return Err(ErrorKind::TooManyTagsError
+            .error(format!("A parameter can have at most {TAGS_MAX} tags.")));
+    }
+    Ok(())
+}
+
+fn missing() -> AwsError {
+    ErrorKind::InvalidResourceId.error("The parameter does not exist.")
+}
+
+fn find(call: Call<'_>, kind: ResourceTypeForTagging, id: &str) -> Result<ParameterRow, AwsError> {
+    let row = call.authorize(call.name(id), &[])?;
+    if kind != ResourceTypeForTagging::Parameter {
+        return Err(
+            ErrorKind::InvalidResourceType.error("The only supported ResourceType is Parameter.")
+        );
+    }
+    row.ok_or_else(missing)
+}
+
+pub(super) async fn add(
+    call: Call<'_>,
+    input: &shapes::AddTagsToResourceRequest,
+) -> Result<shapes::AddTagsToResourceResult, Failure> {
+    let name = find(call, input.resource_type, &input.resource_id)?.name;
+    call.change(&name, &|row| {
+        let mut row = row.ok_or_else(missing)?;
+        extend(&mut row.tags, &input.tags)?;
+        Ok(Some(row))
+    })
+    .await?;
+    Ok(Default::default())
+}
+
+pub(super) async fn remove(
+    call: Call<'_>,
+    input: &shapes::RemoveTagsFromResourceRequest,
+) -> Result<shapes::RemoveTagsFromResourceResult, Failure> {
+    let name = find(call, input.resource_type, &input.resource_id)?.name;
+    call.change(&name, &|row| {
+        let mut row = row.ok_or_else(missing)?;
+        row.tags.retain(|key, _| !input.tag_keys.contains(key));
+        Ok(Some(row))
+    })
+    .await?;
+    Ok(Default::default())
+}
+
+pub(super) fn list(
+    call: Call<'_>,
+    input: &shapes::ListTagsForResourceRequest,
+) -> Result<shapes::ListTagsForResourceResult, AwsError> {
+    let tags = find(call, input.resource_type, &input.resource_id)?
+        .tags
+        .into_iter();
+    Ok(shapes::ListTagsForResourceResult {
+        tag_list: Some(tags.map(|(key, value)| Tag { key, value }).collect()),
+    })
+}

@@ -1,0 +1,68 @@
+//! The stored parameters. As on AWS, `name` and `/name` are the same parameter.
+
+use levada_broker::{Broker, Document};
+use levada_service::Caller;
+use levada_service::tags::Tags;
+use serde::{Deserialize, Serialize};
+
+use crate::shapes::{ParameterTier, ParameterType};
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct ParameterRow {
+    /// As specified at creation.
+    pub(crate) name: String,
+    pub(crate) kind: ParameterType,
+    pub(crate) tier: ParameterTier,
+    pub(crate) description: Option<String>,
+    pub(crate) allowed_pattern: Option<String>,
+    pub(crate) modified_by: String,
+    /// The oldest first.
+    pub(crate) versions: Vec<Version>,
+    pub(crate) tags: Tags,
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Version {
+    pub(crate) number: i64,
+    pub(crate) value: String,
+    pub(crate) created_ms: u64,
+}
+
+impl Document for ParameterRow {
+    const KIND: &'static str = "ssm/parameter";
+}
+
+/// The only supported `DataType`.
+pub(crate) const DATA_TYPE: &str = "text";
+
+/// A name without its leading slash.
+pub(crate) fn relative(name: &str) -> &str {
+    name.strip_prefix('/').unwrap_or(name)
+}
+
+pub(crate) fn row_name(caller: &Caller, name: &str) -> String {
+    format!("{}/{}/{}", caller.account, caller.region, relative(name))
+}
+
+pub(crate) fn arn(caller: &Caller, name: &str) -> String {
+    caller.regional_arn("ssm", &format!("parameter/{}", relative(name)))
+}
+
+/// The parameters of the caller's account and region whose names follow `after`, in order.
+pub(crate) fn list(
+    broker: &Broker,
+    caller: &Caller,
+    after: Option<&str>,
+) -> impl Iterator<Item = ParameterRow> {
+    let after = after.map(|name| row_name(caller, name));
+    let rows = broker.values(
+        ParameterRow::KIND,
+        &row_name(caller, ""),
+        after.as_deref(),
+        usize::MAX,
+    );
+    rows.into_iter()
+        .filter_map(|(_, row)| serde_json::from_slice(&row).ok())
+}

@@ -56,6 +56,9 @@ pub(crate) struct Options {
     /// data directory unless you specify their paths.
     #[arg(long)]
     tls_self_signed: bool,
+    /// Allow changes from the web console, such as creating queues and publishing messages.
+    #[arg(long)]
+    console_changes: bool,
     /// Serve requests, but run no deliveries, event source mappings, alarms or stream applications. Use it to delete a resource that crashes the node.
     #[arg(long)]
     pause_workers: bool,
@@ -71,7 +74,13 @@ impl Options {
         let self_signed = self.tls_self_signed.then(|| "true".to_owned());
         let paused = self.pause_workers.then(|| "true".to_owned());
         let run_functions = self.run_functions.then(|| "true".to_owned());
+        let console_changes = self.console_changes.then(|| "true".to_owned());
         let all = [
+            (
+                "--console-changes",
+                "LEVADA_CONSOLE_CHANGES",
+                &console_changes,
+            ),
             ("--run-functions", "LEVADA_RUN_FUNCTIONS", &run_functions),
             ("--pause-workers", "LEVADA_PAUSE_WORKERS", &paused),
             ("--listen", "LEVADA_HTTP_LISTEN", &self.listen),

@@ -42,7 +42,9 @@ fn greeting(config: &Config, http: SocketAddr, auth: AuthMode) -> String {
     } else {
         format!(" --endpoint {own}")
     };
-    let console = if config.console.enabled {
+    let console = if config.console.enabled && !config.console.changes {
+        format!("  Console  {own}/console (read-only; add --console-changes to enable its forms)\n")
+    } else if config.console.enabled {
         format!("  Console  {own}/console\n")
     } else {
         String::new()
@@ -83,7 +85,7 @@ mod tests {
             said.contains("--endpoint-url http://127.0.0.1:4566 sqs"),
             "{said}"
         );
-        assert!(said.contains("  Console  http://127.0.0.1:4566/console\n  Stop"));
+        assert!(said.contains("  Console  http://127.0.0.1:4566/console (read-only;"));
         assert!(
             said.contains("/levada-data\n") && said.contains("Inspect  levada queues list\n"),
             "{said}"

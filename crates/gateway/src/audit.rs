@@ -41,7 +41,9 @@ const REFUSALS_PER_SEC_MAX: u32 = 100;
 /// Events that wait for the stream that gets them.
 const EVENTS_MAX: usize = 4_096;
 /// The console's calls are audited unless their action has one of these prefixes.
-const READ_PREFIXES: [&str; 5] = ["Describe", "Get", "List", "Query", "Scan"];
+pub(crate) const READ_PREFIXES: [&str; 7] = [
+    "Describe", "Filter", "Get", "List", "Query", "Scan", "Simulate",
+];
 /// A continuous backup makes hundreds of these calls a minute. Each needs the ID from an audited `backup/start`.
 const BACKUP_FETCH: &str = "backup/fetch";
 /// The node's own operations that change something or export all data.

@@ -1,5 +1,7 @@
 //! What the pages of the console may ask, each for who looks at it: the views of operators, and actions of AWS's API.
 
+mod requests;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -15,14 +17,13 @@ use crate::admin::AdminAnswer;
 use crate::admin_access;
 use crate::admin_scope;
 use crate::api_call;
+use crate::audit::READ_PREFIXES;
 use crate::connection::Connection;
 use crate::front::Gateway;
 use levada_service::Caller;
 
 /// The node's own operations that the console may call, besides those of services. Others change the cluster or export its data.
 const NODE_VIEWS: [&str; 3] = ["doctor", "report", "status"];
-/// What actions begin with that change nothing.
-const READS: [&str; 5] = ["Describe", "Get", "List", "Query", "Scan"];
 
 /// Where a page asks.
 pub struct Desk<'a> {
@@ -121,6 +122,18 @@ impl<'a> Desk<'a> {
         Ok(())
     }
 
+    /// Only a submitted form may call an action that changes something.
+    fn check_action(&self, action: &str) -> Result<(), Refused> {
+        let is_read = READ_PREFIXES.iter().any(|verb| action.starts_with(verb));
+        if !self.is_open || !(is_read || self.may_change) {
+            return Err(Refused::new(
+                403,
+                format!("the action {action} is not allowed from this console page"),
+            ));
+        }
+        self.check_mode(action)
+    }
+
     /// What `POST /_levada/<view>` answers.
     ///
     /// # Errors
@@ -196,14 +209,7 @@ impl<'a> Desk<'a> {
         request: &Value,
     ) -> Result<Value, Refused> {
         let action = target.rsplit(['.', '/']).next().unwrap_or(target);
-        let is_read = READS.iter().any(|begin| action.starts_with(begin));
-        if !self.is_open || !(is_read || self.may_change) {
-            return Err(Refused::new(
-                403,
-                format!("the action {action} is not allowed from this console page"),
-            ));
-        }
-        self.check_mode(target)?;
+        self.check_action(action)?;
         // Paths begin with a small letter.
         let path = target
             .strip_prefix('/')

@@ -24,6 +24,12 @@ pub(crate) const SCRIPT: Asset = Asset {
     content_type: "text/javascript; charset=utf-8",
     text: include_str!("../assets/console.js"),
 };
+pub(crate) const FORMS: Asset = Asset {
+    name: "forms",
+    ending: "js",
+    content_type: "text/javascript; charset=utf-8",
+    text: include_str!("../assets/forms.js"),
+};
 /// Plays video. Only its page loads it.
 pub(crate) const PLAYER: Asset = Asset {
     name: "player",
@@ -67,7 +73,7 @@ const fn digest(bytes: &[u8]) -> u64 {
 
 /// The file of this name, if there is one.
 pub(crate) fn find(file: &str) -> Option<Answer> {
-    let all = [STYLE, SCRIPT, PLAYER, ICON];
+    let all = [STYLE, SCRIPT, FORMS, PLAYER, ICON];
     let found = all.into_iter().find(|asset| asset.file() == file)?;
     Some(Answer {
         status: 200,

@@ -14,11 +14,14 @@ use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
 use crate::pages;
 use crate::request::{Answer, Members, Request, Who, segments};
+use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::view::View;
-use crate::{assets, words};
+use crate::{assets, forms, words};
 
 /// Pages that are made at a time: what people look at gives way to what programs do.
 const PAGES_MAX: usize = 4;
+/// Concurrent form submissions. They have their own limit, so that a slow invocation does not block pages.
+const SUBMISSIONS_MAX: usize = 16;
 /// For how long a page waits for its turn.
 const TURN_MAX: Duration = Duration::from_secs(3);
 /// For how long it is worth telling how much was wrong, in milliseconds.
@@ -29,6 +32,7 @@ const BAR_MS_MAX: u64 = 60_000;
 pub struct Console {
     may_change: bool,
     turns: Semaphore,
+    submissions: Semaphore,
     inventories: Inventories,
     kept: Kept,
     /// What the first page found last, and for whom.
@@ -41,6 +45,7 @@ impl Console {
         Self {
             may_change,
             turns: Semaphore::new(PAGES_MAX),
+            submissions: Semaphore::new(SUBMISSIONS_MAX),
             inventories: Inventories::default(),
             kept: Kept::default(),
             bar: Mutex::default(),
@@ -68,7 +73,12 @@ impl Console {
             };
             return self.refused(&view, &refusal);
         }
-        let Ok(Ok(_turn)) = tokio::time::timeout(TURN_MAX, self.turns.acquire()).await else {
+        let turns = if request.form.is_some() {
+            &self.submissions
+        } else {
+            &self.turns
+        };
+        let Ok(Ok(_turn)) = tokio::time::timeout(TURN_MAX, turns.acquire()).await else {
             let refusal = Refusal {
                 status: 503,
                 why: "This node is serving too many console requests. Try again, or use the console of another node".to_owned(),
@@ -77,6 +87,7 @@ impl Console {
         };
         match self.page(&view, &path).await {
             Ok(Made::Page(page)) => layout::framed(&view, 200, page, self.bar(&view)),
+            Ok(Made::Complete(response)) => response,
             Ok(Made::Changed(location)) => Answer {
                 status: 303,
                 content_type: layout::HTML,
@@ -89,6 +100,15 @@ impl Console {
     }
 
     async fn page(&self, view: &View<'_>, path: &[&str]) -> Result<Made, Refusal> {
+        view.check_scope()?;
+        if let Some(response) = forms::handle(view, path).await {
+            return Ok(match response? {
+                forms::Response::Page(status, page) => {
+                    Made::Complete(layout::framed(view, status, page, self.bar(view)))
+                }
+                forms::Response::Redirect(location) => Made::Changed(location),
+            });
+        }
         if let Some(form) = &view.request.form {
             return change(view, path, form).await.map(Made::Changed);
         }
@@ -126,7 +146,13 @@ impl Console {
             ["outbox", id] => pages::outbox::one(view, id).await?,
             ["nodes"] => pages::nodes::page(view).await?,
             ["search"] => pages::search::page(view, inventories).await?,
-            _ => return Err(no_such_page()),
+            ["regions"] => pages::regions::page(view).await?,
+            ["buckets", name, "download"] => {
+                return pages::buckets::download(view, name)
+                    .await
+                    .map(Made::Complete);
+            }
+            _ => Box::pin(api_page(view, path)).await?,
         };
         Ok(Made::Page(page))
     }
@@ -155,14 +181,48 @@ impl Console {
             is_live: is_silence,
             body: html! {
                 h1 data-refused { (heading) }
-                p { (words::capital(&words::beginning(&refusal.why, 1_000))) "." }
+                p { (words::capital(&words::beginning(refusal.why.trim_end_matches('.'), 1_000))) "." }
                 @if let (404, Some(name)) = (refusal.status, segments(&view.request.path).get(1)) {
-                    p { a href=(view.link(&["search"], &[("q", name)])) { "Search for " bdi { (name) } } ", or specify another region in the URL: " code { "?region=eu-west-1" } }
+                    p { a href=(view.link(&["search"], &[("q", name)])) { "Search for " bdi { (name) } } ", or switch to another region at the top of the page." }
                 }
                 @if is_silence { p { "This page retries every few seconds. See " a href=(view.link(&["nodes"], &[])) { "Nodes" } " to find out which nodes are unreachable." } }
             },
         };
         layout::framed(view, refusal.status, page, self.bar(view))
+    }
+}
+
+/// The pages that read AWS's APIs instead of the admin API.
+async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, Refusal> {
+    match *path {
+        ["queues", name, "settings"] => pages::settings::queue(view, name).await,
+        ["topics", name, "settings"] => pages::settings::topic(view, name).await,
+        ["topics", name, "subscriptions"] => pages::subscriptions::page(view, name).await,
+        ["streams", name, "settings"] => pages::settings::stream(view, name).await,
+        ["functions", name, "settings"] => pages::settings::function(view, name).await,
+        ["buckets"] => pages::buckets::all(view).await,
+        ["buckets", name] => pages::buckets::one(view, name).await,
+        ["buckets", name, "object"] => pages::buckets::object(view, name).await,
+        ["buckets", name, "settings"] => pages::buckets::settings(view, name).await,
+        ["logs"] => pages::logs::all(view).await,
+        ["logs", name] => pages::logs::events(view, name).await,
+        ["logs", name, "streams"] => pages::logs::streams(view, name).await,
+        ["logs", name, "settings"] => pages::logs::settings(view, name).await,
+        ["rules"] => pages::rules::all(view).await,
+        ["rules", name] => pages::rules::one(view, name).await,
+        ["stacks"] => pages::stacks::all(view).await,
+        ["stacks", name] => pages::stacks::one(view, name).await,
+        ["stacks", name, "events"] => pages::stacks::events(view, name).await,
+        ["stacks", name, "template"] => pages::stacks::template(view, name).await,
+        ["users"] => pages::identities::all(view, USER).await,
+        ["users", name] => pages::identities::one(view, USER, name).await,
+        ["groups"] => pages::identities::all(view, GROUP).await,
+        ["groups", name] => pages::identities::one(view, GROUP, name).await,
+        ["roles"] => pages::identities::all(view, ROLE).await,
+        ["roles", name] => pages::identities::one(view, ROLE, name).await,
+        ["policies"] => pages::identities::policies(view).await,
+        ["policies", name] => pages::identities::policy(view, name).await,
+        _ => Err(no_such_page()),
     }
 }
 
@@ -172,7 +232,6 @@ async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, R
     match *path {
         ["queues", name, "messages", _] => pages::message::change(view, name, &form).await,
         ["dead-letters", name] => pages::dead_letters::change(view, name, sent, &form).await,
-        ["queues", name] => pages::queue::change(view, name, &form).await,
         ["delivery", name] => pages::delivery::change(view, name, &form).await,
         ["functions", name] => pages::functions::change(view, name, &form).await,
         _ => Err(no_such_page()),
@@ -189,6 +248,8 @@ fn no_such_page() -> Refusal {
 /// What becomes of a request.
 enum Made {
     Page(Page),
+    /// A response that needs no further rendering.
+    Complete(Answer),
     /// Something was changed; the browser goes on there.
     Changed(String),
 }

@@ -3,12 +3,20 @@
 use std::future::Future;
 use std::pin::Pin;
 
+use bytes::Bytes;
 use levada_types::{AccountId, Region};
 use serde_json::Value;
 use thiserror::Error;
 
 /// An answer that will come.
 pub type Answering<'a> = Pin<Box<dyn Future<Output = Result<Value, Refusal>> + Send + 'a>>;
+
+/// A request in one of AWS's protocols.
+pub type ApiRequest = http::Request<Bytes>;
+
+/// The pending response to an [`ApiRequest`].
+pub type Sending<'a> =
+    Pin<Box<dyn Future<Output = Result<http::Response<Bytes>, Refusal>> + Send + 'a>>;
 
 /// Answers for one visitor, and only what this one may know.
 pub trait Documents: Send + Sync {
@@ -17,6 +25,9 @@ pub trait Documents: Send + Sync {
 
     /// What an action of AWS's JSON protocols answers, such as `AmazonSQS.SendMessage`.
     fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> Answering<'a>;
+
+    /// Executes a request in any protocol. A service's error is returned as a response.
+    fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> Sending<'a>;
 }
 
 /// Why there is no document.

@@ -3,28 +3,14 @@
 use bytes::Bytes;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
-use crate::assets::{ICON, SCRIPT, STYLE};
+use crate::assets::{FORMS, ICON, SCRIPT, STYLE};
+use crate::navigation;
+use crate::notice::Notice;
 use crate::request::{Answer, Who};
 use crate::view::View;
 use crate::words;
 
 pub(crate) const HTML: &str = "text/html; charset=utf-8";
-
-/// The pages, as the head of each names them: name, path.
-const SECTIONS: [(&str, &str); 12] = [
-    ("Overview", ""),
-    ("Queues", "queues"),
-    ("Dead letters", "dead-letters"),
-    ("Topics", "topics"),
-    ("Streams", "streams"),
-    ("Firehose", "delivery"),
-    ("Functions", "functions"),
-    ("Applications", "applications"),
-    ("Video", "video"),
-    ("Alarms", "alarms"),
-    ("Outbox", "outbox"),
-    ("Nodes", "nodes"),
-];
 
 /// A page, before it has its frame.
 pub(crate) struct Page {
@@ -61,6 +47,11 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
         .get("q")
         .filter(|_| section == "search")
         .unwrap_or_default();
+    let notice = view
+        .query
+        .get("notice")
+        .and_then(Notice::find)
+        .filter(|_| status == 200);
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -72,27 +63,22 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                 link rel="icon" href=(ICON.address());
                 link rel="stylesheet" href=(STYLE.address());
                 script src=(SCRIPT.address()) defer {}
+                script src=(FORMS.address()) defer {}
             }
             body data-live[is_live] data-at=(view.now_ms) {
                 a.skip href="#main" { "Skip to main content" }
                 header.top {
                     a.brand href=(view.link(&[], &[])) { img src=(ICON.address()) alt="" width="22" height="22"; "Levada" }
-                    nav aria-label="Pages" {
-                        @for (name, path) in SECTIONS {
-                            @let is_here = path == section;
-                            @let path: &[&str] = if path.is_empty() { &[] } else { &[path] };
-                            a href=(view.link(path, &[])) aria-current=[is_here.then_some("page")] {
-                                (name)
-                                @if let (true, Some(bar)) = (path.is_empty(), bar) { (in_bar(bar)) }
-                            }
-                        }
-                    }
                     form.search role="search" action=(view.link(&["search"], &[])) {
                         (scope_members(view))
                         input type="search" name="q" value=(search) placeholder="Search by name  /" aria-label="Search resources by name" autocomplete="off" spellcheck="false";
                     }
+                    (navigation::scope_switch(view, section))
+                    button.menu-button type="button" popovertarget="menu" { "Menu" }
                 }
+                (navigation::sidebar(view, section, &bar.map(in_bar).unwrap_or_default()))
                 main id="main" tabindex="-1" {
+                    @if let Some(notice) = notice { p.done role="status" { (notice.text) } }
                     (stale(view))
                     (body)
                 }

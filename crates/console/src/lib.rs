@@ -4,22 +4,29 @@
 //! the one that `levada queues list` has. Names, bodies and attributes are strangers' data, and stand in a page as text. The
 //! crate knows no node, no HTTP server and no file: who may look is judged before it is called, and the server answers what it asks.
 
+mod api;
 mod assets;
 mod console;
 mod curve;
 mod documents;
+mod form;
+mod forms;
 mod indent;
 mod inventory;
 mod kept;
 mod layout;
 mod leases;
+mod navigation;
+mod notice;
 mod pages;
 mod reason;
 mod redrive;
 mod request;
+mod resources;
 mod view;
+mod widgets;
 pub mod words;
 
 pub use console::Console;
-pub use documents::{Answering, Documents, Refusal, Scope};
+pub use documents::{Answering, ApiRequest, Documents, Refusal, Scope, Sending};
 pub use request::{Answer, Request, Who};

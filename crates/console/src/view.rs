@@ -27,7 +27,7 @@ pub(crate) struct View<'a> {
     pub(crate) scope: Scope,
     pub(crate) may_change: bool,
     pub(crate) now_ms: u64,
-    documents: &'a dyn Documents,
+    pub(crate) documents: &'a dyn Documents,
     kept: &'a Kept,
     /// Since when something is not known anew, and why.
     stale: Mutex<Vec<(u64, String)>>,
@@ -41,7 +41,7 @@ impl<'a> View<'a> {
         may_change: bool,
     ) -> Self {
         let query = Members::parse(request.query.as_bytes());
-        let named = |name| query.get(name);
+        let named = |name| query.get(name).map(|text| text.trim().to_ascii_lowercase());
         let scope = Scope {
             account: named("account")
                 .and_then(|text| text.parse().ok())
@@ -60,6 +60,34 @@ impl<'a> View<'a> {
             kept,
             stale: Mutex::default(),
         }
+    }
+
+    /// Rejects an invalid account or region, so that a form never falls back to the default scope.
+    pub(crate) fn check_scope(&self) -> Result<(), Refusal> {
+        for (name, used) in [
+            ("account", self.scope.account.to_string()),
+            ("region", self.scope.region.to_string()),
+        ] {
+            if let Some(text) = self
+                .query
+                .get(name)
+                .filter(|text| !text.trim().eq_ignore_ascii_case(&used))
+            {
+                return Err(Refusal {
+                    status: 400,
+                    why: format!("invalid {name} {text:?}: expected a value such as {used}"),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// The part of a resource that the URL selects, such as an object or an access key.
+    pub(crate) fn item(&self) -> Result<&str, Refusal> {
+        self.query.get("item").ok_or_else(|| Refusal {
+            status: 400,
+            why: "the URL lacks the parameter item".to_owned(),
+        })
     }
 
     /// The document of a view, for the scope that is looked at.

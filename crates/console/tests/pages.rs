@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use bytes::Bytes;
-use levada_console::{Answer, Answering, Console, Documents, Refusal, Request, Scope, Who};
+use levada_console::{
+    Answer, Answering, ApiRequest, Console, Documents, Refusal, Request, Scope, Sending, Who,
+};
 use levada_types::{AccountId, Region};
 use serde_json::{Value, json};
 
@@ -68,6 +70,20 @@ impl Fixed {
 impl Documents for Fixed {
     fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a> {
         Box::pin(std::future::ready(self.answer(view, question)))
+    }
+
+    fn send<'a>(&'a self, _: &'a Scope, request: ApiRequest) -> Sending<'a> {
+        let target = request
+            .headers()
+            .get("x-amz-target")
+            .map_or("", |target| target.to_str().unwrap());
+        let output = self.answer(
+            target,
+            serde_json::from_slice(request.body()).unwrap_or_default(),
+        );
+        Box::pin(std::future::ready(output.map(|output| {
+            http::Response::new(Bytes::from(output.to_string()))
+        })))
     }
 
     fn call<'a>(&'a self, target: &'a str, _: &'a Scope, request: Value) -> Answering<'a> {
@@ -265,7 +281,7 @@ async fn a_form_does_nothing_where_changes_are_off() {
     let answer = Console::new(true).answer(&purge, &documents).await;
     assert_eq!(
         (answer.status, answer.location.as_deref()),
-        (303, Some("/console/queues/orders"))
+        (303, Some("/console/queues/orders?notice=purged"))
     );
     let asked = documents.asked.lock().unwrap().pop().unwrap();
     let url = "http://127.0.0.1:4566/000000000000/orders";

@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use levada_console::{Answering, Documents, Refusal, Request, Scope, Who};
+use levada_console::{Answering, ApiRequest, Documents, Refusal, Request, Scope, Sending, Who};
 use levada_gateway::{ConsoleAnswer, Desk, Refused, Visit, Visitor};
 use serde_json::Value;
 
@@ -59,6 +59,15 @@ struct Asked<'d>(Desk<'d>);
 impl Documents for Asked<'_> {
     fn ask<'a>(&'a self, view: &'a str, question: Value) -> Answering<'a> {
         Box::pin(async move { self.0.ask(view, &question).await.map_err(refusal) })
+    }
+
+    fn send<'a>(&'a self, scope: &'a Scope, request: ApiRequest) -> Sending<'a> {
+        Box::pin(async move {
+            self.0
+                .send(scope.account, scope.region.clone(), request)
+                .await
+                .map_err(refusal)
+        })
     }
 
     fn call<'a>(&'a self, target: &'a str, scope: &'a Scope, request: Value) -> Answering<'a> {

@@ -6,6 +6,7 @@ use levada_admin_model::functions::{EventSource, Function, FunctionDetails, Func
 use maud::{Markup, html};
 use serde_json::json;
 
+use super::header;
 use super::parts::{figure, refused, tile};
 use super::topics::later;
 use crate::documents::Refusal;
@@ -79,7 +80,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let function = &function?.function;
     let average = function.average_ms;
     let body = html! {
-        h1 { (name) " " small { "function, timeout " (function.timeout_secs) " s, memory " (function.memory_mb) " MB" } }
+        (header::resource(view, "functions", name, &html! { "function, timeout " (function.timeout_secs) " s, memory " (function.memory_mb) " MB" }))
         dl.tiles {
             (tile("Processes", &figure(function.processes()), &html! { (figure(function.busy)) " busy" }))
             (tile("Invocations", &figure(function.invocations), &html! { @if let Some(ms) = average { (words::count(ms)) " ms average duration" } }))
@@ -94,7 +95,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             @for source in &function.sources { (given(view, source)) }
         }
         section aria-labelledby="logs" {
-            h2 id="logs" { "Latest logs" }
+            h2 id="logs" { "Latest logs " small { a href=(view.link(&["logs"], &[("q", &format!("/aws/lambda/{name}"))])) { "View log groups" } } }
             @match &logs {
                 Ok(logs) => {
                     @if logs.logs.is_empty() { p.soft { "No logs yet." } }

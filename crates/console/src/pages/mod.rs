@@ -2,9 +2,13 @@
 
 pub(crate) mod alarms;
 pub(crate) mod applications;
+pub(crate) mod buckets;
 pub(crate) mod dead_letters;
 pub(crate) mod delivery;
 pub(crate) mod functions;
+pub(crate) mod header;
+pub(crate) mod identities;
+pub(crate) mod logs;
 pub(crate) mod message;
 pub(crate) mod nodes;
 pub(crate) mod now;
@@ -12,9 +16,14 @@ pub(crate) mod outbox;
 pub(crate) mod parts;
 pub(crate) mod queue;
 pub(crate) mod queues;
+pub(crate) mod regions;
 pub(crate) mod result;
+pub(crate) mod rules;
 pub(crate) mod search;
+pub(crate) mod settings;
+pub(crate) mod stacks;
 pub(crate) mod streams;
+pub(crate) mod subscriptions;
 pub(crate) mod topics;
 pub(crate) mod troubles;
 pub(crate) mod video;

@@ -5,7 +5,8 @@ use maud::html;
 use serde_json::json;
 
 use crate::documents::Refusal;
-use crate::layout::{Page, empty, time};
+use crate::layout::{Page, empty, time, token};
+use crate::resources::TOPIC;
 use crate::view::View;
 use crate::words;
 
@@ -63,6 +64,10 @@ pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, Refusal> {
         .ask_plain::<EntryDetails>("outbox/show", json!({ "id": id }))
         .await?;
     let link = entry.confirm_url.as_deref().unwrap_or_default();
+    let topic = entry
+        .topic_arn
+        .as_deref()
+        .and_then(|arn| TOPIC.name(view, arn));
     let body = html! {
         p.soft { a href=(view.link(&["outbox"], &[])) { "Outbox" } }
         h1 { bdi dir="auto" { (words::beginning(entry.subject.as_deref().unwrap_or_default(), 200)) } @if entry.subject.is_none() { (entry.protocol) " to " bdi { (words::beginning(&entry.to, 100)) } } }
@@ -72,8 +77,18 @@ pub(crate) async fn one(view: &View<'_>, id: &str) -> Result<Page, Refusal> {
             dt { "Created" } dd { (time(entry.at_ms)) }
             dt { "Sent" } dd { @if entry.unsent_reason.is_none() { "yes" } @else { span.refused { "no: " (entry.unsent_reason.as_deref().unwrap_or_default()) } } }
         }
-        // It confirms at once who follows it: that is a change, for whoever has the link.
-        @if link.starts_with("http") { p { a href=(link) rel="noreferrer" { "Confirm the subscription" } } }
+        @if link.starts_with("http") {
+            @if let Some(topic) = topic.filter(|_| view.may_change) {
+                form method="post" action=(view.link(&["topics", topic], &[("do", "confirm")])) {
+                    (token(view))
+                    input type="hidden" name="link" value=(link);
+                    button.main { "Confirm the subscription" }
+                }
+            } @else {
+                // The link's token authorizes the confirmation, even in a read-only console.
+                p { a href=(link) rel="noreferrer" { "Confirm the subscription" } }
+            }
+        }
         pre dir="auto" tabindex="0" aria-label="Text" { (text) }
     };
     Ok(Page {

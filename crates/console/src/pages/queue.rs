@@ -4,11 +4,11 @@ use levada_admin_model::queues::{Message, Peek, QueueDetails};
 use maud::{Markup, html};
 use serde_json::json;
 
+use super::header;
 use super::parts::{age, figure, refused, tile};
 use crate::curve;
 use crate::documents::Refusal;
-use crate::layout::{Page, empty, token};
-use crate::request::Members;
+use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::words;
 
@@ -34,10 +34,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let figures = &queue.queue.counts;
     let sources = &queue.dead_letter_sources;
     let body = html! {
-        div.head {
-            h1 { (name) " " small { @if queue.queue.fifo { "FIFO queue" } @else { "queue" } } }
-            @if !sources.is_empty() { a.button href=(view.link(&["dead-letters", name], &[])) { "Inspect and redrive" } }
-        }
+        (header::resource(view, "queues", name, &html! { @if queue.queue.fifo { "FIFO " } "queue" }))
         dl.tiles {
             (tile("Messages available", &figure(figures.waiting), &html! { "ready to be received" }))
             (tile("Oldest message", &age(figures.oldest_age_ms), &html! { "time in the queue" }))
@@ -54,7 +51,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         @if !sources.is_empty() {
             p { "This is the dead-letter queue for " @for (n, source) in sources.iter().enumerate() {
                 @if n > 0 { ", " } a href=(view.link(&["queues", source], &[])) { (source) }
-            } "." }
+            } ". " a.button href=(view.link(&["dead-letters", name], &[])) { "Inspect and redrive" } }
         }
         section aria-labelledby="messages" {
             h2 id="messages" { "Messages " small { "oldest first; viewing does not consume messages or change their receive count" } }
@@ -64,7 +61,6 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             }
         }
         (settings(&queue))
-        @if view.may_change { (changes(view, name, queue.queue.fifo)) }
     };
     Ok(Page {
         title: name.to_owned(),
@@ -141,64 +137,6 @@ pub(crate) fn times(count: u64) -> String {
 /// Where a message is, as its address has it.
 pub(crate) fn place(message: &Message) -> String {
     format!("{}:{}", message.partition, message.position)
-}
-
-/// Forms that change something: one message more, none, or no queue.
-fn changes(view: &View<'_>, name: &str, is_fifo: bool) -> Markup {
-    html! {
-        details id="changes" {
-            summary { "Actions: send message, purge, delete" }
-            form.actions method="post" {
-                (token(view))
-                p { label for="body" { "Message" } textarea id="body" name="body" rows="4" spellcheck="false" dir="auto" required {} }
-                @if is_fifo { label { span { "Message group ID" } input name="group" required; } }
-                button name="do" value="send" { "Send message" }
-            }
-            form.actions method="post" {
-                (token(view))
-                p { "Purge deletes all messages and keeps the queue. Delete queue removes both the queue and its messages. Neither can be undone." }
-                label { span { "Type " b { (name) } " to confirm" } input name="name" autocomplete="off" spellcheck="false" required; }
-                button.harm name="do" value="purge" { "Purge" }
-                button.harm name="do" value="delete" { "Delete queue" }
-            }
-        }
-    }
-}
-
-/// Does what a form of the page asks for.
-pub(crate) async fn change(view: &View<'_>, name: &str, form: &Members) -> Result<String, Refusal> {
-    let url = view.queue_url(name);
-    let wanted = form.get("do").unwrap_or_default();
-    if matches!(wanted, "purge" | "delete") && form.get("name").map(str::trim) != Some(name) {
-        return Err(Refusal {
-            status: 400,
-            why: format!(
-                "Nothing was changed. To {wanted} this queue, type its name ({name}) to confirm"
-            ),
-        });
-    }
-    match wanted {
-        "send" => {
-            let body = form.get("body").unwrap_or_default().replace("\r\n", "\n");
-            let mut request = json!({ "QueueUrl": url, "MessageBody": body });
-            if let Some(group) = form.get("group") {
-                request["MessageGroupId"] = json!(group);
-                request["MessageDeduplicationId"] = json!(format!("console-{}", view.now_ms));
-            }
-            view.call("AmazonSQS.SendMessage", request).await?;
-        }
-        "purge" => drop(
-            view.call("AmazonSQS.PurgeQueue", json!({ "QueueUrl": url }))
-                .await?,
-        ),
-        "delete" => {
-            view.call("AmazonSQS.DeleteQueue", json!({ "QueueUrl": url }))
-                .await?;
-            return Ok(view.link(&["queues"], &[]));
-        }
-        _ => {}
-    }
-    Ok(view.link(&["queues", name], &[]))
 }
 
 fn settings(queue: &QueueDetails) -> Markup {

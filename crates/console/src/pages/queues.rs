@@ -7,8 +7,9 @@ use maud::{Markup, html};
 use super::parts::{age, figure, pager, sorted_by};
 use crate::documents::Refusal;
 use crate::inventory::{Inventories, Inventory, Line};
-use crate::layout::{Page, empty, scope_members};
+use crate::layout::{Page, empty};
 use crate::view::View;
+use crate::widgets::{button, filter};
 use crate::words;
 
 /// Queues on a page.
@@ -35,13 +36,9 @@ pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> Result<P
     let body = html! {
         div.head {
             h1 { "Queues " small { (words::count(count as u64)) @if !wanted.is_empty() { " of " (words::count(inventory.lines.len() as u64)) } } }
-            form.filter action=(view.link(&["queues"], &[])) {
-                (scope_members(view))
-                @if sort != "age" { input type="hidden" name="sort" value=(sort); }
-                input type="search" name="q" value=(wanted) placeholder="Filter by name" aria-label="Filter queues by name" autocomplete="off" spellcheck="false";
-                button { "Filter" }
-            }
+            (button(view, &["queues"], "create", "Create queue"))
         }
+        (filter(view, &["queues"], "Filter by name", &html! { @if sort != "age" { input type="hidden" name="sort" value=(sort); } }))
         @let age_ms = view.now_ms.saturating_sub(inventory.at_ms);
         @if age_ms > 5_000 { p.soft { "Updated " (words::age(age_ms)) " ago. Counts refresh less often when there are many queues." } }
         @if inventory.has_more { p.soft { "Showing only the first " (words::count(inventory.lines.len() as u64)) " queues, in name order." } }

@@ -8,6 +8,7 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::header;
 use super::parts::{age, figure, refused};
 use super::topics::later;
 use crate::documents::Refusal;
@@ -28,7 +29,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let asked = view.ask::<StreamList>("streams/list", json!({ "after": view.query.get("after") }));
     let streams = asked.await?;
     let body = html! {
-        h1 { "Streams" }
+        (header::list(view, "streams", "Streams", "Create stream"))
         @if streams.streams.is_empty() {
             (empty("There are no streams in this account and region.", &[view.aws(&["kinesis", "create-stream", "--stream-name", "clicks"])]))
         } @else {
@@ -86,7 +87,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     };
     let is_looking = records.is_some();
     let body = html! {
-        h1 { (name) " " small { "stream, " (stream.stream.status.to_lowercase()) ", retention " (stream.stream.retention_hours) " h" } }
+        (header::resource(view, "streams", name, &html! { "stream, " (stream.stream.status.to_lowercase()) ", retention " (stream.stream.retention_hours) " h" }))
         section aria-labelledby="readers" {
             h2 id="readers" { "Consumers and lag" }
             (consumers(view, name, &stream, readers, functions.as_ref().ok()))

@@ -4,6 +4,7 @@ use levada_admin_model::topics::{Failing, FilterTest, Subscription, TopicDetails
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
+use super::header;
 use super::parts::{age, figure, refused};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};
@@ -34,7 +35,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
         .collect();
     found.sort_by(|a, b| b.0.cmp(&a.0).then(a.1.cmp(b.1)));
     let body = html! {
-        h1 { "Topics" }
+        (header::list(view, "topics", "Topics", "Create topic"))
         @if let Err(refusal) = &failing { (refused("Subscription delivery status", refusal)) }
         @if found.is_empty() {
             (empty("There are no topics in this account and region.", &[view.aws(&["sns", "create-topic", "--name", "news"])]))
@@ -92,7 +93,14 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     });
     let count = topic.topic.confirmed;
     let body = html! {
-        h1 { (name) " " small { @if topic.topic.fifo { "FIFO topic" } @else { "topic" } " with " (words::of(count, "subscription", "subscriptions")) } }
+        (header::resource(view, "topics", name, &html! { @if topic.topic.fifo { "FIFO topic" } @else { "topic" } " with " (words::of(count, "subscription", "subscriptions")) }))
+        @if topic.topic.pending > 0 {
+            p.stale {
+                "A subscription receives messages only after it is confirmed. If no mail server is configured, "
+                a href=(view.link(&["outbox"], &[])) { "open the outbox" } " to read the confirmation email. You can also "
+                a href=(view.link(&["topics", name], &[("do", "confirm")])) { "enter a confirmation link" } "."
+            }
+        }
         @if found.is_empty() { (empty("This topic has no subscriptions, so published messages are not delivered.", &[])) }
         @for subscription in found { (shown(view, subscription, tried.as_ref().and_then(|tried| tried.as_ref().ok()))) }
         (later(view, &["topics", name], topic.after.as_deref()))

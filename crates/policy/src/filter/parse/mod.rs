@@ -46,6 +46,9 @@ pub(super) fn parse(text: &str, scope: FilterScope) -> Result<FilterPolicy, Filt
 /// Parses an event pattern. Only the errors [`FilterError::Json`], [`FilterError::Rule`] and
 /// [`FilterError::TooComplex`] come of it.
 pub(crate) fn pattern(text: &str) -> Result<Box<[Alternative]>, FilterError> {
+    // AWS stops reading at the end of the object, and its published samples contain a surplus closing brace.
+    let trimmed = text.trim_end().strip_suffix('}');
+    let text = trimmed.filter(|text| compact(text).is_ok()).unwrap_or(text);
     compact(text).map_err(|error| not_json(&error, text))?;
     let nodes = Parser::new(text, Language::Patterns).object_of_text()?;
     Ok(compiled(bounds::pattern_alternatives(&nodes)?))

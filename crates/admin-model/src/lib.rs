@@ -14,6 +14,7 @@ pub mod common;
 pub mod doctor;
 pub mod firehose;
 pub mod functions;
+pub mod metrics;
 pub mod outbox;
 pub mod queues;
 pub mod quotas;

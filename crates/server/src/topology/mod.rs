@@ -25,6 +25,7 @@ const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("topology/checks").requiring(None),
     AdminOperation::view("topology/graph").requiring(None),
     AdminOperation::view("topology/regions").requiring(None),
+    AdminOperation::view("topology/search").requiring(None),
 ];
 
 #[derive(Default, Deserialize)]
@@ -77,6 +78,7 @@ impl Service for TopologyAdmin {
                     &request.region,
                     request.focus.trim()
                 )),
+                "topology/search" => json!(selection::search(&visible, request.focus.trim())),
                 _ => json!({ "regions": BTreeSet::from_iter(visible.regions()) }),
             })
         })

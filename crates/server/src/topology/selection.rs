@@ -68,6 +68,23 @@ pub(super) fn select(visible: &Visible<'_>, region: &str, focus: &str) -> Neighb
     }
 }
 
+/// The resources whose name contains `text` or whose ARN equals it, without edges. Exact matches come first.
+pub(super) fn search(visible: &Visible<'_>, text: &str) -> Neighborhood {
+    let lowercase = text.to_lowercase();
+    let mut found = Vec::from_iter(visible.nodes().map(|(_, node)| node));
+    found.retain(|node| node.id == text || node.name.to_lowercase().contains(&lowercase));
+    found.sort_by_key(|&node| (node.name != text, &node.name));
+    Neighborhood {
+        at_ms: visible.snapshot.at_ms,
+        omitted: found.len().saturating_sub(SELECTED_MAX),
+        graph: Graph {
+            nodes: found.into_iter().take(SELECTED_MAX).cloned().collect(),
+            edges: Vec::new(),
+        },
+        is_incomplete: visible.snapshot.is_incomplete,
+    }
+}
+
 fn starting_points(visible: &Visible<'_>, region: &str, focus: &str) -> Vec<usize> {
     let find = |accept: &dyn Fn(usize, &Node) -> bool| -> Vec<usize> {
         visible

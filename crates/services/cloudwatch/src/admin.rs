@@ -1,5 +1,6 @@
 //! Admin operations: lists and shows alarms, and creates the recommended alarms for queues.
 
+pub(crate) mod metrics;
 pub(crate) mod topology;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -28,6 +29,7 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("alarms/list"),
     AdminOperation::view("alarms/show"),
     AdminOperation::change("alarms/ready"),
+    AdminOperation::view("metrics/list").requiring(None),
 ];
 
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {

@@ -12,8 +12,8 @@ use crate::series::Series;
 
 /// The metrics of one kind of resource.
 pub(crate) struct Namespace {
-    name: &'static str,
-    dimension: &'static str,
+    pub(crate) name: &'static str,
+    pub(crate) dimension: &'static str,
     /// Read from each resource once a minute.
     pub(crate) sampled: &'static [&'static str],
     /// Incremented by requests and workers.

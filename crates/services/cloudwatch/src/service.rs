@@ -104,7 +104,10 @@ impl Service for CloudWatch {
     }
 
     fn admin<'a>(&'a self, call: AdminCall<'a>) -> BoxFuture<'a, AdminResult> {
-        Box::pin(admin::call(call))
+        match call.name {
+            "metrics/list" => Box::pin(admin::metrics::list(call, &self.metrics)),
+            _ => Box::pin(admin::call(call)),
+        }
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {

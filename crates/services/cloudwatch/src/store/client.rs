@@ -224,7 +224,18 @@ impl Metrics {
         account: &str,
         region: &str,
     ) -> Result<Vec<Series>, RouteError> {
+        self.list_series(account, region, false).await
+    }
+
+    /// Like [`Self::list`], but can omit sampled series without stored points.
+    pub(crate) async fn list_series(
+        &self,
+        account: &str,
+        region: &str,
+        stored_only: bool,
+    ) -> Result<Vec<Series>, RouteError> {
         let list = List {
+            stored_only,
             account: account.to_owned(),
             region: region.to_owned(),
         };

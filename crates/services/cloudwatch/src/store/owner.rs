@@ -167,21 +167,31 @@ impl Owner {
                 exceeded: exceeded.map(Into::into),
                 ..Reply::default()
             }),
-            Some(Operation::List(list)) => self.list(&list.account, &list.region).await,
+            Some(Operation::List(list)) => {
+                self.list(&list.account, &list.region, list.stored_only)
+                    .await
+            }
             Some(Operation::Read(read)) => self.read(read.queries).await,
             None => return error_reply("unknown operation"),
         };
         result.unwrap_or_else(error_reply)
     }
 
-    async fn list(&self, account: &str, region: &str) -> Result<Reply, RouteError> {
+    async fn list(
+        &self,
+        account: &str,
+        region: &str,
+        stored_only: bool,
+    ) -> Result<Reply, RouteError> {
         let state = self.current().await?;
         let found = state
             .head()
             .names
             .list(account, region, self.broker.now_ms() / DAY_MS);
         let mut all: BTreeSet<Series> = found.into_iter().collect();
-        all.extend(builtin::sampled_series(&self.broker, account, region));
+        if !stored_only {
+            all.extend(builtin::sampled_series(&self.broker, account, region));
+        }
         Ok(Reply {
             listed: all.iter().map(SeriesName::from).collect(),
             ..Reply::default()

@@ -56,6 +56,9 @@ pub(crate) struct List {
     pub(crate) account: String,
     #[prost(string, tag = "2")]
     pub(crate) region: String,
+    /// Omits sampled series without stored points. Older owners ignore it.
+    #[prost(bool, tag = "3")]
+    pub(crate) stored_only: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

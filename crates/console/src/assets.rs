@@ -16,7 +16,10 @@ pub(crate) const STYLE: Asset = Asset {
     name: "console",
     ending: "css",
     content_type: "text/css; charset=utf-8",
-    text: include_str!("../assets/console.css"),
+    text: concat!(
+        include_str!("../assets/console.css"),
+        include_str!("../assets/views.css")
+    ),
 };
 pub(crate) const SCRIPT: Asset = Asset {
     name: "console",
@@ -36,6 +39,32 @@ pub(crate) const PLAYER: Asset = Asset {
     ending: "js",
     content_type: "text/javascript; charset=utf-8",
     text: include_str!("../assets/player.js"),
+};
+pub(crate) const FIND: Asset = Asset {
+    name: "find",
+    text: include_str!("../assets/find.js"),
+    ..SCRIPT
+};
+pub(crate) const CHARTS: Asset = Asset {
+    name: "charts",
+    text: include_str!("../assets/charts.js"),
+    ..SCRIPT
+};
+pub(crate) const UPLOT_STYLE: Asset = Asset {
+    name: "uplot",
+    text: include_str!("../assets/vendor/uplot/uPlot.min.css"),
+    ..STYLE
+};
+/// The chart library, preceded by its license.
+pub(crate) const UPLOT: Asset = Asset {
+    name: "uplot",
+    text: concat!(
+        "/*\n",
+        include_str!("../assets/vendor/uplot/LICENSE"),
+        "*/\n",
+        include_str!("../assets/vendor/uplot/uPlot.iife.min.js")
+    ),
+    ..SCRIPT
 };
 pub(crate) const ICON: Asset = Asset {
     name: "icon",
@@ -73,7 +102,17 @@ const fn digest(bytes: &[u8]) -> u64 {
 
 /// The file of this name, if there is one.
 pub(crate) fn find(file: &str) -> Option<Answer> {
-    let all = [STYLE, SCRIPT, FORMS, PLAYER, ICON];
+    let all = [
+        STYLE,
+        SCRIPT,
+        FORMS,
+        PLAYER,
+        ICON,
+        FIND,
+        CHARTS,
+        UPLOT_STYLE,
+        UPLOT,
+    ];
     let found = all.into_iter().find(|asset| asset.file() == file)?;
     Some(Answer {
         status: 200,

@@ -12,7 +12,7 @@ use crate::documents::{Documents, Refusal};
 use crate::inventory::Inventories;
 use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
-use crate::pages;
+use crate::pages::{self, find};
 use crate::request::{Answer, Members, Request, Who, segments};
 use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::view::View;
@@ -85,7 +85,11 @@ impl Console {
             };
             return self.refused(&view, &refusal);
         };
-        match self.page(&view, &path).await {
+        let result = self.page(&view, &path).await;
+        if request.form.is_some() && matches!(path[..], ["queues" | "dead-letters", ..]) {
+            self.inventories.invalidate(&view);
+        }
+        match result {
             Ok(Made::Page(page)) => layout::framed(&view, 200, page, self.bar(&view)),
             Ok(Made::Complete(response)) => response,
             Ok(Made::Changed(location)) => Answer {
@@ -110,23 +114,26 @@ impl Console {
             });
         }
         if let Some(form) = &view.request.form {
-            return change(view, path, form).await.map(Made::Changed);
+            return match change(view, path, form).await {
+                Ok(location) => Ok(Made::Changed(location)),
+                Err(error) => Box::pin(self.form_with_error(view, path, error)).await,
+            };
         }
         let inventories = &self.inventories;
         let page = match *path {
             // Who has signed in already.
             ["sign-in"] => return Ok(Made::Changed(view.link(&[], &[]))),
             [] => {
-                let (page, bar) = pages::now::page(view, inventories).await;
+                let (page, bar) = pages::now::page(view).await;
                 let mut last = self.bar.lock().unwrap_or_else(PoisonError::into_inner);
                 *last = Some((view.request.who.clone(), bar));
                 page
             }
             ["queues"] => pages::queues::page(view, inventories).await?,
             ["queues", name] => pages::queue::page(view, name).await?,
-            ["queues", name, "messages", at] => pages::message::page(view, name, at).await?,
+            ["queues", name, "messages", at] => pages::message::page(view, name, at, None).await?,
             ["dead-letters"] => pages::dead_letters::all(view, inventories).await?,
-            ["dead-letters", name] => pages::dead_letters::page(view, name).await?,
+            ["dead-letters", name] => pages::dead_letters::page(view, name, None).await?,
             ["topics"] => pages::topics::all(view).await?,
             ["topics", name] => pages::topics::one(view, name).await?,
             ["streams"] => pages::streams::all(view).await?,
@@ -145,7 +152,11 @@ impl Console {
             ["outbox"] => pages::outbox::all(view).await?,
             ["outbox", id] => pages::outbox::one(view, id).await?,
             ["nodes"] => pages::nodes::page(view).await?,
-            ["search"] => pages::search::page(view, inventories).await?,
+            ["search"] => pages::search::page(view).await?,
+            ["queues", name, "search"] => find::page(view, find::QUEUE, name).await?,
+            ["streams", name, "search"] => find::page(view, find::STREAM, name).await?,
+            ["metrics"] => pages::metrics::page(view).await?,
+            ["topology"] => crate::topology::page(view).await?,
             ["regions"] => pages::regions::page(view).await?,
             ["buckets", name, "download"] => {
                 return pages::buckets::download(view, name)
@@ -155,6 +166,28 @@ impl Console {
             _ => Box::pin(api_page(view, path)).await?,
         };
         Ok(Made::Page(page))
+    }
+
+    /// Shows a redrive form again, with its input and the error.
+    async fn form_with_error(
+        &self,
+        view: &View<'_>,
+        path: &[&str],
+        error: Refusal,
+    ) -> Result<Made, Refusal> {
+        let page = match *path {
+            ["queues", name, "messages", at] => {
+                pages::message::page(view, name, at, Some(&error)).await?
+            }
+            ["dead-letters", name] => pages::dead_letters::page(view, name, Some(&error)).await?,
+            _ => return Err(error),
+        };
+        Ok(Made::Complete(layout::framed(
+            view,
+            error.status,
+            page,
+            self.bar(view),
+        )))
     }
 
     fn bar(&self, view: &View<'_>) -> Option<Bar> {
@@ -230,8 +263,8 @@ async fn api_page(view: &View<'_>, path: &[&str]) -> Result<Page, Refusal> {
 async fn change(view: &View<'_>, path: &[&str], sent: &[u8]) -> Result<String, Refusal> {
     let form = Members::parse(sent);
     match *path {
-        ["queues", name, "messages", _] => pages::message::change(view, name, &form).await,
-        ["dead-letters", name] => pages::dead_letters::change(view, name, sent, &form).await,
+        ["queues", name, "messages", at] => pages::message::change(view, name, at).await,
+        ["dead-letters", name] => pages::dead_letters::change(view, name).await,
         ["delivery", name] => pages::delivery::change(view, name, &form).await,
         ["functions", name] => pages::functions::change(view, name, &form).await,
         _ => Err(no_such_page()),

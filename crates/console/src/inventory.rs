@@ -118,6 +118,11 @@ impl Inventories {
         }
     }
 
+    /// Makes the next request read the queues again, after the user has changed them.
+    pub(crate) fn invalidate(&self, view: &View<'_>) {
+        self.account(view).lock().latest = None;
+    }
+
     fn account(&self, view: &View<'_>) -> Arc<Account> {
         let key = (view.request.who.clone(), view.scope.clone());
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);

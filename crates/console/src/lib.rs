@@ -6,8 +6,8 @@
 
 mod api;
 mod assets;
+mod chart;
 mod console;
-mod curve;
 mod documents;
 mod form;
 mod forms;
@@ -23,6 +23,7 @@ mod reason;
 mod redrive;
 mod request;
 mod resources;
+mod topology;
 mod view;
 mod widgets;
 pub mod words;

@@ -1,35 +1,91 @@
-//! Sends dead letters back: all of a queue by a task of the broker, or some of them one by one, edited if somebody wants.
+//! Redrives or deletes messages: a whole queue with a move task, or chosen messages by position.
 //!
-//! AWS's API moves all or nothing. Some are found by receiving, as a consumer of the dead-letter queue would: the others are let go at
-//! once. Each is sent before it is deleted, so that a failure in between leaves it there twice, and never not at all.
+//! A move is atomic. An edited message is sent before its original is deleted, so a failure in between duplicates it.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
+use levada_admin_model::queues::{Message, Removed};
+use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
 use crate::documents::Refusal;
+use crate::request::Members;
 use crate::view::View;
-use crate::words::{list, text};
+use crate::words;
 
-/// Receives by which some messages are looked for.
-const ROUNDS_MAX: usize = 60;
-/// For how long what is received is held, in seconds; longer than all of this takes.
-const HELD_S: u64 = 60;
-/// For how long all of this may take.
-const TIME_MAX: Duration = Duration::from_secs(15);
-
-/// What became of some messages.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SentBack {
-    pub(crate) sent: usize,
-    /// They were not found: somebody else has them in hand, or they are gone.
-    pub(crate) missing: usize,
+/// The form that was submitted, if any, and the error that it caused.
+pub(crate) struct Submission<'a> {
+    pub(crate) form: Members,
+    /// The selectors of the chosen messages.
+    pub(crate) selected: Vec<String>,
+    error: Option<&'a Refusal>,
 }
 
-/// Has the broker move all messages of a dead-letter queue back to where they came from.
-pub(crate) async fn all(view: &View<'_>, queue: &str, rate: Option<u64>) -> Result<(), Refusal> {
+impl<'a> Submission<'a> {
+    pub(crate) fn new(view: &View<'_>, error: Option<&'a Refusal>) -> Self {
+        let body = view.request.form.as_deref().unwrap_or_default();
+        let selected = form_urlencoded::parse(body).filter(|(name, _)| name == "id");
+        Self {
+            form: Members::parse(body),
+            selected: selected.map(|(_, id)| id.into_owned()).collect(),
+            error,
+        }
+    }
+
+    /// The name of the destination queue. None selects each message's source queue.
+    pub(crate) fn destination(&self) -> Option<&str> {
+        self.form
+            .get("to")
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+    }
+
+    /// Whether one of these buttons submitted the form.
+    pub(crate) fn is_from(&self, buttons: &[&str]) -> bool {
+        self.form
+            .get("do")
+            .is_some_and(|button| buttons.contains(&button))
+    }
+
+    /// The error, if one of these buttons caused it.
+    pub(crate) fn error(&self, buttons: &[&str]) -> Markup {
+        html! {
+            @if let Some(error) = self.error.filter(|_| self.is_from(buttons)) {
+                p.field-error role="alert" tabindex="-1" autofocus { bdi { (words::capital(&words::beginning(&error.why, 1_000))) } }
+            }
+        }
+    }
+
+    /// The destination field. It is required unless a `default` exists.
+    pub(crate) fn destination_field(&self, default: Option<&str>) -> Markup {
+        html! {
+            label {
+                span { "Destination queue" }
+                input name="to" value=[self.destination()] placeholder=[default] required[default.is_none()] spellcheck="false" autocapitalize="off";
+            }
+        }
+    }
+}
+
+/// Identifies a message in a request to delete or redrive it.
+pub(crate) fn selector(message: &Message) -> String {
+    format!(
+        "{}:{}:{}",
+        message.partition,
+        message.position,
+        message.message_id.as_deref().unwrap_or_default()
+    )
+}
+
+/// Starts a task that moves all messages of a dead-letter queue.
+pub(crate) async fn all(
+    view: &View<'_>,
+    queue: &str,
+    to: Option<&str>,
+    rate: Option<u64>,
+) -> Result<(), Refusal> {
     let mut request = json!({ "SourceArn": view.queue_arn(queue) });
+    if let Some(to) = to {
+        request["DestinationArn"] = json!(view.queue_arn(to));
+    }
     if let Some(rate) = rate {
         request["MaxNumberOfMessagesPerSecond"] = json!(rate);
     }
@@ -46,80 +102,69 @@ pub(crate) async fn cancel(view: &View<'_>, task: &str) -> Result<(), Refusal> {
         .map(drop)
 }
 
-/// Sends the messages of these ids back, each with another body if there is one.
-pub(crate) async fn some(
+/// Deletes or moves the selected messages, and returns the URL of the confirmation in `section`.
+pub(crate) async fn selected(
     view: &View<'_>,
+    section: &str,
     queue: &str,
-    wanted: BTreeMap<String, Option<String>>,
-) -> Result<SentBack, Refusal> {
-    let url = view.queue_url(queue);
-    let mut left = wanted;
-    let mut others = Vec::new();
-    let mut done = SentBack::default();
-    let begun = tokio::time::Instant::now();
-    let mut failure = None;
-    for _ in 0..ROUNDS_MAX {
-        if left.is_empty() || failure.is_some() || begun.elapsed() > TIME_MAX {
-            break;
-        }
-        let request = json!({
-            "QueueUrl": url,
-            "MaxNumberOfMessages": 10,
-            "VisibilityTimeout": HELD_S,
-            "MessageAttributeNames": ["All"],
-            "MessageSystemAttributeNames": ["All"],
+    input: &Submission<'_>,
+) -> Result<String, Refusal> {
+    if input.selected.is_empty() {
+        return Err(Refusal {
+            status: 400,
+            why: "select at least one message".to_owned(),
         });
-        let received = view.call("AmazonSQS.ReceiveMessage", request).await?;
-        if list(&received["Messages"]).next().is_none() {
-            break;
-        }
-        for message in list(&received["Messages"]) {
-            let handle = text(&message["ReceiptHandle"]);
-            let Some(edited) = left.remove(&text(&message["MessageId"])) else {
-                others.push(handle);
-                continue;
-            };
-            match send(view, message, edited).await {
-                Ok(()) => {
-                    let request = json!({ "QueueUrl": url, "ReceiptHandle": handle });
-                    let deleted = view.call("AmazonSQS.DeleteMessage", request).await;
-                    failure = failure.or(deleted.err());
-                    done.sent += 1;
-                }
-                Err(refusal) => {
-                    others.push(handle);
-                    failure = Some(refusal);
-                }
+    }
+    let (verb, result) = if input.is_from(&["delete"]) {
+        ("deleted", delete(view, queue, &input.selected).await?)
+    } else {
+        let request =
+            json!({ "name": queue, "messages": input.selected, "to": input.destination() });
+        (
+            "sent",
+            view.ask::<Removed>("queues/redrive-messages", request)
+                .await?,
+        )
+    };
+    Ok(view.link(
+        &[section, queue],
+        &[
+            (verb, &result.removed.to_string()),
+            ("missing", &result.missing.to_string()),
+        ],
+    ))
+}
+
+async fn delete(view: &View<'_>, queue: &str, messages: &[String]) -> Result<Removed, Refusal> {
+    view.ask(
+        "queues/delete-messages",
+        json!({ "name": queue, "messages": messages }),
+    )
+    .await
+}
+
+/// The result of the previous request, which the URL carries.
+pub(crate) fn confirmation(view: &View<'_>) -> Markup {
+    let outcomes = [
+        ("sent", "redriven"),
+        ("deleted", "deleted"),
+        ("missing", "not found (in flight or already deleted)"),
+        (
+            "retained",
+            "sent as an edited copy, but the original could not be deleted",
+        ),
+    ];
+    html! {
+        @for (key, outcome) in outcomes {
+            @if let Some(count @ 1..) = view.query.number(key).filter(|_| view.request.form.is_none()) {
+                p.done role="status" { (words::of(count, "message was", "messages were")) " " (outcome) "." }
             }
         }
-    }
-    for some in others.chunks(10) {
-        let entries: Vec<Value> = some
-            .iter()
-            .enumerate()
-            .map(|(n, handle)| json!({ "Id": n.to_string(), "ReceiptHandle": handle, "VisibilityTimeout": 0 }))
-            .collect();
-        let request = json!({ "QueueUrl": url, "Entries": entries });
-        // If that fails they come back by themselves.
-        let _ = view
-            .call("AmazonSQS.ChangeMessageVisibilityBatch", request)
-            .await;
-    }
-    done.missing = left.len();
-    match failure {
-        Some(refusal) => Err(Refusal {
-            status: refusal.status,
-            why: format!(
-                "redrive failed (messages moved so far: {}): {}",
-                done.sent, refusal.why
-            ),
-        }),
-        None => Ok(done),
     }
 }
 
 /// Browsers submit every line ending as CRLF. An unchanged body keeps its bytes; an edited one keeps CRLF only if it used no other ending.
-fn body_to_send(original: &str, edited: Option<String>) -> String {
+pub(crate) fn body_to_send(original: &str, edited: Option<String>) -> String {
     let with_lf = |text: &str| text.replace("\r\n", "\n").replace('\r', "\n");
     let before = with_lf(original);
     let uses_crlf = before != original && before.replace('\n', "\r\n") == original;
@@ -133,38 +178,49 @@ fn body_to_send(original: &str, edited: Option<String>) -> String {
     }
 }
 
-/// Sends a received dead letter to the queue that it came from.
-async fn send(view: &View<'_>, message: &Value, edited: Option<String>) -> Result<(), Refusal> {
-    let about = &message["Attributes"];
-    let source = text(&about["DeadLetterQueueSourceArn"]);
-    let Some((_, source)) = source.rsplit_once(':') else {
-        return Err(Refusal {
-            status: 409,
-            why:
-                "the message's source queue is unknown; send the message to a queue with the AWS CLI command on its page"
-                    .to_owned(),
+/// A message's attributes in the format of `SendMessage`.
+pub(crate) fn attributes(message: &Message) -> Map<String, Value> {
+    let attributes = message
+        .attributes
+        .iter()
+        .flatten()
+        .map(|(name, attribute)| {
+            let member = if attribute.base64.is_some() {
+                "BinaryValue"
+            } else {
+                "StringValue"
+            };
+            (
+                name.clone(),
+                json!({ "DataType": attribute.data_type, member: attribute.text() }),
+            )
         });
-    };
-    let body = body_to_send(message["Body"].as_str().unwrap_or_default(), edited);
-    let mut request = json!({ "QueueUrl": view.queue_url(source), "MessageBody": body });
-    let attributes = message["MessageAttributes"].as_object();
-    if let Some(attributes) = attributes.filter(|attributes| !attributes.is_empty()) {
-        let kept = attributes
-            .iter()
-            .map(|(name, attribute)| (name.clone(), attribute.clone()));
-        request["MessageAttributes"] = Value::Object(kept.collect::<Map<_, _>>());
-    }
-    if let Some(trace) = about["AWSTraceHeader"].as_str() {
+    attributes.collect()
+}
+
+/// Sends a copy of a message with another body to the queue `to`. Returns whether the original was then deleted.
+pub(crate) async fn edited(
+    view: &View<'_>,
+    queue: &str,
+    message: &Message,
+    to: &str,
+    body: &str,
+) -> Result<bool, Refusal> {
+    // An empty deletion verifies the permissions before anything is sent.
+    delete(view, queue, &[]).await?;
+    let mut request = json!({ "QueueUrl": view.queue_url(to), "MessageBody": body, "MessageAttributes": attributes(message) });
+    if let Some(trace) = &message.trace_header {
         request["MessageSystemAttributes"] =
             json!({ "AWSTraceHeader": { "DataType": "String", "StringValue": trace } });
     }
-    if let Some(group) = about["MessageGroupId"].as_str() {
+    if let Some(group) = &message.group {
         request["MessageGroupId"] = json!(group);
-        if source.ends_with(".fifo") {
-            // The same id would be dropped for five minutes as one that was sent already.
-            request["MessageDeduplicationId"] =
-                json!(format!("{}-{}", text(&message["MessageId"]), view.now_ms));
-        }
     }
-    view.call("AmazonSQS.SendMessage", request).await.map(drop)
+    if to.ends_with(".fifo") {
+        // The queue would drop a message with the original ID as a duplicate.
+        request["MessageDeduplicationId"] = json!(format!("{}-{}", selector(message), view.now_ms));
+    }
+    view.call("AmazonSQS.SendMessage", request).await?;
+    let deleted = delete(view, queue, &[selector(message)]).await;
+    Ok(deleted.is_ok_and(|result| result.removed == 1))
 }

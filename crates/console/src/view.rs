@@ -162,6 +162,11 @@ impl<'a> View<'a> {
 
     /// The address of a page that looks at the same account and region.
     pub(crate) fn link(&self, path: &[&str], query: &[(&str, &str)]) -> String {
+        self.link_in(self.scope.region.as_str(), path, query)
+    }
+
+    /// The address of a page in another region of the same account.
+    pub(crate) fn link_in(&self, region: &str, path: &[&str], query: &[(&str, &str)]) -> String {
         let mut link = ROOT.to_owned();
         for name in path {
             link.push('/');
@@ -172,8 +177,8 @@ impl<'a> View<'a> {
         if self.scope.account != own.account {
             pairs.append_pair("account", &self.scope.account.to_string());
         }
-        if self.scope.region != own.region {
-            pairs.append_pair("region", self.scope.region.as_str());
+        if region != own.region.as_str() {
+            pairs.append_pair("region", region);
         }
         for (name, value) in query.iter().filter(|(_, value)| !value.is_empty()) {
             pairs.append_pair(name, value);

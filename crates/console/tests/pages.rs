@@ -30,6 +30,7 @@ impl Fixed {
                 "status",
                 json!({ "ready": true, "node": "n1", "members": [{ "node": "n1", "state": "self" }], "partitions": [] }),
             ),
+            ("topology/checks", json!({})),
             ("report", json!({ "members": [] })),
             ("queues/list", json!({ "queues": [], "after": null })),
             ("topics/failing", json!({ "subscriptions": [] })),
@@ -140,31 +141,27 @@ async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
     let (console, documents) = (Console::new(false), Fixed::new());
     let (_, well) = page(&console, &documents, "").await;
     assert!(well.contains("<h1>No problems found</h1>"), "{well}");
-    let mut orders = queue("orders", 3, 3_600_000);
-    orders["dead_letters"] = json!({ "queue": "orders-dead", "exists": true, "messages": 2 });
-    documents.put(
-        "queues/list",
-        json!({ "queues": [orders, queue("orders-dead", 2, 1_000)], "after": null }),
-    );
+    documents.put("topology/checks", json!({ "problems": 1, "warnings": 2, "findings": [
+        { "severity": "problem", "summary": "topic news cannot deliver", "detail": "HTTP 503: busy",
+          "resource": { "kind": "topic", "name": "news", "region": "us-east-1" } },
+        { "severity": "warning", "summary": "2 dead letters from orders",
+          "resource": { "kind": "queue", "name": "orders-dead", "region": "eu-west-1", "is_dead_letter_queue": true } },
+    ] }));
     documents.put("doctor", json!({ "findings": [
         { "area": "cluster", "severity": "problem", "text": "n2 is not responding: refused. Check its log" },
         { "area": "cluster", "severity": "ok", "text": "n1 is ready" },
     ] }));
-    let failing = json!({ "topic": "news", "endpoint": "https://a/", "backlog": 1, "last_error": { "status": 503, "detail": "busy", "delivered_since": false } });
-    documents.put("topics/failing", json!({ "subscriptions": [failing] }));
-    // Another console: this one knows the queues of a moment ago.
     let (_, page) = page(&Console::new(false), &documents, "").await;
     assert_in_order(
         &page,
         &[
             "<h1>2 problems, 2 warnings</h1>",
             "n2 is not responding",
-            "<b>news</b> cannot deliver to",
+            "Topic news cannot deliver",
             "HTTP 503: busy",
             "href=\"/console/topics/news\"",
-            "<b>orders</b> has a backlog: oldest message 60 min",
-            "2 dead letters from <b>orders</b>",
-            "href=\"/console/dead-letters/orders-dead\"",
+            "2 dead letters from orders",
+            "href=\"/console/dead-letters/orders-dead?region=eu-west-1\"",
         ],
     );
     assert!(!page.contains("n1 is ready"));

@@ -71,9 +71,11 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         )
         .await?;
     let alarm = &details.alarm;
+    let chart = crate::chart::alarm::section(view, name).await;
     let tells = &alarm.actions;
     let body = html! {
-        h1 { (name) " " small { "alarm, state " (state(alarm)) } }
+        (crate::navigation::breadcrumbs(view, "alarms", None))
+        h1 { bdi { (name) } " " small { "alarm, state " (state(alarm)) } }
         p { bdi { (alarm.reason) } }
         dl.facts {
             dt { "Metric" } dd { bdi { (alarm.metric) } @if let Some(condition) = alarm.condition() { ", " (condition) } }
@@ -82,6 +84,10 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
                 @for arn in tells { @let topic = arn.rsplit(':').next().unwrap_or_default(); a href=(view.link(&["topics", topic], &[])) { (topic) } " " }
                 @if !alarm.actions_enabled { "(disabled)" }
             }
+        }
+        @match chart {
+            Ok(chart) => { (chart) }
+            Err(error) => { p.soft { "The chart and description are unavailable: " (error.why) } }
         }
         h2 { "History" }
         ul { @for item in &details.history {

@@ -9,21 +9,22 @@ use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::message::chosen;
-use super::parts::{age, figure, refused};
+use super::find;
+use super::parts::{age, figure, pager, refused};
 use super::queue::{place, times};
 use super::queues::growth;
 use crate::documents::Refusal;
 use crate::inventory::{Inventories, Line};
 use crate::layout::{Page, copied, empty, token};
 use crate::reason::{self, Reason};
-use crate::redrive;
-use crate::request::Members;
+use crate::redrive::{self, Submission};
 use crate::view::{View, parse};
 use crate::words;
 
 /// Messages that are put into groups; the broker shows no more at a time.
 const LOOKED_AT: u64 = 100;
+/// Queues on one page of the list.
+const QUEUES_PER_PAGE: usize = 100;
 /// Messages of a group that are shown at first.
 const OF_GROUP: usize = 5;
 /// Characters of a body in the list.
@@ -38,6 +39,8 @@ pub(crate) async fn all(view: &View<'_>, inventories: &Inventories) -> Result<Pa
         .filter(|line| !line.sources.is_empty())
         .collect();
     found.sort_by_key(|line| (line.waiting.is_some(), Reverse(line.messages())));
+    let pages = found.len().div_ceil(QUEUES_PER_PAGE).max(1);
+    let page = (view.query.number("page").unwrap_or(1) as usize).clamp(1, pages);
     let body = html! {
         h1 { "Dead-letter queues" }
         @if found.is_empty() {
@@ -49,7 +52,7 @@ pub(crate) async fn all(view: &View<'_>, inventories: &Inventories) -> Result<Pa
         } @else {
             div.table { table {
                 thead { tr { th { "Queue" } th { "Source queues" } th.number { "Dead letters" } th.number { "Growth rate" } th.number { "Oldest message" } } }
-                tbody { @for line in found {
+                tbody { @for line in found.into_iter().skip((page - 1) * QUEUES_PER_PAGE).take(QUEUES_PER_PAGE) {
                     tr data-row {
                         td.name { a href=(view.link(&["dead-letters", &line.name], &[])) { (line.name) } }
                         td data-label="Source queues" { (names(view, &line.sources)) }
@@ -59,6 +62,7 @@ pub(crate) async fn all(view: &View<'_>, inventories: &Inventories) -> Result<Pa
                     }
                 } }
             } }
+            (pager(view, &["dead-letters"], &[], (page, pages)))
         }
     };
     Ok(Page {
@@ -110,7 +114,12 @@ fn groups(peeked: &Peek) -> Vec<Group<'_>> {
 }
 
 /// The dead letters of one queue.
-pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
+pub(crate) async fn page(
+    view: &View<'_>,
+    name: &str,
+    error: Option<&Refusal>,
+) -> Result<Page, Refusal> {
+    let input = Submission::new(view, error);
     let question = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
     let tasks = json!({ "SourceArn": view.queue_arn(name), "MaxResults": 3 });
     let (queue, peeked, tasks, functions) = futures::join!(
@@ -125,7 +134,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let tasks: MoveTasks = tasks.and_then(parse).unwrap_or_default();
     let running = tasks.results.first();
     let body = html! {
-        (done(view))
+        (redrive::confirmation(view))
         div.head {
             h1 { (name) " " small { (figure(count)) " dead letters" @if !sources.is_empty() { " from " (names(view, sources)) } } }
             a href=(view.link(&["queues", name], &[])) { "View queue details" }
@@ -133,12 +142,14 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         @for said in workers(view, functions.as_ref().ok(), sources) { (said) }
         @if let Some(task) = running { (progress(view, task)) }
         @let is_running = running.is_some_and(|task| task.status == "RUNNING");
-        @if count != Some(0) && !sources.is_empty() && !is_running { (send_all(view, name)) }
+        @if count != Some(0) && !sources.is_empty() && !is_running { (send_all(view, name, &input)) }
+        (input.error(&["all", "cancel"]))
         @match &peeked {
-            Ok(peeked) if !peeked.messages.is_empty() => { (grouped(view, name, peeked, count)) }
+            Ok(peeked) if !peeked.messages.is_empty() => { (find::form(view, find::QUEUE, name)) (grouped(view, name, peeked, count, &input)) }
             Ok(_) => { (empty("This dead-letter queue has no available messages.", &[])) }
             Err(refusal) => { (refused("Messages", refusal)) }
         }
+        (input.error(&["some", "delete"]))
     };
     Ok(Page {
         title: format!("Dead letters in {name}"),
@@ -152,25 +163,9 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
                 &view.queue_arn(name),
             ]),
         ],
-        is_live: true,
+        is_live: error.is_none(),
         body,
     })
-}
-
-/// What has just been done, as the address has it.
-fn done(view: &View<'_>) -> Markup {
-    let (sent, missing) = (
-        view.query.number("sent"),
-        view.query.number("missing").unwrap_or(0),
-    );
-    html! {
-        @if let Some(sent) = sent {
-            p.done role="status" {
-                (words::of(sent, "message was", "messages were")) " redriven."
-                @if missing > 0 { " " (words::of(missing, "message was", "messages were")) " not found (in flight or already deleted)." }
-            }
-        }
-    }
 }
 
 /// What the functions say that work on the queues which the letters came from.
@@ -197,14 +192,15 @@ fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]
     said
 }
 
-fn send_all(view: &View<'_>, name: &str) -> Markup {
+fn send_all(view: &View<'_>, name: &str, input: &Submission<'_>) -> Markup {
     html! {
         @if view.may_change {
             form.actions method="post" {
                 (token(view))
+                (input.destination_field(Some("source queue")))
+                label { span { "Maximum messages per second" } input type="number" name="rate" min="1" max="500" placeholder="no limit" value=[input.form.get("rate")]; }
                 button.main name="do" value="all" { "Redrive all" }
-                label { span { "Maximum messages per second" } input type="number" name="rate" min="1" max="500" placeholder="no limit"; }
-                p.soft { "Redrive moves messages back to their source queues. Fix the cause first, or they will fail again." }
+                p.soft { "By default, messages return to their source queues. Fix the cause first, or they will fail again." }
             }
         } @else {
             div.actions {
@@ -250,7 +246,7 @@ fn progress(view: &View<'_>, task: &MoveTask) -> Markup {
                 @if view.may_change && status == "RUNNING" {
                     input type="hidden" name="task" value=(task.task_handle);
                     button name="do" value="cancel" { "Cancel redrive" }
-                    span.soft { "Messages that were already moved stay in their source queues." }
+                    span.soft { "Messages that were already moved stay in their destination." }
                 }
             }
         } @else if let Some(since) = since {
@@ -264,7 +260,13 @@ fn progress(view: &View<'_>, task: &MoveTask) -> Markup {
     }
 }
 
-fn grouped(view: &View<'_>, name: &str, peeked: &Peek, count: Option<u64>) -> Markup {
+fn grouped(
+    view: &View<'_>,
+    name: &str,
+    peeked: &Peek,
+    count: Option<u64>,
+    input: &Submission<'_>,
+) -> Markup {
     let groups = groups(peeked);
     let looked = peeked.messages.len() as u64;
     let after = &peeked.after;
@@ -279,11 +281,11 @@ fn grouped(view: &View<'_>, name: &str, peeked: &Peek, count: Option<u64>) -> Ma
                     }
                     " " small { (words::count(group.messages.len() as u64)) @if !group.source.is_empty() { " from " (group.source) } }
                 }
-                (letters(view, name, &group.messages[..group.messages.len().min(OF_GROUP)]))
+                (letters(view, name, &input.selected, &group.messages[..group.messages.len().min(OF_GROUP)]))
                 @if group.messages.len() > OF_GROUP {
                     details id=(format!("more-{n}")) {
                         summary { (words::of((group.messages.len() - OF_GROUP) as u64, "more in this group", "more in this group")) }
-                        (letters(view, name, &group.messages[OF_GROUP..]))
+                        (letters(view, name, &input.selected, &group.messages[OF_GROUP..]))
                     }
                 }
             }
@@ -298,13 +300,22 @@ fn grouped(view: &View<'_>, name: &str, peeked: &Peek, count: Option<u64>) -> Ma
             form method="post" {
                 (token(view))
                 (inner)
-                div.actions { button name="do" value="some" { "Redrive selected" } span.soft { "To edit a message before redriving it, open the message." } }
+                div.actions {
+                    (input.destination_field(Some("source queue")))
+                    button name="do" value="some" { "Redrive selected" }
+                    p.soft { "To edit a message before redriving it, open the message." }
+                    details id="delete" {
+                        summary { "Delete selected" }
+                        p.soft { "Deleting messages cannot be undone." }
+                        button.harm name="do" value="delete" { "Delete permanently" }
+                    }
+                }
             }
         } @else { (inner) }
     }
 }
 
-fn letters(view: &View<'_>, queue: &str, messages: &[&Message]) -> Markup {
+fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Message]) -> Markup {
     html! {
         div.table { table.messages {
             thead { tr {
@@ -314,9 +325,10 @@ fn letters(view: &View<'_>, queue: &str, messages: &[&Message]) -> Markup {
             tbody { @for message in messages {
                 @let body = message.body.as_deref().unwrap_or_default();
                 @let id = message.message_id.as_deref().unwrap_or_default();
+                @let selector = redrive::selector(message);
                 @let sent = message.sent_at_ms;
                 tr data-row id=(format!("m-{id}")) {
-                    @if view.may_change { td.choose { input type="checkbox" name="id" value=(id) aria-label=(format!("Select {}", words::beginning(body, 40))); } }
+                    @if view.may_change { td.choose { input type="checkbox" name="id" value=(selector) checked[selected.contains(&selector)] aria-label=(format!("Select {}", words::beginning(body, 40))); } }
                     td.name { a.body href=(view.link(&["queues", queue, "messages", &place(message)], &[])) {
                         @if body.is_empty() { span.soft { "(empty)" } } @else { bdi dir="auto" { (words::beginning(body, BODY_CHARS_MAX)) } }
                     } }
@@ -329,22 +341,14 @@ fn letters(view: &View<'_>, queue: &str, messages: &[&Message]) -> Markup {
 }
 
 /// What becomes of a form of the page. The browser goes on where this says.
-pub(crate) async fn change(
-    view: &View<'_>,
-    name: &str,
-    sent: &[u8],
-    form: &Members,
-) -> Result<String, Refusal> {
+pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, Refusal> {
+    let input = Submission::new(view, None);
+    let form = &input.form;
     match form.get("do") {
-        Some("all") => redrive::all(view, name, form.number("rate")).await?,
+        Some("all") => redrive::all(view, name, input.destination(), form.number("rate")).await?,
         Some("cancel") => redrive::cancel(view, form.get("task").unwrap_or_default()).await?,
-        Some("some") => {
-            let done = redrive::some(view, name, chosen(sent)).await?;
-            let (sent, missing) = (done.sent.to_string(), done.missing.to_string());
-            return Ok(view.link(
-                &["dead-letters", name],
-                &[("sent", &sent), ("missing", &missing)],
-            ));
+        Some("some" | "delete") => {
+            return redrive::selected(view, "dead-letters", name, &input).await;
         }
         _ => {}
     }

@@ -1,11 +1,13 @@
 //! Delivery streams; and of one, what waits and what its destination says against it.
 
 use levada_admin_model::firehose::{DeliveryStreamDetails, DeliveryStreamList};
+use levada_admin_model::topology::Kind;
 use maud::html;
 use serde_json::json;
 
 use super::parts::{age, figure, tile};
 use super::topics::later;
+use crate::chart;
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, empty, token};
 use crate::request::Members;
@@ -56,6 +58,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let (stream, failed) = (&details.stream, &details.error_output);
     let after = words::age(stream.buffer_interval_ms);
     let at = words::bytes(stream.buffer_bytes);
+    let charts = chart::resource::section(view, Kind::DeliveryStream, name).await;
     let body = html! {
         h1 { (name) " " small { "delivers to " bdi { (stream.destination) } } }
         @if let Some(error) = &stream.last_error {
@@ -72,6 +75,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
                 (tile("Uploading", &html! { (words::bytes(upload.bytes)) }, &html! { "for " (age(Some(upload.age_ms))) }))
             }
         }
+        (charts)
         dl.facts {
             @if let Some(source) = &stream.source { dt { "Source" } dd { bdi { (source) } } }
             @if let Some(upload) = &stream.upload { dt { "Current upload" } dd { bdi { (upload.object) } } }

@@ -3,12 +3,14 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::functions::{EventSource, Function, FunctionDetails, FunctionList, Logs};
+use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
 use super::header;
 use super::parts::{figure, refused, tile};
 use super::topics::later;
+use crate::chart;
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, empty, token};
 use crate::request::Members;
@@ -79,19 +81,26 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     );
     let function = &function?.function;
     let average = function.average_ms;
+    let (charts, callers) = futures::join!(
+        chart::resource::section(view, Kind::Function, name),
+        crate::topology::callers(view, name)
+    );
     let body = html! {
         (header::resource(view, "functions", name, &html! { "function, timeout " (function.timeout_secs) " s, memory " (function.memory_mb) " MB" }))
         dl.tiles {
             (tile("Processes", &figure(function.processes()), &html! { (figure(function.busy)) " busy" }))
             (tile("Invocations", &figure(function.invocations), &html! { @if let Some(ms) = average { (words::count(ms)) " ms average duration" } }))
+            (tile("Asynchronous events", &figure(function.pending_events), &html! { "waiting or in flight" }))
             (tile("Errors", &figure(function.errors), &html! { "since this node started" }))
         }
         @if function.processes() == Some(0) {
             p { "No process is running this function. To start one, run:" } (copied(&view.command(&["functions", "run", name, "--", "COMMAND"])))
         }
+        (charts)
         section aria-labelledby="sources" {
             h2 id="sources" { "Event sources" }
-            @if function.sources.is_empty() { p.soft { "This function has no event source mappings. It runs only when invoked." } }
+            (callers)
+            @if function.sources.is_empty() { p.soft { "This function has no event source mappings." } }
             @for source in &function.sources { (given(view, source)) }
         }
         section aria-labelledby="logs" {

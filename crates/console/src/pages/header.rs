@@ -76,6 +76,7 @@ pub(crate) fn resource(view: &View<'_>, list: &str, name: &str, summary: &Markup
                     @let url = if tab.is_empty() { view.link(&[list, name], &[]) } else { view.link(&[list, name, tab], &[]) };
                     a href=(url) aria-current=[(tab == current).then_some("page")] { (label) }
                 }
+                @if list != "stacks" { a href=(view.link(&["topology"], &[("focus", name)])) { "Connections" } }
             }
         }
     }

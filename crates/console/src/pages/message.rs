@@ -1,7 +1,5 @@
 //! One message: its body in several forms, what else is stored of it, and the command that sends it again.
 
-use std::collections::BTreeMap;
-
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::queues::{Message, Peek};
@@ -13,8 +11,7 @@ use crate::documents::Refusal;
 use crate::indent::indented;
 use crate::layout::{Page, copied, time, token};
 use crate::reason::{self, Reason};
-use crate::redrive;
-use crate::request::Members;
+use crate::redrive::{self, Submission};
 use crate::view::View;
 use crate::words;
 
@@ -45,18 +42,29 @@ async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, Refusal
     }
 }
 
-pub(crate) async fn page(view: &View<'_>, queue: &str, at: &str) -> Result<Page, Refusal> {
-    let message = find(view, queue, at).await?;
-    let body = message.body.as_deref().unwrap_or_default();
-    let source = message
-        .dead_letter_source
-        .as_deref()
-        .and_then(|arn| arn.rsplit(':').next());
-    let section = if source.is_some() {
+/// The name of the queue that a dead letter came from, if that queue still exists.
+fn source_of(message: &Message) -> Option<&str> {
+    Some(message.dead_letter_source.as_deref()?.rsplit_once(':')?.1)
+}
+
+fn section_of(message: &Message) -> &'static str {
+    if message.dead_letter_source.is_some() {
         "dead-letters"
     } else {
         "queues"
-    };
+    }
+}
+
+/// `error` is the reason why the submitted form failed.
+pub(crate) async fn page(
+    view: &View<'_>,
+    queue: &str,
+    at: &str,
+    error: Option<&Refusal>,
+) -> Result<Page, Refusal> {
+    let message = find(view, queue, at).await?;
+    let body = message.body.as_deref().unwrap_or_default();
+    let (source, section) = (source_of(&message), section_of(&message));
     let received = message.receive_count;
     let id = message.message_id.as_deref().unwrap_or_default();
     let body = html! {
@@ -64,8 +72,8 @@ pub(crate) async fn page(view: &View<'_>, queue: &str, at: &str) -> Result<Page,
         h1 { "Message " small { (id) } }
         @if let Some(error) = message.error.as_deref() { p.refused { (error) } }
         @if let Some(source) = source { (why(view, &message, source)) }
-        @if source.is_some() && view.may_change { (send_back(view, id, body)) }
         (shown(view, queue, at, body))
+        @if view.may_change && message.message_id.is_some() { (actions(view, &message, &Submission::new(view, error))) }
         dl.facts {
             dt { "Sent" } dd { @if let Some(at) = message.sent_at_ms { (time(at)) ", " (words::age(view.now_ms.saturating_sub(at))) " ago" } }
             dt { "Received" } dd { (times(received)) @if let Some(at) = message.first_received_at_ms { ", first received " (time(at)) } }
@@ -104,41 +112,60 @@ fn why(view: &View<'_>, message: &Message, source: &str) -> Markup {
     }
 }
 
-fn send_back(view: &View<'_>, id: &str, body: &str) -> Markup {
+fn actions(view: &View<'_>, message: &Message, input: &Submission<'_>) -> Markup {
+    let (source, original) = (
+        source_of(message),
+        message.body.as_deref().unwrap_or_default(),
+    );
+    let body = redrive::body_to_send(original, input.form.get("body").map(str::to_owned));
+    let verb = if source.is_some() { "Redrive" } else { "Move" };
     html! {
         form.actions method="post" {
             (token(view))
-            input type="hidden" name="id" value=(id);
-            button.main name="do" value="send" { "Redrive" }
-            span.soft { "Moves the message back to its source queue." }
-            @if body.len() <= EDITED_MAX {
-                details id="edit" {
-                    summary { "Edit before redriving" }
+            input type="hidden" name="id" value=(redrive::selector(message));
+            (input.destination_field(source))
+            button.main name="do" value="send" { (verb) }
+            (input.error(&["send", "edited", "delete"]))
+            @if original.len() <= EDITED_MAX {
+                details id="edit" open[body != original] {
+                    summary { @if source.is_some() { "Edit before redriving" } @else { "Edit before moving" } }
                     label for="body" { "Body" }
-                    // A browser drops the first line break of what stands here.
-                    textarea id="body" name="body" rows="12" spellcheck="false" dir="auto" { "\n" (body) }
-                    button name="do" value="edited" { "Redrive edited message" }
+                    // Browsers drop the first line break in a textarea.
+                    textarea id="body" name="body" rows="12" spellcheck="false" dir="auto" required { "\n" (body) }
+                    button name="do" value="edited" { (verb) " edited message" }
                 }
+            }
+            details id="delete" {
+                summary { "Delete message" }
+                p.soft { "Deleting a message cannot be undone." }
+                button.harm name="do" value="delete" formnovalidate { "Delete permanently" }
             }
         }
     }
 }
 
-/// What becomes of the form.
-pub(crate) async fn change(
-    view: &View<'_>,
-    queue: &str,
-    form: &Members,
-) -> Result<String, Refusal> {
-    let id = form.get("id").unwrap_or_default().to_owned();
-    // Both buttons submit the editor, so neither discards an edit.
-    let edited = form.get("body").map(str::to_owned);
-    let done = redrive::some(view, queue, BTreeMap::from([(id, edited)])).await?;
-    let (sent, missing) = (done.sent.to_string(), done.missing.to_string());
-    Ok(view.link(
-        &["dead-letters", queue],
-        &[("sent", &sent), ("missing", &missing)],
-    ))
+/// Executes the form, and returns the URL of the next page.
+pub(crate) async fn change(view: &View<'_>, queue: &str, at: &str) -> Result<String, Refusal> {
+    let (input, message) = (Submission::new(view, None), find(view, queue, at).await?);
+    let (section, original) = (
+        section_of(&message),
+        message.body.as_deref().unwrap_or_default(),
+    );
+    // Both redrive buttons submit the editor, so neither discards an edit.
+    let body = redrive::body_to_send(original, input.form.get("body").map(str::to_owned));
+    let is_edited = body != original
+        && !input.is_from(&["delete"])
+        && input.selected == [redrive::selector(&message)];
+    match input.destination().or(source_of(&message)) {
+        Some(to) if is_edited => {
+            let is_deleted = redrive::edited(view, queue, &message, to, &body).await?;
+            Ok(view.link(
+                &[section, queue],
+                &[(if is_deleted { "sent" } else { "retained" }, "1")],
+            ))
+        }
+        _ => redrive::selected(view, section, queue, &input).await,
+    }
 }
 
 fn attributes(message: &Message) -> Markup {
@@ -210,21 +237,7 @@ fn command(view: &View<'_>, queue: &str, message: &Message) -> String {
         "--message-body",
         body,
     ];
-    let attributes = message
-        .attributes
-        .iter()
-        .flatten()
-        .map(|(name, attribute)| {
-            let (member, value) = match &attribute.base64 {
-                None => ("StringValue", &attribute.value),
-                base64 => ("BinaryValue", base64),
-            };
-            (
-                name.clone(),
-                json!({ "DataType": attribute.data_type, member: value }),
-            )
-        });
-    let attributes: serde_json::Map<String, Value> = attributes.collect();
+    let attributes = redrive::attributes(message);
     let has_attributes = !attributes.is_empty();
     let attributes = Value::Object(attributes).to_string();
     if has_attributes {
@@ -240,21 +253,4 @@ fn command(view: &View<'_>, queue: &str, message: &Message) -> String {
         words.extend(["--message-deduplication-id", &anew]);
     }
     view.aws(&words)
-}
-
-/// Ids of messages that a form has chosen.
-pub(crate) fn chosen(form: &[u8]) -> BTreeMap<String, Option<String>> {
-    let members = form_urlencoded::parse(form).filter(|(name, _)| name == "id");
-    members.map(|(_, id)| (id.into_owned(), None)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_chosen_message_is_found_in_a_form() {
-        let chosen = chosen(b"token=x&id=a&do=some&id=b");
-        assert_eq!(chosen.into_keys().collect::<Vec<_>>(), ["a", "b"]);
-    }
 }

@@ -2,75 +2,80 @@
 
 use levada_admin_model::doctor::Diagnosis;
 use levada_admin_model::status::Status;
+use levada_admin_model::topology::{Checks, QueueTotals};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
 use super::parts::{age, figure, refused, tile};
 use super::troubles::{self, Severity, Trouble, said_with_code};
-use crate::inventory::{Inventories, Inventory};
 use crate::layout::{Bar, Page};
+use crate::topology::links;
 use crate::view::View;
 use crate::words;
 
 /// The page, and how much is wrong.
-pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> (Page, Bar) {
+pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
     let doctor = view.or_before("doctor", view.ask_plain::<Diagnosis>("doctor", json!({})));
-    let (doctor, status, inventory, topics, functions, delivery, alarms) = futures::join!(
+    let checks = view.ask::<Checks>("topology/checks", json!({ "allow_stale": true }));
+    let (doctor, status, checks) = futures::join!(
         doctor,
         view.ask_plain::<Status>("status", Value::Null),
-        inventories.of(view),
-        troubles::of_topics(view),
-        troubles::of_functions(view),
-        troubles::of_delivery(view),
-        troubles::of_alarms(view),
+        view.or_before("checks", checks)
     );
     let mut found: Vec<Trouble> = Vec::new();
     let mut silent: Vec<Markup> = Vec::new();
     match &doctor {
         Ok(findings) => found.extend(troubles::of_cluster(view, findings)),
+        Err(refusal) if refusal.status == 403 => {
+            silent.push(html! { p.soft { "Cluster health is visible only to operators." } })
+        }
         Err(refusal) => silent.push(refused("Cluster health", refusal)),
     }
     if let Ok(status) = &status {
         let told = doctor.as_deref().map_or(&[][..], |doctor| &doctor.findings);
         found.extend(troubles::of_members(view, status, told));
     }
-    match &inventory {
-        Ok(inventory) => found.extend(troubles::of_queues(view, inventory)),
-        Err(refusal) => silent.push(refused("Queues", refusal)),
-    }
-    for (what, part) in [
-        ("Topics", topics),
-        ("Functions", functions),
-        ("Delivery streams", delivery),
-        ("Alarms", alarms),
-    ] {
-        match part {
-            Ok(part) => found.extend(part),
-            Err(refusal) => silent.push(refused(what, &refusal)),
-        }
-    }
-    found.sort_by_key(|trouble| (trouble.severity, std::cmp::Reverse(trouble.weight)));
     let count = |severity| {
         found
             .iter()
             .filter(|trouble| trouble.severity == severity)
             .count()
     };
-    let bar = Bar {
+    let mut bar = Bar {
         at_ms: view.now_ms,
         problems: count(Severity::Problem),
         warnings: count(Severity::Warning),
     };
+    match &checks {
+        Ok(checks) => {
+            bar.problems += checks.problems;
+            bar.warnings += checks.warnings;
+            found.extend(
+                checks
+                    .findings
+                    .iter()
+                    .map(|check| troubles::of_resource(view, check)),
+            );
+            silent.extend(
+                checks
+                    .caveats()
+                    .iter()
+                    .map(|text| html! { p.soft { (words::capital(text)) "." } }),
+            );
+        }
+        Err(refusal) => silent.push(refused("Resource checks", refusal)),
+    }
+    found.sort_by_key(|trouble| (trouble.severity, std::cmp::Reverse(trouble.weight)));
     let (notes, wrong): (Vec<Trouble>, Vec<Trouble>) = found
         .into_iter()
         .partition(|trouble| trouble.severity == Severity::Note);
     let body = html! {
-        h1 { (headline(bar, silent.is_empty())) }
+        div.head { h1 { (headline(bar, silent.is_empty())) } span.soft { "All regions" } }
         @for part in &silent { (part) }
         @if !wrong.is_empty() {
             ol.troubles { @for trouble in &wrong { (one(trouble)) } }
         }
-        dl.tiles { (figures(view, inventory.ok().as_deref(), status.as_ref().ok())) }
+        dl.tiles { (figures(view, checks.as_ref().ok().map(|checks| &checks.queues), status.as_ref().ok())) }
         @if !notes.is_empty() {
             section.notes aria-labelledby="notes" {
                 h2 id="notes" { "Notes" }
@@ -127,18 +132,7 @@ fn one(trouble: &Trouble) -> Markup {
 }
 
 /// What is true whether or not something is wrong.
-fn figures(view: &View<'_>, inventory: Option<&Inventory>, status: Option<&Status>) -> Markup {
-    let lines = inventory
-        .map(|inventory| &*inventory.lines)
-        .unwrap_or_default();
-    let own = || lines.iter().filter(|line| line.sources.is_empty());
-    let waiting: Option<u64> = lines.iter().map(|line| line.waiting).sum();
-    let oldest = own().max_by_key(|line| line.oldest_age_ms);
-    let rates = lines.iter().filter_map(|line| line.rates);
-    let (taken, growth) = rates.fold((0.0, 0.0), |sum, rates| {
-        (sum.0 + rates.taken, sum.1 + rates.growth)
-    });
-    let has_rates = inventory.is_some_and(|inventory| inventory.basis_ms.is_some());
+fn figures(view: &View<'_>, queues: Option<&QueueTotals>, status: Option<&Status>) -> Markup {
     let members = status
         .map(|status| status.members.len())
         .unwrap_or_default();
@@ -150,15 +144,13 @@ fn figures(view: &View<'_>, inventory: Option<&Inventory>, status: Option<&Statu
             .count()
     });
     html! {
-        @if inventory.is_some() {
-            (tile("Messages available", &figure(waiting), &html! { "in " (words::of(lines.len() as u64, "queue", "queues")) }))
-            (tile("Age of oldest message", &age(oldest.and_then(|line| line.oldest_age_ms)), &html! {
-                @if let Some(line) = oldest.filter(|line| line.oldest_age_ms.is_some()) {
-                    a href=(view.link(&["queues", &line.name], &[])) { (line.name) }
-                } @else { "no messages available" }
+        @if let Some(queues) = queues {
+            (tile("Messages available", &figure(Some(queues.available)), &html! { "in " (words::of(queues.count, "queue", "queues")) }))
+            (tile("Age of oldest message", &age(queues.oldest.as_ref().and_then(|queue| queue.oldest_age_ms)), &html! {
+                @if let Some(queue) = &queues.oldest { a href=(links::resource(view, queue)) { (queue.name) } } @else { "no backlog" }
             }))
-            (tile("Incoming rate", &html! { @if has_rates { (words::rate(taken)) } @else { span.soft { "…" } } }, &html! {
-                @if has_rates { "outgoing rate " (words::rate(taken - growth)) } @else { "measuring…" }
+            (tile("Incoming rate", &html! { @if let Some(rate) = queues.rate_in { (words::rate(rate)) } @else { span.soft { "–" } } }, &html! {
+                @if let Some(rate) = queues.rate_out { "outgoing rate " (words::rate(rate)) } @else if queues.count > 0 { "measuring…" } @else { "no queues" }
             }))
         }
         @if let Some(up) = up {

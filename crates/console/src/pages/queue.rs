@@ -1,16 +1,17 @@
 //! One queue: what it holds, where it fails, and its messages, looked at without being taken.
 
 use levada_admin_model::queues::{Message, Peek, QueueDetails};
+use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::json;
 
-use super::header;
 use super::parts::{age, figure, refused, tile};
-use crate::curve;
+use super::{find, header};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty};
 use crate::view::View;
 use crate::words;
+use crate::{chart, redrive};
 
 /// Messages on a page.
 const PEEKED: u64 = 25;
@@ -25,15 +26,16 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         name,
         view.ask::<QueueDetails>("queues/show", json!({ "name": name })),
     );
-    let (queue, peeked, curves) = futures::join!(
+    let (queue, peeked, charts) = futures::join!(
         show,
         view.ask::<Peek>("queues/peek", question),
-        curve::of_queue(view, name),
+        chart::resource::section(view, Kind::Queue, name),
     );
     let queue = queue?;
     let figures = &queue.queue.counts;
     let sources = &queue.dead_letter_sources;
     let body = html! {
+        (redrive::confirmation(view))
         (header::resource(view, "queues", name, &html! { @if queue.queue.fifo { "FIFO " } "queue" }))
         dl.tiles {
             (tile("Messages available", &figure(figures.waiting), &html! { "ready to be received" }))
@@ -47,7 +49,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
                 }))
             }
         }
-        (curves)
+        (charts)
         @if !sources.is_empty() {
             p { "This is the dead-letter queue for " @for (n, source) in sources.iter().enumerate() {
                 @if n > 0 { ", " } a href=(view.link(&["queues", source], &[])) { (source) }
@@ -55,6 +57,7 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         }
         section aria-labelledby="messages" {
             h2 id="messages" { "Messages " small { "oldest first; viewing does not consume messages or change their receive count" } }
+            (find::form(view, find::QUEUE, name))
             @match &peeked {
                 Ok(peeked) => { (messages(view, name, peeked)) }
                 Err(refusal) => { (refused("Messages", refusal)) }

@@ -63,7 +63,7 @@ pub(crate) async fn page(view: &View<'_>, inventories: &Inventories) -> Result<P
 }
 
 /// Whether a name has this in it, whatever the case of letters.
-pub(crate) fn has(name: &str, wanted: &str) -> bool {
+fn has(name: &str, wanted: &str) -> bool {
     wanted.is_empty() || name.to_lowercase().contains(&wanted.to_lowercase())
 }
 

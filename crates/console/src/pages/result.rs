@@ -1,6 +1,6 @@
 //! The result of a query as it moves: of a stream that it writes into, the latest row of each key, and figures over time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -9,6 +9,7 @@ use maud::{Markup, html};
 use serde_json::{Map, Value, json};
 
 use super::parts::refused;
+use crate::chart::{self, Chart, Series};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty};
 use crate::view::View;
@@ -22,10 +23,10 @@ const RECORDS_MAX: u64 = 2_000;
 /// Rows of the table, and lines of the drawing.
 const ROWS_MAX: usize = 50;
 const LINES_MAX: usize = 5;
-const WIDTH: f64 = 640.0;
-const HEIGHT: f64 = 160.0;
 /// Numbers from here on are times in milliseconds: the first is of 2001.
 const TIME_MS_MIN: f64 = 1e12;
+/// The last time that a chart can show, in the year 9999.
+const TIME_MS_MAX: u64 = 253_402_300_799_999;
 
 /// A record that is a JSON object, and when it came.
 #[derive(Clone, Debug, PartialEq)]
@@ -76,6 +77,7 @@ pub(crate) async fn section(view: &View<'_>, stream: &str) -> Markup {
     };
     let result = Moving::of(rows, view.query.get("draw"));
     html! {
+        (chart::scripts())
         section aria-label=(format!("Rows of {stream}")) {
             h2 { a href=(view.link(&["streams", stream, "result"], &[])) { (stream) } " " small { "last " (words::age(span_ms)) } }
             @if result.latest.is_empty() { (empty("No rows in this time range.", &[])) }
@@ -260,36 +262,34 @@ impl Moving {
 }
 
 fn drawing(view: &View<'_>, stream: &str, result: &Moving) -> Markup {
-    let points = || result.lines.iter().flat_map(|(_, line)| line);
-    let (Some(begin), Some(end)) = (
-        points().map(|(at, _)| *at).min(),
-        points().map(|(at, _)| *at).max(),
-    ) else {
-        return html! {};
-    };
-    let least = points().map(|(_, value)| *value).fold(0.0, f64::min);
-    let most = points().map(|(_, value)| *value).fold(least, f64::max);
-    let place = |(at, value): &(u64, f64)| {
-        let x = (at - begin) as f64 / (end - begin).max(1) as f64 * WIDTH;
-        let height = (value - least) / (most - least).max(f64::MIN_POSITIVE);
-        format!("{x:.1},{:.1}", HEIGHT - 4.0 - height * (HEIGHT - 8.0))
-    };
+    let times = result
+        .lines
+        .iter()
+        .flat_map(|(_, line)| line)
+        .map(|(at, _)| *at);
+    let times: BTreeSet<u64> = times.filter(|at| *at <= TIME_MS_MAX).collect();
     let name = result.drawn.as_deref().unwrap_or_default();
+    let series = result.lines.iter().map(|(key, line)| {
+        let line: BTreeMap<u64, f64> = line.iter().copied().collect();
+        Series {
+            label: words::beginning(if key.is_empty() { name } else { key }, 60),
+            values: times.iter().map(|at| line.get(at).copied()).collect(),
+        }
+    });
+    let chart = Chart {
+        title: name.to_owned(),
+        series: series.collect(),
+        times: times.into_iter().collect(),
+        spans_gaps: true,
+        ..Chart::default()
+    };
     html! {
-        // One moment is no line.
-        @if begin < end {
-            figure.chart {
-                figcaption {
-                    b { bdi { (name) } } ", maximum " (shown(&json!(most)))
-                    @for other in result.figures.iter().filter(|other| *other != name) {
-                        " · " a href=(view.link(&["streams", stream, "result"], &[("draw", other)])) { bdi { (other) } }
-                    }
+        @if chart.times.len() > 1 {
+            div.plots.large { (chart.render()) }
+            div.segments role="group" aria-label="Charted field" {
+                @for field in &result.figures {
+                    a href=(view.link(&["streams", stream, "result"], &[("draw", field)])) aria-current=[(field == name).then_some("true")] { bdi { (field) } }
                 }
-                svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(format!("{name} over time, maximum {most}")) {
-                    @for (_, line) in &result.lines { polyline points=(line.iter().map(place).collect::<Vec<_>>().join(" ")) {} }
-                }
-                @if result.lines.len() > 1 { ul { @for (key, _) in &result.lines { li { bdi { (words::beginning(key, 60)) } } } } }
-                p.soft { (crate::layout::time(begin)) " to " (crate::layout::time(end)) }
             }
         }
     }

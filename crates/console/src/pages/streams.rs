@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::functions::{EventSource, FunctionList};
 use levada_admin_model::streams::{Consumer, StreamDetails, StreamList, StreamQueue};
+use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 use super::header;
 use super::parts::{age, figure, refused};
 use super::topics::later;
+use crate::chart;
 use crate::documents::Refusal;
 use crate::indent::indented;
 use crate::layout::{Page, empty, scope_members};
@@ -86,8 +88,10 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         None => None,
     };
     let is_looking = records.is_some();
+    let charts = chart::resource::section(view, Kind::Stream, name).await;
     let body = html! {
         (header::resource(view, "streams", name, &html! { "stream, " (stream.stream.status.to_lowercase()) ", retention " (stream.stream.retention_hours) " h" }))
+        (charts)
         section aria-labelledby="readers" {
             h2 id="readers" { "Consumers and lag" }
             (consumers(view, name, &stream, readers, functions.as_ref().ok()))
@@ -111,6 +115,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         section aria-labelledby="records" {
             h2 id="records" { "Records " small { "viewing records does not affect consumers" } }
             p { a href=(view.link(&["streams", name, "result"], &[])) { "Live view (table and chart)" } }
+            (super::find::form(view, super::find::STREAM, name))
             form.actions action=(view.link(&["streams", name], &[])) {
                 (scope_members(view))
                 label { span { "Shard" } select name="shard" { @for one in &shards { option selected[*one == shard] { (one) } } } }

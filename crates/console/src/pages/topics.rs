@@ -1,11 +1,13 @@
 //! Topics; and of one, who has subscribed, whom it does not reach and what that one said, and who would get a message.
 
 use levada_admin_model::topics::{Failing, FilterTest, Subscription, TopicDetails, TopicList};
+use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
 use super::header;
 use super::parts::{age, figure, refused};
+use crate::chart;
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};
 use crate::view::View;
@@ -92,6 +94,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         )
     });
     let count = topic.topic.confirmed;
+    let charts = chart::resource::section(view, Kind::Topic, name).await;
     let body = html! {
         (header::resource(view, "topics", name, &html! { @if topic.topic.fifo { "FIFO topic" } @else { "topic" } " with " (words::of(count, "subscription", "subscriptions")) }))
         @if topic.topic.pending > 0 {
@@ -104,6 +107,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         @if found.is_empty() { (empty("This topic has no subscriptions, so published messages are not delivered.", &[])) }
         @for subscription in found { (shown(view, subscription, tried.as_ref().and_then(|tried| tried.as_ref().ok()))) }
         (later(view, &["topics", name], topic.after.as_deref()))
+        (charts)
         (sample_form(view, name, tried.as_ref()))
     };
     Ok(Page {

@@ -1,0 +1,32 @@
+//! Links to resources in any region.
+
+use levada_admin_model::topology::{Kind, Node};
+
+use crate::view::View;
+
+/// The resource's own page, or its place in the topology if its type has no page.
+pub(crate) fn resource(view: &View<'_>, node: &Node) -> String {
+    let section = match node.kind {
+        Kind::Queue if node.is_dead_letter_queue => "dead-letters",
+        Kind::Queue => "queues",
+        Kind::Topic => "topics",
+        Kind::Stream => "streams",
+        Kind::Function => "functions",
+        Kind::DeliveryStream => "delivery",
+        Kind::Bucket => "buckets",
+        Kind::LogGroup => "logs",
+        Kind::Alarm => "alarms",
+        Kind::EventBus => return view.link_in(&node.region, &["rules"], &[("bus", &node.name)]),
+        Kind::Rule => {
+            let path = node.id.split_once(":rule/").map_or("", |(_, path)| path);
+            let (bus, name) = path.rsplit_once('/').unwrap_or(("", path));
+            return view.link_in(&node.region, &["rules", name], &[("bus", bus)]);
+        }
+        Kind::Schedule | Kind::Pipe | Kind::External => return neighborhood(view, node),
+    };
+    view.link_in(&node.region, &[section, &node.name], &[])
+}
+
+pub(crate) fn neighborhood(view: &View<'_>, node: &Node) -> String {
+    view.link_in(&node.region, &["topology"], &[("focus", &node.id)])
+}

@@ -155,7 +155,11 @@ async fn look(node: &Server, taken: &mut hdrhistogram::Histogram<u64>) -> CallEr
     }
 }
 
-async fn get(connection: &mut Connection, node: &Server, path: &str) -> Result<String, CallError> {
+pub(super) async fn get(
+    connection: &mut Connection,
+    node: &Server,
+    path: &str,
+) -> Result<String, CallError> {
     let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", node.http);
     let page = connection.call(request.as_bytes()).await?;
     Ok(String::from_utf8_lossy(page).into_owned())

@@ -8,6 +8,7 @@ mod backlog;
 mod backup;
 mod builds;
 mod console;
+mod console_scale;
 mod delivery;
 mod failover;
 mod floor;
@@ -159,6 +160,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "console",
         "one node: console latency under load, and the console's effect on send throughput",
+    ),
+    (
+        "console-scale",
+        "one node: console pages with 10,000 queues, and a search of 1,000,000 messages",
     ),
     (
         "video",
@@ -404,6 +409,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "delivery-outage" => outage::outage(bench).await,
         "functions" => functions::functions(bench).await,
         "metrics" => metrics::metrics(bench).await,
+        "console-scale" => console_scale::run(bench).await,
         "console" => console::console(bench).await,
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,

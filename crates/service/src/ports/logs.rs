@@ -17,6 +17,8 @@ pub struct LogWrite {
     pub group: String,
     /// Whether to create the group if it does not exist, which requires `logs:CreateLogGroup`.
     pub creates_group: bool,
+    /// The retention of the group, if this write creates it.
+    pub retention_days: Option<u32>,
     /// The name of the log stream, which need not exist.
     pub stream: String,
     /// The name of the function whose output this is. Subscription filters never deliver it to that function.

@@ -97,7 +97,11 @@ pub(crate) async fn put_for_service(
             ..call
         };
         create.authorize(&write.group, None, None)?;
-        groups::insert(create, &write.group, &Settings::default()).await?;
+        let settings = Settings {
+            retention_days: write.retention_days,
+            ..Settings::default()
+        };
+        groups::insert(create, &write.group, &settings).await?;
     }
     let group = call.group(&write.group, Some(&write.stream))?;
     let events = normalize(&write.events, host.now_ms());

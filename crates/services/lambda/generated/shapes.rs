@@ -37,6 +37,8 @@ enumeration!(Action {
     GetFunctionEventInvokeConfig "GetFunctionEventInvokeConfig"
     GetFunctionRecursionConfig "GetFunctionRecursionConfig"
     GetFunctionUrlConfig "GetFunctionUrlConfig"
+    GetHostedFunction "GetHostedFunction"
+    GetHostedPackage "GetHostedPackage"
     GetLayerCode "GetLayerCode"
     GetLayerVersion "GetLayerVersion"
     GetLayerVersionByArn "GetLayerVersionByArn"
@@ -53,6 +55,7 @@ enumeration!(Action {
     ListFunctionUrlConfigs "ListFunctionUrlConfigs"
     ListFunctions "ListFunctions"
     ListFunctionsByCodeSigningConfig "ListFunctionsByCodeSigningConfig"
+    ListHostedFunctions "ListHostedFunctions"
     ListLayerVersions "ListLayerVersions"
     ListLayers "ListLayers"
     ListProvisionedConcurrencyConfigs "ListProvisionedConcurrencyConfigs"
@@ -63,6 +66,7 @@ enumeration!(Action {
     PutFunctionCodeSigningConfig "PutFunctionCodeSigningConfig"
     PutFunctionConcurrency "PutFunctionConcurrency"
     PutFunctionEventInvokeConfig "PutFunctionEventInvokeConfig"
+    PutFunctionLogs "PutFunctionLogs"
     PutFunctionRecursionConfig "PutFunctionRecursionConfig"
     PutProvisionedConcurrencyConfig "PutProvisionedConcurrencyConfig"
     PutRuntimeManagementConfig "PutRuntimeManagementConfig"
@@ -112,6 +116,8 @@ operations! {
     GetFunctionEventInvokeConfig(GetFunctionEventInvokeConfigRequest) -> FunctionEventInvokeConfig,
     GetFunctionRecursionConfig(GetFunctionRecursionConfigRequest) -> GetFunctionRecursionConfigResponse,
     GetFunctionUrlConfig(GetFunctionUrlConfigRequest) -> FunctionUrlConfig,
+    GetHostedFunction(GetHostedFunctionRequest) -> HostedFunction,
+    GetHostedPackage(GetHostedPackageRequest) -> CodeDownload,
     GetLayerCode(GetLayerVersionRequest) -> CodeDownload,
     GetLayerVersion(GetLayerVersionRequest) -> GetLayerVersionResponse,
     GetLayerVersionByArn(GetLayerVersionByArnRequest) -> GetLayerVersionResponse,
@@ -128,6 +134,7 @@ operations! {
     ListFunctionUrlConfigs(ListFunctionUrlConfigsRequest) -> ListFunctionUrlConfigsResponse,
     ListFunctions(ListFunctionsRequest) -> ListFunctionsResponse,
     ListFunctionsByCodeSigningConfig(ListFunctionsByCodeSigningConfigRequest) -> ListFunctionsByCodeSigningConfigResponse,
+    ListHostedFunctions(ListHostedFunctionsRequest) -> HostedFunctionList,
     ListLayerVersions(ListLayerVersionsRequest) -> ListLayerVersionsResponse,
     ListLayers(ListLayersRequest) -> ListLayersResponse,
     ListProvisionedConcurrencyConfigs(ListProvisionedConcurrencyConfigsRequest) -> ListProvisionedConcurrencyConfigsResponse,
@@ -138,6 +145,7 @@ operations! {
     PutFunctionCodeSigningConfig(PutFunctionCodeSigningConfigRequest) -> PutFunctionCodeSigningConfigResponse,
     PutFunctionConcurrency(PutFunctionConcurrencyRequest) -> Concurrency,
     PutFunctionEventInvokeConfig(PutFunctionEventInvokeConfigRequest) -> FunctionEventInvokeConfig,
+    PutFunctionLogs(PutFunctionLogsRequest) -> (),
     PutFunctionRecursionConfig(PutFunctionRecursionConfigRequest) -> PutFunctionRecursionConfigResponse,
     PutProvisionedConcurrencyConfig(PutProvisionedConcurrencyConfigRequest) -> PutProvisionedConcurrencyConfigResponse,
     PutRuntimeManagementConfig(PutRuntimeManagementConfigRequest) -> PutRuntimeManagementConfigResponse,
@@ -219,7 +227,7 @@ errors! {
 }
 
 #[allow(dead_code)]
-const SENSITIVE: &[&str] = &["Payload", "Variables", "ZipFile", "environment"];
+const SENSITIVE: &[&str] = &["Payload", "Variables", "ZipFile", "environment", "secret_key", "session_token"];
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct AcceleratorConfig {
@@ -799,6 +807,7 @@ pub struct FunctionSettings {
     pub image_uri: Option<String>,
     pub kms_key_arn: Option<String>,
     pub layers: Option<Vec<String>>,
+    pub layer_hashes: Option<BTreeMap<String, String>>,
     pub layer_sizes: Option<Vec<u64>>,
     pub logging_config: Option<LoggingConfig>,
     pub memory_size: Option<u32>,
@@ -813,7 +822,7 @@ pub struct FunctionSettings {
     pub tracing_config: Option<TracingConfig>,
     pub vpc_config: Option<VpcConfig>,
 }
-structure!(FunctionSettings { accelerator_config "AcceleratorConfig" architectures "Architectures" capacity_provider_config "CapacityProviderConfig" dead_letter_config "DeadLetterConfig" description "Description" durable_config "DurableConfig" environment "Environment" ephemeral_storage "EphemeralStorage" file_system_configs "FileSystemConfigs" handler "Handler" image_config "ImageConfig" image_uri "ImageUri" kms_key_arn "KMSKeyArn" layers "Layers" layer_sizes "LayerSizes" logging_config "LoggingConfig" memory_size "MemorySize" package_type "PackageType" role "Role" runtime "Runtime" runtime_config "RuntimeConfig" snap_start "SnapStart" source_kms_key_arn "SourceKMSKeyArn" tenancy_config "TenancyConfig" timeout "Timeout" tracing_config "TracingConfig" vpc_config "VpcConfig" });
+structure!(FunctionSettings { accelerator_config "AcceleratorConfig" architectures "Architectures" capacity_provider_config "CapacityProviderConfig" dead_letter_config "DeadLetterConfig" description "Description" durable_config "DurableConfig" environment "Environment" ephemeral_storage "EphemeralStorage" file_system_configs "FileSystemConfigs" handler "Handler" image_config "ImageConfig" image_uri "ImageUri" kms_key_arn "KMSKeyArn" layers "Layers" layer_hashes "LayerHashes" layer_sizes "LayerSizes" logging_config "LoggingConfig" memory_size "MemorySize" package_type "PackageType" role "Role" runtime "Runtime" runtime_config "RuntimeConfig" snap_start "SnapStart" source_kms_key_arn "SourceKMSKeyArn" tenancy_config "TenancyConfig" timeout "Timeout" tracing_config "TracingConfig" vpc_config "VpcConfig" });
 
 enumeration!(FunctionUrlAuthType { None "NONE" AwsIam "AWS_IAM" });
 
@@ -935,6 +944,21 @@ pub(crate) struct GetFunctionUrlConfigRequest {
 input!(GetFunctionUrlConfigRequest { function_name "FunctionName" qualifier "Qualifier" });
 
 #[derive(Clone, Default)]
+pub(crate) struct GetHostedFunctionRequest {
+    pub(crate) function_name: String,
+    pub(crate) version: String,
+}
+input!(GetHostedFunctionRequest { function_name "FunctionName" version "version" });
+
+#[derive(Clone, Default)]
+pub(crate) struct GetHostedPackageRequest {
+    pub(crate) function_name: String,
+    pub(crate) version: String,
+    pub(crate) sha256: String,
+}
+input!(GetHostedPackageRequest { function_name "FunctionName" version "version" sha256 "sha256" });
+
+#[derive(Clone, Default)]
 pub(crate) struct GetLayerVersionByArnRequest {
     pub(crate) arn: String,
 }
@@ -1025,6 +1049,38 @@ pub struct GetRuntimeManagementConfigResponse {
 }
 structure!(GetRuntimeManagementConfigResponse { update_runtime_on "UpdateRuntimeOn" function_arn "FunctionArn" runtime_version_arn "RuntimeVersionArn" });
 impl Eq for GetRuntimeManagementConfigResponse {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct HostedFunction {
+    pub settings: Registration,
+    pub runtime: String,
+    pub code: String,
+    pub layers: Vec<String>,
+    pub notices: Vec<String>,
+    pub access_key: String,
+    pub secret_key: String,
+    pub session_token: String,
+}
+structure!(HostedFunction { settings "settings" runtime "runtime" code "code" layers "layers" notices "notices" access_key "access_key" secret_key "secret_key" session_token "session_token" });
+impl Eq for HostedFunction {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct HostedFunctionList {
+    pub account: String,
+    pub digest: String,
+    pub functions: Vec<HostedFunctionSummary>,
+}
+structure!(HostedFunctionList { account "account" digest "digest" functions "functions" });
+impl Eq for HostedFunctionList {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct HostedFunctionSummary {
+    pub region: String,
+    pub name: String,
+    pub created_ms: u64,
+}
+structure!(HostedFunctionSummary { region "region" name "name" created_ms "created_ms" });
+impl Eq for HostedFunctionSummary {}
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct ImageConfig {
@@ -1265,6 +1321,13 @@ pub struct ListFunctionsResponse {
 structure!(ListFunctionsResponse { next_marker "NextMarker" functions "Functions" });
 
 #[derive(Clone, Default)]
+pub(crate) struct ListHostedFunctionsRequest {
+    pub(crate) digest: String,
+    pub(crate) is_leaving: bool,
+}
+input!(ListHostedFunctionsRequest { digest "digest" is_leaving "is_leaving" });
+
+#[derive(Clone, Default)]
 pub(crate) struct ListLayerVersionsRequest {
     pub(crate) compatible_architecture: Option<Architecture>,
     pub(crate) compatible_runtime: Option<String>,
@@ -1458,6 +1521,17 @@ pub(crate) struct PutFunctionEventInvokeConfigRequest {
 input!(PutFunctionEventInvokeConfigRequest { function_name "FunctionName" qualifier "Qualifier" maximum_retry_attempts "MaximumRetryAttempts" maximum_event_age_in_seconds "MaximumEventAgeInSeconds" destination_config "DestinationConfig" });
 
 #[derive(Clone, Default)]
+pub(crate) struct PutFunctionLogsRequest {
+    pub(crate) function_name: String,
+    pub(crate) version: String,
+    pub(crate) is_hosted: Option<bool>,
+    pub(crate) stream: String,
+    pub(crate) timestamps: Vec<u64>,
+    pub(crate) messages: Vec<String>,
+}
+input!(PutFunctionLogsRequest { function_name "FunctionName" version "version" is_hosted "IsHosted" stream "stream" timestamps "timestamps" messages "messages" });
+
+#[derive(Clone, Default)]
 pub(crate) struct PutFunctionRecursionConfigRequest {
     pub(crate) function_name: String,
     pub(crate) recursive_loop: RecursiveLoop,
@@ -1529,9 +1603,10 @@ pub struct Registration {
     pub version: String,
     pub memory_mb: u64,
     pub environment: BTreeMap<String, String>,
+    pub log_group: String,
     pub handler: Option<String>,
 }
-structure!(Registration { arn "arn" timeout_secs "timeout_secs" exchanges "exchanges" digest "digest" version "version" memory_mb "memory_mb" environment "environment" handler "handler" });
+structure!(Registration { arn "arn" timeout_secs "timeout_secs" exchanges "exchanges" digest "digest" version "version" memory_mb "memory_mb" environment "environment" log_group "log_group" handler "handler" });
 impl Eq for Registration {}
 
 #[derive(Clone, Default)]
@@ -1590,9 +1665,10 @@ pub(crate) struct ServeFunctionRequest {
     pub(crate) outcome: Option<String>,
     pub(crate) log: Option<String>,
     pub(crate) is_last: Option<bool>,
+    pub(crate) is_hosted: Option<bool>,
     pub(crate) payload: Bytes,
 }
-input!(ServeFunctionRequest { function_name "FunctionName" qualifier "Qualifier" worker "Worker" invocation "Invocation" outcome "Outcome" log "Log" is_last "IsLast" payload "Payload" });
+input!(ServeFunctionRequest { function_name "FunctionName" qualifier "Qualifier" worker "Worker" invocation "Invocation" outcome "Outcome" log "Log" is_last "IsLast" is_hosted "IsHosted" payload "Payload" });
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct ServeFunctionResponse {
@@ -1827,7 +1903,7 @@ impl levada_shapes::Convert<FunctionSettings> for UpdateFunctionConfigurationReq
 }
 
 impl levada_shapes::Convert<FunctionConfiguration> for FunctionSettings {
-    const RENAMES: &'static [Rename] = &[Rename("ImageConfig", None, &[]), Rename("ImageUri", None, &[]), Rename("Layers", None, &[]), Rename("LayerSizes", None, &[]), Rename("SourceKMSKeyArn", None, &[])];
+    const RENAMES: &'static [Rename] = &[Rename("ImageConfig", None, &[]), Rename("ImageUri", None, &[]), Rename("Layers", None, &[]), Rename("LayerHashes", None, &[]), Rename("LayerSizes", None, &[]), Rename("SourceKMSKeyArn", None, &[])];
 }
 
 impl levada_shapes::Convert<FunctionCode> for UpdateFunctionCodeRequest {
@@ -1881,7 +1957,7 @@ mod schema {
     use levada_shapes::schema::{Constraint as C, Location::*, Presence::*, *};
 
     const XMLNS: &str = "";
-    pub(super) static OPERATIONS: [Operation; 71] = [
+    pub(super) static OPERATIONS: [Operation; 75] = [
         Operation { name: "AddLayerVersionPermission", method: "POST", path: "/2018-10-31/layers/{LayerName}/versions/{VersionNumber}/policy", query: None, status: 201, input: &shape_AddLayerVersionPermissionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "AddPermission", method: "POST", path: "/2015-03-31/functions/{FunctionName}/policy", query: None, status: 201, input: &shape_AddPermissionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "CreateAlias", method: "POST", path: "/2015-03-31/functions/{FunctionName}/aliases", query: None, status: 201, input: &shape_CreateAliasRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
@@ -1911,6 +1987,8 @@ mod schema {
         Operation { name: "GetFunctionEventInvokeConfig", method: "GET", path: "/2019-09-25/functions/{FunctionName}/event-invoke-config", query: None, status: 200, input: &shape_GetFunctionEventInvokeConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "GetFunctionRecursionConfig", method: "GET", path: "/2024-08-31/functions/{FunctionName}/recursion-config", query: None, status: 200, input: &shape_GetFunctionRecursionConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "GetFunctionUrlConfig", method: "GET", path: "/2021-10-31/functions/{FunctionName}/url", query: None, status: 200, input: &shape_GetFunctionUrlConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "GetHostedFunction", method: "POST", path: "/_function-host/functions/{FunctionName}", query: None, status: 200, input: &shape_GetHostedFunctionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "GetHostedPackage", method: "POST", path: "/_function-host/functions/{FunctionName}/package", query: None, status: 200, input: &shape_GetHostedPackageRequest, output: Some(&[("Body", Payload)]), xmlns: XMLNS, style: &style },
         Operation { name: "GetLayerCode", method: "GET", path: "/_functions/{LayerName}/layers/{VersionNumber}", query: None, status: 200, input: &shape_GetLayerVersionRequest, output: Some(&[("Body", Payload)]), xmlns: XMLNS, style: &style },
         Operation { name: "GetLayerVersion", method: "GET", path: "/2018-10-31/layers/{LayerName}/versions/{VersionNumber}", query: None, status: 200, input: &shape_GetLayerVersionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "GetLayerVersionByArn", method: "GET", path: "/2018-10-31/layers", query: Some("find=LayerVersion"), status: 200, input: &shape_GetLayerVersionByArnRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
@@ -1927,6 +2005,7 @@ mod schema {
         Operation { name: "ListFunctionUrlConfigs", method: "GET", path: "/2021-10-31/functions/{FunctionName}/urls", query: None, status: 200, input: &shape_ListFunctionUrlConfigsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListFunctions", method: "GET", path: "/2015-03-31/functions", query: None, status: 200, input: &shape_ListFunctionsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListFunctionsByCodeSigningConfig", method: "GET", path: "/2020-04-22/code-signing-configs/{CodeSigningConfigArn}/functions", query: None, status: 200, input: &shape_ListFunctionsByCodeSigningConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "ListHostedFunctions", method: "POST", path: "/_function-host/functions", query: None, status: 200, input: &shape_ListHostedFunctionsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListLayerVersions", method: "GET", path: "/2018-10-31/layers/{LayerName}/versions", query: None, status: 200, input: &shape_ListLayerVersionsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListLayers", method: "GET", path: "/2018-10-31/layers", query: None, status: 200, input: &shape_ListLayersRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListProvisionedConcurrencyConfigs", method: "GET", path: "/2019-09-30/functions/{FunctionName}/provisioned-concurrency", query: Some("List=ALL"), status: 200, input: &shape_ListProvisionedConcurrencyConfigsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
@@ -1937,6 +2016,7 @@ mod schema {
         Operation { name: "PutFunctionCodeSigningConfig", method: "PUT", path: "/2020-06-30/functions/{FunctionName}/code-signing-config", query: None, status: 200, input: &shape_PutFunctionCodeSigningConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutFunctionConcurrency", method: "PUT", path: "/2017-10-31/functions/{FunctionName}/concurrency", query: None, status: 200, input: &shape_PutFunctionConcurrencyRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutFunctionEventInvokeConfig", method: "PUT", path: "/2019-09-25/functions/{FunctionName}/event-invoke-config", query: None, status: 200, input: &shape_PutFunctionEventInvokeConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "PutFunctionLogs", method: "POST", path: "/_function-host/functions/{FunctionName}/logs", query: None, status: 200, input: &shape_PutFunctionLogsRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "PutFunctionRecursionConfig", method: "PUT", path: "/2024-08-31/functions/{FunctionName}/recursion-config", query: None, status: 200, input: &shape_PutFunctionRecursionConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutProvisionedConcurrencyConfig", method: "PUT", path: "/2019-09-30/functions/{FunctionName}/provisioned-concurrency", query: None, status: 202, input: &shape_PutProvisionedConcurrencyConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutRuntimeManagementConfig", method: "PUT", path: "/2021-07-20/functions/{FunctionName}/runtime-management-config", query: None, status: 200, input: &shape_PutRuntimeManagementConfigRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
@@ -1974,6 +2054,7 @@ mod schema {
     static pattern_LayerVersionArn: Pattern = Pattern::new("(arn:(aws[a-zA-Z-]*)?:lambda:(eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\\d{1}:\\d{12}:layer:[a-zA-Z0-9-_]+:[0-9]+)|(arn:[a-zA-Z0-9-]+:lambda:::awslayer:[a-zA-Z0-9-_]+)", "arn:[^:]*:lambda:[^:]+:[[:digit:]]{12}:layer:[a-zA-Z0-9_\\-]+:[0-9]+", None);
     static pattern_LocalMountPath: Pattern = Pattern::new("/mnt/[a-zA-Z0-9-_.]+", "/mnt/[a-zA-Z0-9\\-_\\.]+", None);
     static pattern_LogGroup: Pattern = Pattern::new("[\\.\\-_/#A-Za-z0-9]+", "[\\.\\-_/#A-Za-z0-9]+", None);
+    static pattern_LogStreamName: Pattern = Pattern::new("[^:*]*", "[^:\\*]*", None);
     static pattern_MasterRegion: Pattern = Pattern::new("ALL|(eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-\\d{1}", "ALL|(eusc-)?[a-z]{2}((-gov)|(-iso([a-z]?)))?-[a-z]+-[[:digit:]]{1}", None);
     static pattern_NamespacedStatementId: Pattern = Pattern::new("([a-zA-Z0-9-_.]+)", "([a-zA-Z0-9\\-_\\.]+)", None);
     static pattern_OrganizationId: Pattern = Pattern::new("o-[a-z0-9]{10,32}", "o-[a-z0-9]{10,32}", None);
@@ -2291,6 +2372,15 @@ mod schema {
         Member { name: "FunctionName", shape: &shape_FunctionUrlFunctionName, presence: Required, location: Label("{FunctionName}") },
         Member { name: "Qualifier", shape: &shape_FunctionUrlQualifier, presence: Optional, location: Query("Qualifier") },
     ]) };
+    static shape_GetHostedFunctionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "FunctionName", shape: &shape_FunctionName, presence: Required, location: Label("{FunctionName}") },
+        Member { name: "version", shape: &shape_Qualifier, presence: Required, location: Body },
+    ]) };
+    static shape_GetHostedPackageRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "FunctionName", shape: &shape_FunctionName, presence: Required, location: Label("{FunctionName}") },
+        Member { name: "version", shape: &shape_Qualifier, presence: Required, location: Body },
+        Member { name: "sha256", shape: &shape_PackageHash, presence: Required, location: Body },
+    ]) };
     static shape_GetLayerVersionByArnRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Arn", shape: &shape_LayerVersionArn, presence: Required, location: Query("Arn") },
     ]) };
@@ -2396,6 +2486,10 @@ mod schema {
         Member { name: "Marker", shape: &shape_String, presence: Optional, location: Query("Marker") },
         Member { name: "MaxItems", shape: &shape_MaxListItems, presence: Optional, location: Query("MaxItems") },
     ]) };
+    static shape_ListHostedFunctionsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "digest", shape: &shape_string, presence: Required, location: Body },
+        Member { name: "is_leaving", shape: &shape_boolean, presence: Required, location: Body },
+    ]) };
     static shape_ListLayerVersionsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "CompatibleArchitecture", shape: &shape_Architecture, presence: Optional, location: Query("CompatibleArchitecture") },
         Member { name: "CompatibleRuntime", shape: &shape_Runtime, presence: Optional, location: Query("CompatibleRuntime") },
@@ -2425,6 +2519,8 @@ mod schema {
     static shape_LocalMountPath: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LocalMountPath), C::MinLength(0), C::MaxLength(160)], kind: Kind::String };
     static shape_LogFormat: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["JSON", "Text"], &["JSON", "Text"])], kind: Kind::String };
     static shape_LogGroup: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LogGroup), C::MinLength(1), C::MaxLength(512)], kind: Kind::String };
+    static shape_LogStreamName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LogStreamName), C::MinLength(1), C::MaxLength(512)], kind: Kind::String };
+    static shape_LogTimestamps: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::List(&shape_Long) };
     static shape_LogType: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["None", "Tail"], &["None", "Tail"])], kind: Kind::String };
     static shape_LoggingConfig: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "LogFormat", shape: &shape_LogFormat, presence: Optional, location: Body },
@@ -2432,6 +2528,7 @@ mod schema {
         Member { name: "SystemLogLevel", shape: &shape_SystemLogLevel, presence: Optional, location: Body },
         Member { name: "LogGroup", shape: &shape_LogGroup, presence: Optional, location: Body },
     ]) };
+    static shape_Long: Shape = Shape { sensitive: false, constraints: &[C::Min(0)], kind: Kind::Integer };
     static shape_MasterRegion: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_MasterRegion), C::MinLength(1), C::MaxLength(50)], kind: Kind::String };
     static shape_MaxAge: Shape = Shape { sensitive: false, constraints: &[C::Min(0), C::Max(86400)], kind: Kind::Integer };
     static shape_MaxFunctionEventInvokeConfigListItems: Shape = Shape { sensitive: false, constraints: &[C::Min(1), C::Max(50)], kind: Kind::Integer };
@@ -2461,6 +2558,7 @@ mod schema {
     ]) };
     static shape_OrganizationId: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_OrganizationId), C::MinLength(0), C::MaxLength(34)], kind: Kind::String };
     static shape_Origin: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(253)], kind: Kind::String };
+    static shape_PackageHash: Shape = Shape { sensitive: false, constraints: &[C::MinLength(44), C::MaxLength(44)], kind: Kind::String };
     static shape_PackageType: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["Zip", "Image"], &["Zip", "Image"])], kind: Kind::String };
     static shape_ParallelizationFactor: Shape = Shape { sensitive: false, constraints: &[C::Min(1), C::Max(10)], kind: Kind::Integer };
     static shape_Pattern: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(4096)], kind: Kind::String };
@@ -2503,6 +2601,14 @@ mod schema {
         Member { name: "MaximumRetryAttempts", shape: &shape_MaximumRetryAttempts, presence: Optional, location: Body },
         Member { name: "MaximumEventAgeInSeconds", shape: &shape_MaximumEventAgeInSeconds, presence: Optional, location: Body },
         Member { name: "DestinationConfig", shape: &shape_DestinationConfig, presence: Optional, location: Body },
+    ]) };
+    static shape_PutFunctionLogsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "FunctionName", shape: &shape_FunctionName, presence: Required, location: Label("{FunctionName}") },
+        Member { name: "version", shape: &shape_Qualifier, presence: Required, location: Body },
+        Member { name: "IsHosted", shape: &shape_boolean, presence: Optional, location: Header("levada-hosted") },
+        Member { name: "stream", shape: &shape_LogStreamName, presence: Required, location: Body },
+        Member { name: "timestamps", shape: &shape_LogTimestamps, presence: Required, location: Body },
+        Member { name: "messages", shape: &shape_Texts, presence: Required, location: Body },
     ]) };
     static shape_PutFunctionRecursionConfigRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "FunctionName", shape: &shape_UnqualifiedFunctionName, presence: Required, location: Label("{FunctionName}") },
@@ -2566,6 +2672,7 @@ mod schema {
         Member { name: "Outcome", shape: &shape_string, presence: Optional, location: Header("levada-outcome") },
         Member { name: "Log", shape: &shape_string, presence: Optional, location: Header("levada-log") },
         Member { name: "IsLast", shape: &shape_boolean, presence: Optional, location: Header("levada-last") },
+        Member { name: "IsHosted", shape: &shape_boolean, presence: Optional, location: Header("levada-hosted") },
         Member { name: "Payload", shape: &shape_blob, presence: Required, location: Payload },
     ]) };
     static shape_SigningProfileVersionArns: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(20)], kind: Kind::List(&shape_Arn) };
@@ -2595,6 +2702,7 @@ mod schema {
     ]) };
     static shape_TenantId: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_TenantId), C::MinLength(1), C::MaxLength(256)], kind: Kind::String };
     static shape_TenantIsolationMode: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["PER_TENANT"], &["PER_TENANT"])], kind: Kind::String };
+    static shape_Texts: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::List(&shape_string) };
     static shape_Timeout: Shape = Shape { sensitive: false, constraints: &[C::Min(1), C::Max(900)], kind: Kind::Integer };
     static shape_TracingConfig: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Mode", shape: &shape_TracingMode, presence: Optional, location: Body },
@@ -2712,7 +2820,7 @@ mod schema {
 
     #[test]
     fn patterns_compile() {
-        let patterns: &[&Pattern] = &[&pattern_Action, &pattern_AdditionalVersion, &pattern_Alias, &pattern_Arn, &pattern_CapacityProviderArn, &pattern_CodeSigningConfigArn, &pattern_DestinationArn, &pattern_DurableExecutionName, &pattern_EventSourceToken, &pattern_FileSystemArn, &pattern_FunctionRuntimeArn, &pattern_FunctionUrlFunctionName, &pattern_FunctionUrlQualifier, &pattern_KMSKeyArn, &pattern_LayerNameOrArn, &pattern_LayerPermissionAllowedAction, &pattern_LayerPermissionAllowedPrincipal, &pattern_LayerVersionArn, &pattern_LocalMountPath, &pattern_LogGroup, &pattern_MasterRegion, &pattern_NamespacedStatementId, &pattern_OrganizationId, &pattern_Principal, &pattern_ProvisionedPollerGroupName, &pattern_Qualifier, &pattern_RoleArn, &pattern_RuntimeVersionArn, &pattern_S3Bucket, &pattern_SecurityGroupId, &pattern_SourceOwner, &pattern_StatementId, &pattern_SubnetId, &pattern_TagKey, &pattern_TaggableResource, &pattern_TenantId, &pattern_UnqualifiedFunctionName, &pattern_VersionWithLatestPublished];
+        let patterns: &[&Pattern] = &[&pattern_Action, &pattern_AdditionalVersion, &pattern_Alias, &pattern_Arn, &pattern_CapacityProviderArn, &pattern_CodeSigningConfigArn, &pattern_DestinationArn, &pattern_DurableExecutionName, &pattern_EventSourceToken, &pattern_FileSystemArn, &pattern_FunctionRuntimeArn, &pattern_FunctionUrlFunctionName, &pattern_FunctionUrlQualifier, &pattern_KMSKeyArn, &pattern_LayerNameOrArn, &pattern_LayerPermissionAllowedAction, &pattern_LayerPermissionAllowedPrincipal, &pattern_LayerVersionArn, &pattern_LocalMountPath, &pattern_LogGroup, &pattern_LogStreamName, &pattern_MasterRegion, &pattern_NamespacedStatementId, &pattern_OrganizationId, &pattern_Principal, &pattern_ProvisionedPollerGroupName, &pattern_Qualifier, &pattern_RoleArn, &pattern_RuntimeVersionArn, &pattern_S3Bucket, &pattern_SecurityGroupId, &pattern_SourceOwner, &pattern_StatementId, &pattern_SubnetId, &pattern_TagKey, &pattern_TaggableResource, &pattern_TenantId, &pattern_UnqualifiedFunctionName, &pattern_VersionWithLatestPublished];
         for pattern in patterns {
             assert_eq!(pattern.error(), None, "{}", pattern.text);
         }

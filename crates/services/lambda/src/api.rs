@@ -9,11 +9,17 @@ use crate::shapes::Action;
 
 /// The prefix of the routes that AWS does not have.
 pub(crate) const EXTENSION_PREFIX: &str = "/_functions/";
+/// The prefix of the routes for function hosts.
+const HOST_PREFIX: &str = "/_function-host/";
 
 /// Lambda's API.
 pub static API: Api = Api {
     rest: Some(Rest {
-        owns_path: |path| has_api_version(path) || path.starts_with(EXTENSION_PREFIX),
+        owns_path: |path| {
+            has_api_version(path)
+                || path.starts_with(EXTENSION_PREFIX)
+                || path.starts_with(HOST_PREFIX)
+        },
         action: |method, uri| Some(route(method, uri)? as usize),
         opaque: &["Invoke", "InvokeAsync", "ServeFunction"],
         is_streaming: |method, path| method == Method::POST && extension(path) == Some("exchange"),
@@ -21,7 +27,20 @@ pub static API: Api = Api {
         audit_parameters,
         encode_error: crate::error::encode,
     }),
-    unaudited: &["Invoke", "ServeFunction"],
+    unaudited: &["Invoke", "ServeFunction", "PutFunctionLogs"],
+    // It issues credentials.
+    audited: &["GetHostedFunction"],
+    uploads: &[
+        "CreateFunction",
+        "PublishLayerVersion",
+        "UpdateFunctionCode",
+    ],
+    deployments: &[
+        "CreateFunction",
+        "PublishLayerVersion",
+        "UpdateFunctionCode",
+        "UpdateFunctionConfiguration",
+    ],
     ..Api::new("lambda", Action::NAMES)
 };
 
@@ -55,7 +74,11 @@ fn audit_parameters(method: &Method, uri: &Uri) -> AuditParameters {
         _ => ("functionName", "name"),
     };
     // Collections and names alternate: `/VERSION/layers/NAME/versions/NUMBER/policy/STATEMENT`.
-    let skipped = if has_api_version(uri.path()) { 3 } else { 2 };
+    let skipped = if uri.path().starts_with(EXTENSION_PREFIX) {
+        2
+    } else {
+        3
+    };
     let names = uri.path().split('/').skip(skipped).step_by(2);
     let names = names.map(|name| percent_decode_str(name).decode_utf8_lossy().into_owned());
     let qualifier = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())

@@ -36,7 +36,7 @@ const NOT_PUBLIC: Rejection = (
 const NOT_FOUND: Rejection = (StatusCode::NOT_FOUND, "The function URL does not exist.");
 const THROTTLED: Rejection = (
     StatusCode::TOO_MANY_REQUESTS,
-    "The function has no available worker.",
+    "The function has no available worker. Check that `levada functions host` or `levada functions run` is running.",
 );
 const OVER_QUOTA: Rejection = (
     StatusCode::TOO_MANY_REQUESTS,

@@ -1,6 +1,6 @@
 //! AWS Lambda.
 //!
-//! Functions run outside the cluster, as processes of `levada functions run` that poll any node for jobs. One node owns each
+//! Functions run outside the cluster, under `levada functions host` or `run`, which poll any node for jobs. One node owns each
 //! function: it holds the pool of those processes (`dispatch`), and reads the function's queues, streams and asynchronous
 //! events (`workers`). `actions` implements the API over the rows in `model`.
 
@@ -21,6 +21,7 @@ mod function_urls;
 mod limits;
 mod metrics;
 mod model;
+mod packages;
 mod ports;
 mod service;
 #[path = "../generated/shapes.rs"]

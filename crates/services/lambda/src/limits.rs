@@ -24,6 +24,10 @@ pub(crate) const POLL_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const RESERVED_WAIT_MAX: Duration = Duration::from_secs(5);
 /// How long a synchronous invocation waits for a worker.
 pub(crate) const WORKER_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long it waits if no worker is expected, in case a host or supervisor has just been started.
+pub(crate) const FIRST_WORKER_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long jobs wait for a supervisor to return before a function host runs them.
+pub(crate) const HOST_TAKEOVER_DELAY: Duration = Duration::from_secs(3);
 /// How long a disconnected worker has to reconnect before its job fails.
 pub(crate) const RECONNECT_GRACE: Duration = Duration::from_millis(500);
 /// How long jobs wait for their version's dedicated workers to return before they use the shared group.

@@ -19,6 +19,7 @@ use crate::actions::call::Call;
 use crate::actions::tags::FunctionTags;
 use crate::api::API;
 use crate::dispatch::dispatcher::Dispatcher;
+use crate::packages::collector;
 use crate::shapes::{Action, Request};
 use crate::workers::reconciler;
 use crate::{actions, admin, function_urls};
@@ -111,7 +112,12 @@ impl Service for Lambda {
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
         Box::pin(async {
             let workers = reconciler::run(&self.dispatcher, host);
-            tokio::join!(workers, self.dispatcher.publish_metrics(host)).0
+            tokio::join!(
+                workers,
+                self.dispatcher.publish_metrics(host),
+                collector::run(host.broker())
+            )
+            .0
         })
     }
 

@@ -96,6 +96,9 @@ impl<'a> Authorizer<'a> {
             Action::Invoke => "InvokeFunction",
             Action::GetFunctionCode => "GetFunction",
             Action::GetLayerCode | Action::GetLayerVersionByArn => "GetLayerVersion",
+            Action::GetHostedFunction | Action::GetHostedPackage | Action::PutFunctionLogs => {
+                "ServeFunction"
+            }
             other => other.name(),
         };
         format!("lambda:{name}")
@@ -116,6 +119,14 @@ impl<'a> Authorizer<'a> {
         self.host
             .access
             .permit(self.caller, self.request(&self.iam_action(), arn))
+    }
+
+    /// Authorizes running uploaded code with the credentials of its role.
+    pub(super) fn function_host(&self) -> Result<(), AwsError> {
+        self.host
+            .access
+            .permit_account(self.caller, "lambda:HostFunctions")?;
+        self.host.check_code_may_run()
     }
 
     /// Authorizes the tags of a new resource, if the request has any.

@@ -1,161 +1,163 @@
-//! Deployment packages. They are stored in chunks in the checkpoint table and can be downloaded, but are never executed.
-//!
-//! A version shares the package of `$LATEST` until an update replaces it; that package is then archived under its hash.
+//! Uploads and downloads deployment packages.
 
-use std::collections::BTreeSet;
-
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use levada_broker::{Broker, RouteError};
 use levada_service::Failure;
-use sha2::{Digest as _, Sha256};
+use levada_service::buckets::{BucketActor, ObjectLocation};
+use levada_service::web::memory::{Full, reserve_working};
+use levada_wire::AwsError;
+use levada_wire::lambda::package::ZIP_BYTES_MAX;
+use tokio::sync::SemaphorePermit;
 
 use crate::actions::call::Call;
 use crate::error::{invalid, not_found};
 use crate::format::to_json;
-use crate::model::name::ResourceKey;
-use crate::model::rows_under;
-use crate::model::version::Version;
-use crate::shapes::{CodeDownload, FunctionCode, GetFunctionRequest};
+use crate::model::version::Resolved;
+use crate::packages::legacy::{self, PackageKey};
+use crate::packages::{store, validation};
+use crate::shapes::{CodeDownload, ErrorKind, FunctionCode, GetFunctionRequest};
 
-/// Length of a ZIP file's end-of-central-directory record, without its comment.
-const ZIP_END_BYTES: usize = 22;
-const CHUNK_BYTES: usize = 256 * 1_024;
-const CHUNKS_PER_READ: usize = 4;
-/// Archived packages per function. Those of older versions are deleted.
-const ARCHIVED_MAX: usize = 10;
-
+/// A validated package of the caller's account.
 pub(super) struct Package {
     /// In base64.
     pub(super) sha256: String,
-    /// Empty if the code is in a bucket or an image.
+    /// Empty if the code is in an image.
     pub(super) zip: Bytes,
+    /// Whether it must be stored where nodes of the previous release look for it.
+    pub(super) is_legacy: bool,
+    _memory: Option<SemaphorePermit<'static>>,
 }
 
-/// Whether the file ends with a record that points to a ZIP central directory, which a truncated upload lacks. Nothing is unpacked.
-fn is_zip(file: &[u8]) -> bool {
-    let candidates = file.windows(ZIP_END_BYTES).rev();
-    // The record is followed by a comment of up to 65,535 bytes.
-    candidates.take(1 << 16).any(|record| {
-        let &[b'P', b'K', 5, 6, .., a, b, c, d, _, _] = record else {
-            return false;
-        };
-        match u32::from_le_bytes([a, b, c, d]) {
-            // An archive without entries.
-            0 => file.starts_with(record),
-            // ZIP64 stores the offset elsewhere.
-            u32::MAX => file.starts_with(b"PK\x03\x04"),
-            offset => file
-                .get(offset as usize..)
-                .is_some_and(|directory| directory.starts_with(b"PK\x01\x02")),
-        }
-    })
+async fn reserve_memory() -> Result<Option<SemaphorePermit<'static>>, AwsError> {
+    reserve_working(ZIP_BYTES_MAX)
+        .await
+        .map_err(|Full| AwsError::throttling())
 }
 
 impl Package {
-    pub(super) fn new(code: &FunctionCode) -> Result<Self, Failure> {
-        let digest = match &code.zip_file {
-            Some(zip) if is_zip(zip) => Sha256::digest(zip),
-            Some(_) => {
+    /// Reads a package from the request or from a bucket, and applies the account's quotas.
+    pub(super) async fn read(call: &Call<'_>, code: &FunctionCode) -> Result<Self, Failure> {
+        let is_legacy = !call.broker.has_blob_stores();
+        let (zip, memory) = match (&code.zip_file, &code.s3_bucket, &code.s3_key) {
+            // The gateway has reserved the memory for the request.
+            (Some(zip), None, None) => (zip.clone(), None),
+            (Some(_), ..) => {
                 return Err(invalid(
-                    "Could not unzip uploaded file. Please check your file, then try to upload again.",
+                    "Please do not provide other FunctionCode parameters when providing a ZipFile.",
                 ));
             }
-            // External code is not fetched, so its location stands for its content.
-            None if code.s3_bucket.is_some() || code.image_uri.is_some() => {
-                Sha256::digest(to_json(code))
+            (None, Some(bucket), Some(key)) => {
+                let memory = reserve_memory().await?;
+                (
+                    fetch(
+                        call,
+                        ObjectLocation {
+                            bucket,
+                            key,
+                            version: code.s3_object_version.as_deref(),
+                        },
+                    )
+                    .await?,
+                    memory,
+                )
             }
-            None => return Err(invalid("Please provide a source for function code.")),
+            // An image is not fetched, so its location stands for its content.
+            _ if code.image_uri.is_some() => {
+                return Ok(Self {
+                    sha256: store::hash(to_json(code).as_bytes()),
+                    zip: Bytes::new(),
+                    is_legacy,
+                    _memory: None,
+                });
+            }
+            _ => return Err(invalid("Please provide a source for function code.")),
         };
+        if zip.len() > ZIP_BYTES_MAX {
+            return Err(ErrorKind::RequestTooLarge
+                .error(format!(
+                    "Zipped size must be smaller than {ZIP_BYTES_MAX} bytes"
+                ))
+                .into());
+        }
+        if is_legacy && zip.len() > legacy::BYTES_MAX {
+            let message = "Packages are limited to 6 MB until an hour after all nodes of the cluster have been upgraded.";
+            return Err(ErrorKind::RequestTooLarge.error(message).into());
+        }
+        let file = zip.clone();
+        let checking = tokio::task::spawn_blocking(move || {
+            validation::check(&file).map(|()| store::hash(&file))
+        });
+        let sha256 = checking.await.map_err(|_| AwsError::internal_failure())??;
+        call.host
+            .quotas
+            .admit_write("lambda", call.caller, call.caller.account, zip.len())
+            .await?;
         Ok(Self {
-            sha256: BASE64_STANDARD.encode(digest),
-            zip: code.zip_file.clone().unwrap_or_default(),
+            sha256,
+            zip,
+            is_legacy,
+            _memory: memory,
         })
     }
-}
 
-/// The location of a package in the checkpoint table.
-pub(super) struct PackageKey(String);
-
-impl PackageKey {
-    pub(super) fn latest(function: &ResourceKey) -> Self {
-        Self(format!("function-code/{function}"))
-    }
-
-    pub(super) fn archived(function: &ResourceKey, sha256: &str) -> Self {
-        Self(format!("function-code/{function}/{sha256}"))
-    }
-
-    pub(super) fn layer(layer: &ResourceKey, number: u64) -> Self {
-        Self(format!("layer-code/{layer}/{number}"))
-    }
-
-    pub(super) async fn store(&self, broker: &Broker, zip: &Bytes) -> Result<(), RouteError> {
-        self.delete(broker).await?;
-        for (index, chunk) in zip.chunks(CHUNK_BYTES).enumerate() {
-            broker
-                .set_checkpoint(&self.0, &format!("{index:04}"), zip.slice_ref(chunk), None)
-                .await?;
+    /// Must precede the write of a row that refers to the package. Does nothing for a legacy package.
+    pub(super) async fn store(&self, call: &Call<'_>) -> Result<(), Failure> {
+        if !self.is_legacy && !self.zip.is_empty() {
+            store::put(call.broker, call.caller.account, &self.sha256, &self.zip).await?;
         }
         Ok(())
     }
-
-    pub(super) async fn delete(&self, broker: &Broker) -> Result<(), RouteError> {
-        broker.remove_checkpoints(&self.0).await
-    }
-
-    async fn load(&self, broker: &Broker) -> Result<Bytes, RouteError> {
-        let (mut zip, mut after) = (Vec::new(), None);
-        loop {
-            let chunks = broker
-                .checkpoints(&self.0, after.as_deref(), CHUNKS_PER_READ)
-                .await?;
-            if chunks.is_empty() {
-                return Ok(zip.into());
-            }
-            for (name, chunk) in chunks {
-                zip.extend_from_slice(&chunk);
-                after = Some(name);
-            }
-        }
-    }
-
-    pub(super) async fn download(&self, broker: &Broker) -> Result<CodeDownload, Failure> {
-        let body = self.load(broker).await?;
-        if body.is_empty() {
-            return Err(not_found(
-                "No deployment package is stored for this version.",
-            ));
-        }
-        Ok(CodeDownload { body })
-    }
 }
 
-/// Archives the package of `$LATEST` before it is replaced, if a published version uses it.
-pub(super) async fn archive_package(broker: &Broker, key: &ResourceKey) -> Result<(), RouteError> {
-    let versions: Vec<Version> = rows_under(broker, key);
-    let mut seen = BTreeSet::new();
-    let newest_first = versions
-        .iter()
-        .rev()
-        .map(|version| &version.function.code_sha256);
-    let mut hashes: Vec<_> = newest_first.filter(|hash| seen.insert(*hash)).collect();
-    if hashes.is_empty() {
-        return Ok(());
+async fn fetch(call: &Call<'_>, location: ObjectLocation<'_>) -> Result<Bytes, Failure> {
+    let object = call.host.ports.buckets()?.get(
+        call.host,
+        BucketActor::Caller(call.caller),
+        location,
+        ZIP_BYTES_MAX,
+    );
+    object.await.map_err(|failure| match failure {
+        Failure::Aws(error) => {
+            let cause = format!("S3 Error Code: {}. S3 Error Message: {}", error.query_code, error.message);
+            if error.query_code == "AccessDenied" {
+                let ObjectLocation { bucket, key, .. } = location;
+                return AwsError::access_denied(format!(
+                    "Your access has been denied by S3, please make sure your request credentials have permission to GetObject for {bucket}/{key}. {cause}"
+                ))
+                .into();
+            }
+            invalid(format!("Error occurred while GetObject. {cause}"))
+        }
+        other => other,
+    })
+}
+
+/// Loads a package of the caller's account. The legacy locations are read first, because a package can move from there.
+pub(super) async fn download(
+    call: &Call<'_>,
+    sha256: &str,
+    legacy: &[PackageKey],
+) -> Result<CodeDownload, Failure> {
+    let _memory = reserve_memory().await?;
+    for key in legacy {
+        let body = key.load(call.broker).await?;
+        if store::hash(&body) == sha256 {
+            return Ok(CodeDownload { body });
+        }
     }
-    if let Some(evicted) = hashes.get(ARCHIVED_MAX) {
-        PackageKey::archived(key, evicted).delete(broker).await?;
-    }
-    hashes.truncate(ARCHIVED_MAX);
-    let zip = PackageKey::latest(key).load(broker).await?;
-    let sha256 = BASE64_STANDARD.encode(Sha256::digest(&zip));
-    if hashes.contains(&&sha256) {
-        PackageKey::archived(key, &sha256)
-            .store(broker, &zip)
-            .await?;
-    }
-    Ok(())
+    let body = store::get(call.broker, call.caller.account, sha256).await?;
+    let body = body.ok_or_else(|| {
+        not_found("No deployment package is stored for this version. Upload the code again.")
+    })?;
+    Ok(CodeDownload { body })
+}
+
+/// The legacy locations of a version's own package.
+pub(super) fn legacy_keys(resolved: &Resolved) -> Vec<PackageKey> {
+    let key = &resolved.target.key;
+    vec![
+        PackageKey::latest(key),
+        PackageKey::archived(key, &resolved.snapshot().code_sha256),
+    ]
 }
 
 pub(super) async fn get(
@@ -165,11 +167,10 @@ pub(super) async fn get(
     let target = call.authorize(&input.function_name, input.qualifier.as_deref())?;
     call.broker.catch_up_catalog().await?;
     let resolved = call.resolve(&target).await?;
-    let sha256 = &resolved.snapshot().code_sha256;
-    let package = if *sha256 == resolved.function.code_sha256 {
-        PackageKey::latest(&target.key)
-    } else {
-        PackageKey::archived(&target.key, sha256)
-    };
-    package.download(call.broker).await
+    download(
+        call,
+        &resolved.snapshot().code_sha256,
+        &legacy_keys(&resolved),
+    )
+    .await
 }

@@ -3,7 +3,7 @@
 //! The node closes it when the caller's permission is revoked, and after [`LIFETIME_MAX`]; the supervisor then reconnects.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -15,16 +15,16 @@ use futures::stream::FuturesUnordered;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use levada_broker::Broker;
-use levada_service::Failure;
 use levada_service::limits::SMALL_BYTES_MAX;
 use levada_service::web::memory::Memory;
 use levada_service::web::response::{self, FrameSender, Frames};
+use levada_service::{Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::exchange::{Given, Reader, Said, write};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, interval, sleep, sleep_until};
 
-use super::process_config::ConfigTags;
+use super::process_config::{ConfigTags, WorkerKind};
 use crate::actions::call::Call;
 use crate::actions::supervisor::{authorize_polling, until_revoked};
 use crate::dispatch::dispatcher::Dispatcher;
@@ -72,9 +72,10 @@ type Polls = FuturesUnordered<Abortable<BoxFuture<'static, PollResult>>>;
 /// A supervisor's connection for one function.
 struct Session {
     dispatcher: Dispatcher,
+    host: Weak<Host>,
     broker: Broker,
     key: ResourceKey,
-    /// The version or alias that the supervisor is dedicated to, or empty.
+    /// The version or alias that the supervisor is dedicated to, the group of hosts, or empty.
     group: String,
     /// The supervisor's id.
     name: String,
@@ -87,12 +88,14 @@ pub(crate) async fn open(
     input: ServeFunctionRequest,
     body: &mut Option<Incoming>,
 ) -> Result<Frames, Failure> {
-    let target = authorize_polling(call, &input).await?;
+    let (target, group) = authorize_polling(call, &input).await?;
+    let kind = WorkerKind::of_group(&group);
     let session = Session {
         dispatcher: call.dispatcher.clone(),
+        host: call.host.handle(),
         broker: call.broker.clone(),
         key: target.key.clone(),
-        group: target.scope().unwrap_or_default().to_owned(),
+        group,
         name: input.worker,
         connection: rand::random::<u64>().max(1),
     };
@@ -105,7 +108,7 @@ pub(crate) async fn open(
         outgoing,
         processes: BTreeMap::new(),
     };
-    tokio::spawn(exchange.run(body, until_revoked(call, target)));
+    tokio::spawn(exchange.run(body, until_revoked(call, target, kind)));
     Ok(frames)
 }
 
@@ -299,8 +302,13 @@ impl Session {
     }
 
     fn assignment(&self, process: u32, job: Job, tags: &mut ConfigTags) -> Given {
+        let kind = WorkerKind::of_group(&self.group);
+        let tag = self
+            .host
+            .upgrade()
+            .map(|host| tags.of(&host, &self.key, &job, kind));
         Given {
-            config_tag: tags.of(&self.broker, &self.key, &job, !self.group.is_empty()),
+            config_tag: tag.unwrap_or_default(),
             process,
             function_arn: job.arn(&self.key),
             id: job.id,

@@ -8,7 +8,7 @@ use levada_shapes::Convert as _;
 use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Page};
-use crate::actions::code::{Package, PackageKey, archive_package};
+use crate::actions::code::Package;
 use crate::actions::tags::check_tag_count;
 use crate::actions::{settings, signing, versions};
 use crate::api::EXTENSION_PREFIX;
@@ -17,6 +17,7 @@ use crate::format::new_id;
 use crate::limits::FUNCTIONS_MAX;
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey, is_version_number};
+use crate::packages::legacy::{PackageKey, archive_package};
 use crate::shapes::{
     Concurrency, CreateFunctionRequest, DeleteFunctionRequest, DeleteFunctionResponse, ErrorKind,
     FunctionCode, FunctionCodeLocation, FunctionConfiguration, GetFunctionRequest,
@@ -54,13 +55,7 @@ pub(super) async fn create(
     call.auth.initial_tags(&key.arn())?;
     let mut function = Function::new(&key.name, call.host.now_ms());
     function.settings = settings::prepare(call, input.convert()).await?;
-    let package = Package::new(&input.code)?;
-    if !package.zip.is_empty() {
-        call.host
-            .quotas
-            .admit_write("lambda", call.caller, key.account, package.zip.len())
-            .await?;
-    }
+    let package = Package::read(call, &input.code).await?;
     set_code(&mut function, &input.code, &package);
     function.tags = input.tags.unwrap_or_default();
     check_tag_count(&function.tags)?;
@@ -68,10 +63,13 @@ pub(super) async fn create(
         signing::check_exists(call, &arn).await?;
         function.attachments.code_signing_config_arn = Some(arn);
     }
+    package.store(call).await?;
     insert(call, &key, &function).await?;
-    PackageKey::latest(&key)
-        .store(call.broker, &package.zip)
-        .await?;
+    if package.is_legacy {
+        PackageKey::latest(&key)
+            .store(call.broker, &package.zip)
+            .await?;
+    }
     let mut output = settings::describe(&FunctionRef::new(&key, None), &function, None);
     if input.publish == Some(true) {
         output.version = versions::publish_latest(call, &key, Default::default())
@@ -101,6 +99,7 @@ async fn insert(call: &Call<'_>, key: &ResourceKey, function: &Function) -> Resu
                 created_ms: registered.created_ms,
                 reserved_concurrency: registered.reserved_concurrency,
                 last_version: registered.last_version,
+                is_supervised: true,
                 aliases: registered.aliases,
                 ..function.clone()
             },
@@ -265,19 +264,13 @@ pub(super) async fn update_code(
     input: UpdateFunctionCodeRequest,
 ) -> Result<FunctionConfiguration, Failure> {
     let (code, revision) = (input.convert(), input.revision_id.as_deref());
-    let package = Package::new(&code)?;
     let (key, current) = call.authorized_function(&input.function_name).await?;
     if code.image_uri.is_some() && current.settings.package_type != Some(PackageType::Image) {
         return Err(invalid(
             "Please don't provide ImageUri when updating a function with packageType Zip.",
         ));
     }
-    if !package.zip.is_empty() {
-        call.host
-            .quotas
-            .admit_write("lambda", call.caller, key.account, package.zip.len())
-            .await?;
-    }
+    let package = Package::read(call, &code).await?;
     if input.dry_run == Some(true) {
         check_revision(revision, &current.revision, FUNCTION_GETTERS)?;
         return Ok(settings::describe(
@@ -286,6 +279,7 @@ pub(super) async fn update_code(
             None,
         ));
     }
+    package.store(call).await?;
     let output = update(call, &key, revision, &|function| {
         set_code(function, &code, &package);
         if input.architectures.is_some() {
@@ -296,10 +290,16 @@ pub(super) async fn update_code(
         }
     })
     .await?;
-    archive_package(call.broker, &key).await?;
-    PackageKey::latest(&key)
-        .store(call.broker, &package.zip)
-        .await?;
+    if package.is_legacy {
+        archive_package(call.broker, &key).await?;
+        PackageKey::latest(&key)
+            .store(call.broker, &package.zip)
+            .await?;
+    } else {
+        PackageKey::latest(&key)
+            .migrate(call.broker, key.account)
+            .await?;
+    }
     if input.publish == Some(true) {
         return versions::publish_latest(call, &key, Default::default()).await;
     }

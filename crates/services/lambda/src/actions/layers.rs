@@ -1,4 +1,4 @@
-//! Layers and their policies. Layers are stored, but never added to a function's process.
+//! Layers and their policies.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use levada_shapes::Convert as _;
 use levada_wire::AwsError;
 
 use crate::actions::call::{Call, Edit, Page};
-use crate::actions::code::{Package, PackageKey};
+use crate::actions::code::{self, Package};
 use crate::api::EXTENSION_PREFIX;
 use crate::error::{check_revision, invalid, not_found, resource_not_found};
 use crate::format::{new_id, offset_time, to_json};
@@ -16,13 +16,15 @@ use crate::model::layer::{LayerCounter, LayerVersion};
 use crate::model::name::ResourceKey;
 use crate::model::policy::{Policy, Statement, policy_not_found};
 use crate::model::rows_under;
+use crate::packages::legacy::PackageKey;
 use crate::shapes::{
     AddLayerVersionPermissionRequest, AddLayerVersionPermissionResponse, Architecture,
-    CodeDownload, DeleteLayerVersionRequest, ErrorKind, GetLayerVersionByArnRequest,
-    GetLayerVersionPolicyRequest, GetLayerVersionPolicyResponse, GetLayerVersionRequest,
-    GetLayerVersionResponse, LayerVersionContentOutput, LayerVersionsListItem, LayersListItem,
-    ListLayerVersionsRequest, ListLayerVersionsResponse, ListLayersRequest, ListLayersResponse,
-    PublishLayerVersionRequest, RemoveLayerVersionPermissionRequest,
+    CodeDownload, DeleteLayerVersionRequest, ErrorKind, FunctionSettings,
+    GetLayerVersionByArnRequest, GetLayerVersionPolicyRequest, GetLayerVersionPolicyResponse,
+    GetLayerVersionRequest, GetLayerVersionResponse, LayerVersionContentOutput,
+    LayerVersionsListItem, LayersListItem, ListLayerVersionsRequest, ListLayerVersionsResponse,
+    ListLayersRequest, ListLayersResponse, PublishLayerVersionRequest,
+    RemoveLayerVersionPermissionRequest,
 };
 
 /// Layers of one function.
@@ -54,6 +56,12 @@ fn layer_key(call: &Call<'_>, name: &str) -> Result<ResourceKey, AwsError> {
         return Err(AwsError::access_denied(""));
     }
     Ok(call.key(name))
+}
+
+/// Parses the ARN of a layer version, if it is in the caller's account and region.
+pub(super) fn own_version(call: &Call<'_>, arn: &str) -> Option<(ResourceKey, u64)> {
+    let (layer, number) = split_version(arn);
+    Some((layer_key(call, layer).ok()?, number.unsigned_abs()))
 }
 
 fn authorize_version(
@@ -102,13 +110,7 @@ pub(super) async fn publish(
 ) -> Result<GetLayerVersionResponse, Failure> {
     let layer = layer_key(call, &input.layer_name)?;
     call.auth.resource(&layer.arn_of("layer"))?;
-    let package = Package::new(&input.content.convert())?;
-    if !package.zip.is_empty() {
-        call.host
-            .quotas
-            .admit_write("lambda", call.caller, layer.account, package.zip.len())
-            .await?;
-    }
+    let package = Package::read(call, &input.content.convert()).await?;
     if call.rows::<LayerVersion>().len() >= LAYER_VERSIONS_MAX {
         let message =
             format!("The limit is {LAYER_VERSIONS_MAX} layer versions. Delete unused ones.");
@@ -124,14 +126,17 @@ pub(super) async fn publish(
         number,
         created_ms: call.host.now_ms(),
         settings: input.convert(),
-        code_sha256: package.sha256,
+        code_sha256: package.sha256.clone(),
         code_bytes: package.zip.len() as u64,
         policy: Policy::default(),
         revision: new_id(),
     };
-    PackageKey::layer(&layer, number)
-        .store(call.broker, &package.zip)
-        .await?;
+    package.store(call).await?;
+    if package.is_legacy {
+        PackageKey::layer(&layer, number)
+            .store(call.broker, &package.zip)
+            .await?;
+    }
     call.replace(layer.version_row(number), Some(&version))
         .await?;
     Ok(describe(call, &layer, &version))
@@ -167,9 +172,14 @@ pub(super) async fn get_code(
     input: GetLayerVersionRequest,
 ) -> Result<CodeDownload, Failure> {
     let (layer, number) = authorize_version(call, &input.layer_name, input.version_number)?;
-    PackageKey::layer(&layer, number)
-        .download(call.broker)
-        .await
+    let version = call.find(&layer.version_row(number)).await?;
+    let version: LayerVersion = version.ok_or_else(resource_not_found)?;
+    code::download(
+        call,
+        &version.code_sha256,
+        &[PackageKey::layer(&layer, number)],
+    )
+    .await
 }
 
 fn retain_compatible(
@@ -253,9 +263,12 @@ pub(super) async fn delete(
     let (layer, number) = authorize_version(call, &input.layer_name, input.version_number)?;
     call.replace::<LayerVersion>(layer.version_row(number), None)
         .await?;
-    Ok(PackageKey::layer(&layer, number)
-        .delete(call.broker)
-        .await?)
+    let legacy = PackageKey::layer(&layer, number);
+    if call.broker.has_blob_stores() {
+        Ok(legacy.migrate(call.broker, layer.account).await?)
+    } else {
+        Ok(legacy.delete(call.broker).await?)
+    }
 }
 
 /// Returns the new revision.
@@ -321,29 +334,35 @@ pub(super) async fn get_policy(
     })
 }
 
-/// Validates a function's layers and returns their sizes. Those of other accounts, such as AWS's, are not looked up.
-pub(super) async fn code_sizes(call: &Call<'_>, arns: &[String]) -> Result<Vec<u64>, Failure> {
+/// Validates a function's layers and records their sizes and hashes. Those of other accounts, such as AWS's, are not looked up.
+pub(super) async fn resolve(
+    call: &Call<'_>,
+    settings: &mut FunctionSettings,
+) -> Result<(), Failure> {
+    let Some(arns) = &settings.layers else {
+        return Ok(());
+    };
     if arns.len() > LAYERS_MAX {
         return Err(invalid(format!(
             "Cannot reference more than {LAYERS_MAX} layers."
         )));
     }
     let region = &call.caller.region;
-    let (mut sizes, mut seen) = (Vec::new(), BTreeMap::new());
+    let (mut sizes, mut hashes, mut seen) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     for arn in arns {
         if arn.split(':').nth(3) != Some(region.as_str()) {
             return Err(invalid(format!(
                 "Layers are not in the same region as the function. Layers are expected to be in region {region}."
             )));
         }
-        let (layer_arn, number) = split_version(arn);
-        let (number, mut size) = (number.unsigned_abs(), 0);
-        if let Ok(layer) = layer_key(call, layer_arn) {
+        let (layer_arn, mut size) = (split_version(arn).0, 0);
+        if let Some((layer, number)) = own_version(call, arn) {
             call.auth.layer(&version_arn(&layer, number))?;
             let version: Option<LayerVersion> = call.find(&layer.version_row(number)).await?;
-            size = version
-                .ok_or_else(|| invalid(format!("Layer version {arn} does not exist.")))?
-                .code_bytes;
+            let version =
+                version.ok_or_else(|| invalid(format!("Layer version {arn} does not exist.")))?;
+            size = version.code_bytes;
+            hashes.extend((size > 0).then(|| (arn.clone(), version.code_sha256)));
         }
         if let Some(other) = seen.insert(layer_arn, arn) {
             return Err(invalid(format!(
@@ -352,5 +371,6 @@ pub(super) async fn code_sizes(call: &Call<'_>, arns: &[String]) -> Result<Vec<u
         }
         sizes.push(size);
     }
-    Ok(sizes)
+    (settings.layer_sizes, settings.layer_hashes) = (Some(sizes), Some(hashes));
+    Ok(())
 }

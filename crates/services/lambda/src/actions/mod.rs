@@ -7,7 +7,10 @@ mod code;
 mod concurrency;
 mod event_config;
 pub(crate) mod exchange;
+mod execution_role;
+mod function_logs;
 mod functions;
+mod hosting;
 mod invoke;
 mod layers;
 mod mapping_settings;
@@ -67,6 +70,8 @@ pub(crate) async fn execute(call: &Call<'_>, request: Request) -> Result<Encoded
         GetFunctionEventInvokeConfig => event_config::get,
         GetFunctionRecursionConfig => runtime::get_recursion,
         GetFunctionUrlConfig => urls::get,
+        GetHostedFunction => hosting::get,
+        GetHostedPackage => hosting::get_package,
         GetLayerCode => layers::get_code,
         GetLayerVersion => layers::get,
         GetLayerVersionByArn => layers::get_by_arn,
@@ -83,6 +88,7 @@ pub(crate) async fn execute(call: &Call<'_>, request: Request) -> Result<Encoded
         ListFunctionUrlConfigs => urls::list,
         ListFunctions => functions::list,
         ListFunctionsByCodeSigningConfig => signing::list_functions,
+        ListHostedFunctions => hosting::list,
         ListLayerVersions => layers::list_versions,
         ListLayers => layers::list,
         ListProvisionedConcurrencyConfigs => concurrency::list_provisioned,
@@ -93,6 +99,7 @@ pub(crate) async fn execute(call: &Call<'_>, request: Request) -> Result<Encoded
         PutFunctionCodeSigningConfig => signing::attach,
         PutFunctionConcurrency => concurrency::put_reserved,
         PutFunctionEventInvokeConfig => event_config::put,
+        PutFunctionLogs => function_logs::put,
         PutFunctionRecursionConfig => runtime::put_recursion,
         PutProvisionedConcurrencyConfig => concurrency::put_provisioned,
         PutRuntimeManagementConfig => runtime::put_management,
@@ -111,7 +118,10 @@ pub(crate) async fn execute(call: &Call<'_>, request: Request) -> Result<Encoded
         UpdateFunctionUrlConfig => urls::update,
     };
     let mut encoded = response.await?.encode(Protocol::RestJson, call.request_id);
-    if matches!(call.action, Action::GetFunctionCode | Action::GetLayerCode) {
+    if matches!(
+        call.action,
+        Action::GetFunctionCode | Action::GetHostedPackage | Action::GetLayerCode
+    ) {
         encoded.content_type = "application/zip";
     }
     Ok(encoded)

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use levada_broker::Broker;
+use levada_service::Host;
 use levada_wire::lambda::LATEST;
 use sha2::{Digest as _, Sha256};
 
-use crate::dispatch::pool::Job;
+use crate::actions::execution_role::role_id;
+use crate::dispatch::pool::{HOSTED, Job};
 use crate::format::to_json;
 use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
@@ -17,8 +18,29 @@ use crate::shapes::Registration;
 /// Bytes of SHA-256 that are sent. The digest only has to tell a function's configurations apart.
 const DIGEST_BYTES: usize = 8;
 
-/// Describes a version to a supervisor. `is_dedicated`: the supervisor serves only one version or alias.
-pub(super) fn registration(resolved: &Resolved, is_dedicated: bool) -> Registration {
+/// The kind of program that polls for a function's jobs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum WorkerKind {
+    /// A supervisor of all versions.
+    Shared,
+    /// A supervisor of one version or alias.
+    Dedicated,
+    Host,
+}
+
+impl WorkerKind {
+    pub(super) fn of_group(group: &str) -> Self {
+        match group {
+            "" => Self::Shared,
+            HOSTED => Self::Host,
+            _ => Self::Dedicated,
+        }
+    }
+}
+
+/// Describes a version to a supervisor or a host.
+pub(super) fn registration(host: &Host, resolved: &Resolved, kind: WorkerKind) -> Registration {
+    let is_dedicated = kind != WorkerKind::Shared;
     let process_settings = |function: &Function| {
         let variables = function.settings.variables().cloned().unwrap_or_default();
         (
@@ -38,12 +60,22 @@ pub(super) fn registration(resolved: &Resolved, is_dedicated: bool) -> Registrat
     };
     // This changes with every update, including one of the code alone.
     let updated_ms = if is_dedicated { snapshot } else { latest }.updated_ms;
-    let digest = Sha256::digest(to_json(&(&version, &settings, updated_ms)));
+    let mut digest = Sha256::new_with_prefix(to_json(&(&version, &settings, updated_ms)));
+    if kind == WorkerKind::Host {
+        let credentials = (host.identity().mode().as_str(), role_id(host, resolved));
+        digest.update(to_json(&(
+            &snapshot.code_sha256,
+            &snapshot.settings,
+            credentials,
+        )));
+    }
+    let digest = digest.finalize();
     let (memory_mb, environment, handler) = settings;
     Registration {
         arn: resolved.target.scope_arn(),
         timeout_secs: snapshot.timeout_secs(),
         exchanges: true,
+        log_group: snapshot.log_group(),
         digest: levada_types::hex(&digest[..DIGEST_BYTES]),
         version,
         memory_mb,
@@ -63,11 +95,12 @@ impl ConfigTags {
     /// The tag for a job. If this node lacks the version, the digest is empty and the supervisor asks.
     pub(super) fn of(
         &mut self,
-        broker: &Broker,
+        host: &Host,
         key: &ResourceKey,
         job: &Job,
-        is_dedicated: bool,
+        kind: WorkerKind,
     ) -> String {
+        let broker = host.broker();
         let generation = broker.catalog_generation();
         if std::mem::replace(&mut self.generation, generation) != generation {
             self.by_version.clear();
@@ -83,7 +116,7 @@ impl ConfigTags {
                     &FunctionRef::new(key, Some(version)),
                     Routing::Primary,
                 );
-                let digest = resolved.map(|resolved| registration(&resolved, is_dedicated).digest);
+                let digest = resolved.map(|resolved| registration(host, &resolved, kind).digest);
                 format!("{version}:{}", digest.unwrap_or_default())
             });
         tag.clone()

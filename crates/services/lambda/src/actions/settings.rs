@@ -76,15 +76,13 @@ fn check_environment(variables: &BTreeMap<String, String>) -> Result<(), Failure
     )))
 }
 
-/// Authorizes and validates the settings of a request, and adds the sizes of their layers.
+/// Authorizes and validates the settings of a request, and resolves their layers.
 pub(super) async fn prepare(
     call: &Call<'_>,
     mut settings: FunctionSettings,
 ) -> Result<FunctionSettings, Failure> {
     call.auth.settings(&settings).await?;
-    if let Some(arns) = &settings.layers {
-        settings.layer_sizes = Some(layers::code_sizes(call, arns).await?);
-    }
+    layers::resolve(call, &mut settings).await?;
     settings.variables().map_or(Ok(()), check_environment)?;
     settings
         .dead_letter_config

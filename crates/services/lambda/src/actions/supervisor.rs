@@ -6,9 +6,9 @@ use levada_service::Failure;
 
 use crate::actions::authorization::Authorizer;
 use crate::actions::call::Call;
-use crate::actions::process_config::{ConfigTags, registration};
+use crate::actions::process_config::{ConfigTags, WorkerKind, registration};
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Completion, Intent, Poll};
+use crate::dispatch::pool::{Completion, HOSTED, Intent, Poll};
 use crate::error::{function_not_found, invalid};
 use crate::format::millis;
 use crate::model::function::Function;
@@ -33,14 +33,18 @@ pub(super) async fn register(
     input: RegisterFunctionRequest,
 ) -> Result<Registration, Failure> {
     let target = authorize(call, &input.function_name, input.qualifier.as_deref())?;
-    let (key, is_dedicated) = (&target.key, target.scope().is_some());
+    let (key, kind) = (
+        &target.key,
+        WorkerKind::of_group(target.scope().unwrap_or_default()),
+    );
     // A running supervisor fetches a version's settings.
     if let version @ Some(_) = input.config_of.as_deref() {
         call.auth.function(key, version)?;
         call.broker.catch_up_catalog().await?;
         return Ok(registration(
+            call.host,
             &call.resolve(&FunctionRef::new(key, version)).await?,
-            is_dedicated,
+            kind,
         ));
     }
     if let Some(name) = target.scope() {
@@ -49,12 +53,19 @@ pub(super) async fn register(
                 "{name} refers to a published version, so its timeout and memory size cannot be changed."
             )));
         }
-        return Ok(registration(&call.resolve(&target).await?, is_dedicated));
+        let resolved = call.resolve(&target).await?;
+        call.update_function(key, &|function| {
+            function.is_supervised = true;
+            Ok(())
+        })
+        .await?;
+        return Ok(registration(call.host, &resolved, kind));
     }
     let now_ms = call.host.now_ms();
     let function = call
         .write::<Function>(key.to_string(), &|row| {
             let function = row.get_or_insert_with(|| Function::new(&key.name, now_ms));
+            function.is_supervised = true;
             let previous = function.settings.clone();
             function.settings.timeout = input.timeout_secs.or(previous.timeout);
             function.settings.memory_size = input.memory_mb.or(previous.memory_size);
@@ -70,7 +81,7 @@ pub(super) async fn register(
         function: function.unwrap_or_default(),
         version: None,
     };
-    Ok(registration(&latest, is_dedicated))
+    Ok(registration(call.host, &latest, kind))
 }
 
 async fn check_exists(broker: &Broker, key: &ResourceKey) -> Result<(), Failure> {
@@ -79,23 +90,36 @@ async fn check_exists(broker: &Broker, key: &ResourceKey) -> Result<(), Failure>
         .ok_or_else(|| function_not_found(&key.arn()))
 }
 
-/// Authorizes polling an existing function.
+/// Authorizes polling an existing function. Also returns the worker group.
 pub(super) async fn authorize_polling(
     call: &Call<'_>,
     input: &ServeFunctionRequest,
-) -> Result<FunctionRef, Failure> {
+) -> Result<(FunctionRef, String), Failure> {
     let target = authorize(call, &input.function_name, input.qualifier.as_deref())?;
     check_exists(call.broker, &target.key).await?;
-    Ok(target)
+    let group = if input.is_hosted == Some(true) {
+        call.auth.function_host()?;
+        HOSTED.to_owned()
+    } else {
+        target.scope().unwrap_or_default().to_owned()
+    };
+    Ok((target, group))
 }
 
 /// Resolves once the caller loses permission to poll, or the function is deleted.
-pub(super) fn until_revoked(call: &Call<'_>, target: FunctionRef) -> BoxFuture<'static, Failure> {
+pub(super) fn until_revoked(
+    call: &Call<'_>,
+    target: FunctionRef,
+    kind: WorkerKind,
+) -> BoxFuture<'static, Failure> {
     call.host.until_revoked(call.caller, move |host, caller| {
         let target = target.clone();
         async move {
-            Authorizer::new(&host, &caller, Action::ServeFunction)
-                .function(&target.key, target.scope())?;
+            let auth = Authorizer::new(&host, &caller, Action::ServeFunction);
+            auth.function(&target.key, target.scope())?;
+            if kind == WorkerKind::Host {
+                auth.function_host()?;
+            }
             check_exists(host.broker(), &target.key).await
         }
     })
@@ -106,7 +130,8 @@ pub(super) async fn poll(
     call: &Call<'_>,
     input: ServeFunctionRequest,
 ) -> Result<ServeFunctionResponse, Failure> {
-    let target = authorize_polling(call, &input).await?;
+    let (target, group) = authorize_polling(call, &input).await?;
+    let kind = WorkerKind::of_group(&group);
     let (key, is_last) = (&target.key, input.is_last == Some(true));
     let outcome = Outcome {
         is_error: input.outcome.as_deref() == Some("error"),
@@ -115,14 +140,14 @@ pub(super) async fn poll(
     };
     let poll = Poll {
         worker: input.worker,
-        group: target.scope().unwrap_or_default().to_owned(),
+        group,
         connection: 0,
         completion: input.invocation.map(|id| Completion { id, outcome }),
         intent: if is_last { Intent::Leave } else { Intent::Work },
     };
     let job = tokio::select! {
         job = call.dispatcher.poll(key, poll) => job?,
-        failure = until_revoked(call, target.clone()) => return Err(failure),
+        failure = until_revoked(call, target.clone(), kind) => return Err(failure),
         () = call.host.process.drained(), if !is_last => None,
     };
     let Some(job) = job else {
@@ -133,12 +158,7 @@ pub(super) async fn poll(
     };
     Ok(ServeFunctionResponse {
         status_code: 200,
-        config_tag: Some(ConfigTags::default().of(
-            call.broker,
-            key,
-            &job,
-            target.scope().is_some(),
-        )),
+        config_tag: Some(ConfigTags::default().of(call.host, key, &job, kind)),
         timeout_ms: Some(millis(job.timeout)),
         function_arn: Some(job.arn(key)),
         invocation: Some(job.id),

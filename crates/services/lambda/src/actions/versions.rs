@@ -5,7 +5,6 @@ use levada_service::Failure;
 use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Page};
-use crate::actions::code::PackageKey;
 use crate::actions::settings;
 use crate::error::{
     FUNCTION_GETTERS, check_revision, conflict, function_not_found, invalid, write_failure,
@@ -14,6 +13,7 @@ use crate::model::function::Function;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::rows_under;
 use crate::model::version::Version;
+use crate::packages::legacy::PackageKey;
 use crate::shapes::{
     FunctionConfiguration, ListVersionsByFunctionRequest, ListVersionsByFunctionResponse,
     PublishVersionRequest,

@@ -8,16 +8,22 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::{Broker, HomeKind, RouteError};
 use levada_service::Host;
+use levada_types::AccountId;
+use levada_wire::lambda::COLD_START_MAX;
 use prost::Message as _;
 use thiserror::Error;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::peer::{self, Request, Response};
 use crate::dispatch::pool::{Job, Poll, Pool, Status, TooManyWorkers};
-use crate::limits::{POLL_TIMEOUT, RESERVED_WAIT_MAX, TIMEOUT_GRACE, WORKER_WAIT_MAX};
+use crate::limits::{
+    FIRST_WORKER_WAIT_MAX, POLL_TIMEOUT, RESERVED_WAIT_MAX, TIMEOUT_GRACE, WORKER_WAIT_MAX,
+};
 use crate::metrics::Metric;
+use crate::model::function::Function;
+use crate::model::host_lease::HostLease;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Resolved, preferred_groups};
 
@@ -29,9 +35,13 @@ pub(crate) enum InvokeError {
     #[error("the function's reserved concurrency is 0. Raise it with PutFunctionConcurrency")]
     ZeroConcurrency,
     #[error(
-        "the function {0} has no available worker. Start workers with `levada functions run {0} -- COMMAND`"
+        "the function {0} has no available worker. Start workers with `levada functions host` or `levada functions run {0} -- COMMAND`, or raise their --concurrency"
     )]
     NoWorker(String),
+    #[error(
+        "no function host is running for account {0}. Run `levada functions host` with that account's credentials or, for the default account, start the node with `levada serve --run-functions`"
+    )]
+    NoHost(AccountId),
     #[error(transparent)]
     Route(#[from] RouteError),
 }
@@ -193,9 +203,15 @@ impl Dispatcher {
         let response = if self.is_local(&key) {
             self.invoke_locally(&key, job).await
         } else {
-            let duration = WORKER_WAIT_MAX + job.timeout + TIMEOUT_GRACE;
+            let mut duration = WORKER_WAIT_MAX + job.timeout + TIMEOUT_GRACE;
+            if HostLease::remaining_ms(&self.broker, target.key.account) > 0 {
+                duration += COLD_START_MAX;
+            }
             call(&self.broker, &key, Request::invoke(&key, job), duration).await?
         };
+        if response.has_no_host {
+            return throttle(InvokeError::NoHost(target.key.account));
+        }
         if response.is_rejected {
             return throttle(InvokeError::NoWorker(target.key.name.clone()));
         }
@@ -206,10 +222,31 @@ impl Dispatcher {
 
     async fn invoke_locally(&self, key: &str, job: Job) -> Response {
         let pool = self.pool(key);
-        match timeout(WORKER_WAIT_MAX, pool.reserve(&job.groups)).await {
-            Ok(reservation) => Response::outcome(reservation.run(job).await),
-            Err(_) => Response::rejected(),
-        }
+        let rejection = async {
+            sleep(FIRST_WORKER_WAIT_MAX).await;
+            let has_no_host = !pool.is_attended() && self.lacks_host(key);
+            if !has_no_host {
+                sleep(WORKER_WAIT_MAX - FIRST_WORKER_WAIT_MAX).await;
+            }
+            Response {
+                has_no_host,
+                ..Response::rejected()
+            }
+        };
+        let reservation = tokio::select! {
+            biased;
+            reservation = pool.reserve(&job.groups) => reservation,
+            response = rejection => return response,
+        };
+        Response::outcome(reservation.run(job).await)
+    }
+
+    /// Whether a function has uploaded code that neither a host nor a supervisor is expected to run.
+    fn lacks_host(&self, key: &str) -> bool {
+        let function = self.broker.document::<Function>(key);
+        function.is_some_and(|function| function.code_bytes > 0 && !function.is_supervised)
+            && ResourceKey::parse(key)
+                .is_some_and(|key| HostLease::remaining_ms(&self.broker, key.account) == 0)
     }
 
     async fn handle_peer(&self, body: Bytes) -> Bytes {

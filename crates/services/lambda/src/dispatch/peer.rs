@@ -91,6 +91,9 @@ pub(crate) struct Response {
     pub(crate) outcome: Option<Outcome>,
     #[prost(message, optional, tag = "4")]
     pub(crate) status: Option<Status>,
+    /// With `is_rejected`: no worker is expected either.
+    #[prost(bool, tag = "5")]
+    pub(crate) has_no_host: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -19,11 +19,12 @@ use self::groups::Groups;
 use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::limits::{
-    EMPTY_GROUP_TTL, EXTERNAL_CONCURRENCY_MAX, LOG_BYTES_MAX, POLL_TIMEOUT, RECONNECT_GRACE,
-    RESERVED_WAIT_MAX, WORKERS_MAX,
+    EMPTY_GROUP_TTL, EXTERNAL_CONCURRENCY_MAX, HOST_TAKEOVER_DELAY, LOG_BYTES_MAX, POLL_TIMEOUT,
+    RECONNECT_GRACE, RESERVED_WAIT_MAX, WORKERS_MAX,
 };
 use crate::model::name::ResourceKey;
 
+pub(crate) use self::groups::HOSTED;
 pub(crate) use self::reservation::Reservation;
 
 /// The result of a mapping whose last batch succeeded.
@@ -77,7 +78,7 @@ pub(crate) enum Intent {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Poll {
     pub(crate) worker: String,
-    /// The version or alias that the worker is dedicated to. Empty for the shared group.
+    /// The version or alias that the worker is dedicated to. Empty for the shared group, or [`HOSTED`].
     pub(crate) group: String,
     /// The id of a streaming connection, or 0 for a single request.
     pub(crate) connection: u64,
@@ -432,7 +433,10 @@ impl Pool {
             if let Some(reservation) = self.try_reserve(groups) {
                 return reservation;
             }
-            if groups.is_empty() {
+            let has_standby_host = self.lock().groups.has_standby_host();
+            if has_standby_host {
+                let _ = timeout(HOST_TAKEOVER_DELAY, free).await;
+            } else if groups.is_empty() {
                 free.await;
             } else {
                 // An empty group expires without a notification.
@@ -455,6 +459,11 @@ impl Pool {
     /// Whether no worker is dedicated to a version or alias.
     pub(crate) fn is_shared(&self) -> bool {
         self.lock().groups.is_shared()
+    }
+
+    /// Whether the pool has workers, even busy ones, or an external endpoint.
+    pub(crate) fn is_attended(&self) -> bool {
+        self.external.is_some() || self.lock().groups.is_attended()
     }
 
     /// Waits until any group has an idle worker.

@@ -25,6 +25,9 @@ pub(crate) struct Function {
     /// In base64. Empty if the function was only registered by a supervisor.
     pub(crate) code_sha256: String,
     pub(crate) code_bytes: u64,
+    /// Whether a supervisor has ever registered for the function.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_supervised: bool,
     pub(crate) tags: Tags,
     #[serde(rename = "concurrency")]
     pub(crate) reserved_concurrency: Option<u32>,
@@ -209,6 +212,19 @@ impl Function {
     /// Whether its reserved concurrency is zero, which prevents all invocations.
     pub(crate) fn is_throttled(&self) -> bool {
         self.reserved_concurrency == Some(0)
+    }
+
+    pub(crate) fn default_log_group(&self) -> String {
+        format!("/aws/lambda/{}", self.name)
+    }
+
+    pub(crate) fn log_group(&self) -> String {
+        let configured = self
+            .settings
+            .logging_config
+            .as_ref()
+            .and_then(|config| config.log_group.clone());
+        configured.unwrap_or_else(|| self.default_log_group())
     }
 
     pub(crate) fn role(&self) -> Option<&str> {

@@ -4,6 +4,7 @@
 //! of AWS's API are stored as the shapes in `model.toml`, which drop malformed values instead of failing the row.
 
 pub(crate) mod function;
+pub(crate) mod host_lease;
 pub(crate) mod layer;
 pub(crate) mod mapping;
 pub(crate) mod name;

@@ -1,13 +1,16 @@
 //! Groups a pool's workers by the version or alias that they are dedicated to.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::limits::EMPTY_GROUP_TTL;
+use crate::limits::{EMPTY_GROUP_TTL, HOST_TAKEOVER_DELAY};
 
 /// The group that serves every version without dedicated workers.
 const SHARED: &str = "";
+/// The group of function hosts, which replaces the shared group while that is empty. It is not a valid alias.
+pub(crate) const HOSTED: &str = "#hosted";
 
 #[derive(Debug, Default)]
 struct Group {
@@ -20,10 +23,14 @@ struct Group {
 impl Group {
     /// An empty group lingers, so that its jobs wait for a restarting supervisor.
     fn exists(&self) -> bool {
+        self.had_workers_within(EMPTY_GROUP_TTL)
+    }
+
+    fn had_workers_within(&self, period: Duration) -> bool {
         self.workers > 0
             || self
                 .emptied_at
-                .is_some_and(|emptied_at| emptied_at.elapsed() < EMPTY_GROUP_TTL)
+                .is_some_and(|emptied_at| emptied_at.elapsed() < period)
     }
 }
 
@@ -57,21 +64,45 @@ impl Groups {
         }
     }
 
-    /// Takes an idle worker from the first of `groups` that exists, or else from the shared group.
+    /// Takes an idle worker from the first of `groups` that exists, or else from the shared or hosted group.
     pub(super) fn pop_idle(&mut self, groups: &[String]) -> Option<String> {
         let dedicated = groups
             .iter()
             .find(|name| self.0.get(*name).is_some_and(Group::exists));
-        let group = self.0.get_mut(dedicated.map_or(SHARED, String::as_str))?;
+        let fallback = if self.is_supervised() { SHARED } else { HOSTED };
+        let group = self.0.get_mut(dedicated.map_or(fallback, String::as_str))?;
         group.idle.pop_front()
     }
 
-    pub(super) fn waiting(&self) -> usize {
-        self.0.values().map(|group| group.idle.len()).sum()
+    fn is_supervised(&self) -> bool {
+        self.0
+            .get(SHARED)
+            .is_some_and(|group| group.had_workers_within(HOST_TAKEOVER_DELAY))
     }
 
-    /// Whether only the shared group exists.
+    /// Whether a host is connected, but a supervisor takes precedence.
+    pub(super) fn has_standby_host(&self) -> bool {
+        self.0.contains_key(HOSTED) && self.is_supervised()
+    }
+
+    /// The number of idle workers that can be given a job.
+    pub(super) fn waiting(&self) -> usize {
+        let eligible = self
+            .0
+            .iter()
+            .filter(|(name, _)| *name != HOSTED || !self.is_supervised());
+        eligible.map(|(_, group)| group.idle.len()).sum()
+    }
+
+    /// Whether all jobs use the same group.
     pub(super) fn is_shared(&self) -> bool {
-        self.0.keys().all(|name| name == SHARED)
+        self.0.keys().all(|name| name == SHARED || name == HOSTED)
+    }
+
+    /// Whether a host is connected, or a supervisor was recently.
+    pub(super) fn is_attended(&self) -> bool {
+        self.0
+            .iter()
+            .any(|(name, group)| group.workers > 0 || (name != HOSTED && group.exists()))
     }
 }

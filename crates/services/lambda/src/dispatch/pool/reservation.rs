@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
+use levada_wire::lambda::COLD_START_MAX;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::{Assignment, Job, Outcome, Pool};
+use super::{Assignment, HOSTED, Job, Outcome, Pool};
 use crate::limits::TIMEOUT_GRACE;
 
 /// A reserved worker. If dropped unused, the worker returns to the front of its idle queue.
@@ -30,21 +32,21 @@ impl Reservation {
                 pool.lock().count(outcome.is_error, started);
                 return Some(outcome);
             }
-            if let Some((worker, completion)) = self.assign(&job) {
+            if let Some((worker, start_max, completion)) = self.assign(&job) {
                 let _guard = AssignmentGuard {
                     pool: &pool,
                     worker: &worker,
                     id: &job.id,
                 };
-                let outcome = timeout(job.timeout + TIMEOUT_GRACE, completion).await;
+                let outcome = timeout(start_max + job.timeout + TIMEOUT_GRACE, completion).await;
                 return outcome.ok().and_then(Result::ok);
             }
             self = pool.reserve(&job.groups).await;
         }
     }
 
-    /// Returns `None` if the worker has disconnected.
-    fn assign(&mut self, job: &Job) -> Option<(String, oneshot::Receiver<Outcome>)> {
+    /// Returns the worker, its time for a cold start and its outcome, or `None` if it has disconnected.
+    fn assign(&mut self, job: &Job) -> Option<(String, Duration, oneshot::Receiver<Outcome>)> {
         let name = self.worker.take()?;
         let mut state = self.pool.lock();
         let Some(worker) = state.workers.get_mut(&name) else {
@@ -52,6 +54,11 @@ impl Reservation {
             return None;
         };
         worker.is_reserved = false;
+        let start_max = if worker.group == HOSTED {
+            COLD_START_MAX
+        } else {
+            Duration::ZERO
+        };
         let (completion, outcome) = oneshot::channel();
         let now = Instant::now();
         if let Some((_, waiter)) = worker.waiter.take() {
@@ -64,7 +71,7 @@ impl Reservation {
             // A worker that misses the job receives it with its next poll.
             let _ = waiter.send(job.clone());
             drop(state);
-            return Some((name, outcome));
+            return Some((name, start_max, outcome));
         }
         state.busy -= 1;
         state.remove_if_gone(&name);

@@ -220,3 +220,27 @@ async fn dedicated_workers_receive_only_their_version() {
     drop(pool.reserve(&groups(&["2"])).await);
     assert!(started.elapsed() >= EMPTY_GROUP_TTL);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_host_gets_jobs_only_after_the_supervisor_has_left() {
+    let pool = Arc::new(Pool::default());
+    let (hosted, request) = (
+        Arc::clone(&pool),
+        Poll {
+            group: HOSTED.to_owned(),
+            ..poll("host", None, Intent::Work)
+        },
+    );
+    tokio::spawn(async move { hosted.poll(request).await });
+    let supervisor = spawn_worker(&pool, "supervisor");
+    sleep(Duration::from_millis(1)).await;
+
+    let reserved = pool.try_reserve_many(&[], 2);
+    assert_eq!(reserved.len(), 1);
+    assert_eq!(reserved[0].worker.as_deref(), Some("supervisor"));
+    drop(reserved);
+    supervisor.abort();
+    sleep(Duration::from_millis(1)).await;
+    assert_eq!(pool.stats().idle, 0);
+    assert_eq!(pool.reserve(&[]).await.worker.as_deref(), Some("host"));
+}

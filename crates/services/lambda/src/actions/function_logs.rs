@@ -1,0 +1,52 @@
+//! Stores the output of a function's processes in CloudWatch Logs.
+
+use levada_service::ports::{LogEvent, LogWrite};
+use levada_service::{Caller, Failure};
+
+use crate::actions::call::Call;
+use crate::actions::execution_role;
+use crate::error::invalid;
+use crate::model::name::FunctionRef;
+use crate::shapes::PutFunctionLogsRequest;
+
+/// The retention of a log group that a supervisor's output creates. Its user may not expect that logs are stored.
+const SUPERVISOR_RETENTION_DAYS: u32 = 1;
+
+pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Result<(), Failure> {
+    let key = call.authorize(&input.function_name, None)?.key;
+    if input.timestamps.len() != input.messages.len() {
+        return Err(invalid("Each message needs one timestamp."));
+    }
+    let resolved = call
+        .resolve(&FunctionRef::new(&key, Some(&input.version)))
+        .await?;
+    let (function, is_hosted) = (resolved.snapshot(), input.is_hosted == Some(true));
+    let group = function.log_group();
+    let writer = if is_hosted {
+        call.auth.function_host()?;
+        execution_role::caller(call.host, &resolved).await?
+    } else if group == function.default_log_group() {
+        // The permission to serve a function includes its own log group.
+        Caller::internal(key.account, key.region)
+    } else {
+        call.caller.clone()
+    };
+    let events = input
+        .timestamps
+        .into_iter()
+        .zip(input.messages)
+        .map(|(timestamp_ms, message)| LogEvent {
+            timestamp_ms,
+            message,
+        })
+        .collect();
+    let write = LogWrite {
+        group,
+        creates_group: true,
+        retention_days: (!is_hosted).then_some(SUPERVISOR_RETENTION_DAYS),
+        stream: input.stream,
+        function: Some(key.name),
+        events,
+    };
+    call.host.ports.logs()?.put(call.host, &writer, write).await
+}

@@ -1,0 +1,154 @@
+//! The API of `levada functions host`: lists an account's functions, and provides their code and credentials.
+
+use std::time::Duration;
+
+use levada_service::Failure;
+use tokio::time::{Instant, sleep};
+
+use crate::actions::call::Call;
+use crate::actions::process_config::{WorkerKind, registration};
+use crate::actions::{code, execution_role, layers};
+use crate::error::invalid;
+use crate::format::to_json;
+use crate::limits::POLL_TIMEOUT;
+use crate::model::function::Function;
+use crate::model::host_lease::HostLease;
+use crate::model::layer::LayerVersion;
+use crate::model::name::{FunctionRef, ResourceKey};
+use crate::model::version::Resolved;
+use crate::packages::legacy::PackageKey;
+use crate::packages::store;
+use crate::shapes::{
+    CodeDownload, GetHostedFunctionRequest, GetHostedPackageRequest, HostedFunction,
+    HostedFunctionList, HostedFunctionSummary, ListHostedFunctionsRequest,
+};
+
+const LEASE_MS: u64 = 60_000;
+/// A lease is renewed if it could expire before the host's next poll.
+const LEASE_REMAINING_MS_MIN: u64 = 30_000;
+/// Limits the work that a frequently changing catalog causes.
+const LIST_INTERVAL_MIN: Duration = Duration::from_millis(50);
+
+/// Waits until the list differs from the one that the host has.
+pub(super) async fn list(
+    call: &Call<'_>,
+    input: ListHostedFunctionsRequest,
+) -> Result<HostedFunctionList, Failure> {
+    call.auth.function_host()?;
+    // A node without a majority fails here, so that the host moves its functions to another node.
+    call.broker.catch_up_catalog().await?;
+    let account = call.caller.account;
+    if input.is_leaving {
+        // Any other host of the account restores the lease.
+        call.replace::<HostLease>(account.to_string(), None).await?;
+        return Ok(HostedFunctionList::default());
+    }
+    let (mut rounds, deadline) = (call.broker.catalog_rounds(), Instant::now() + POLL_TIMEOUT);
+    loop {
+        rounds.begin();
+        if HostLease::remaining_ms(call.broker, account) < LEASE_REMAINING_MS_MIN {
+            let lease = HostLease {
+                expires_ms: call.host.now_ms() + LEASE_MS,
+            };
+            // Functions must keep running even if the catalog is full.
+            let _ = call.replace(account.to_string(), Some(&lease)).await;
+        }
+        let list = current_list(call);
+        if list.digest != input.digest || Instant::now() >= deadline {
+            return Ok(list);
+        }
+        sleep(LIST_INTERVAL_MIN).await;
+        tokio::select! {
+            () = rounds.next(deadline.saturating_duration_since(Instant::now())) => {}
+            () = call.host.process.drained() => return Err(levada_wire::AwsError::service_unavailable().into()),
+        }
+    }
+}
+
+fn current_list(call: &Call<'_>) -> HostedFunctionList {
+    let account = call.caller.account.to_string();
+    let rows = call.broker.documents::<Function>(&format!("{account}/"));
+    let summarize = |(row, function): (String, Function)| {
+        let key = ResourceKey::parse(&row).filter(|_| function.code_bytes > 0)?;
+        Some(HostedFunctionSummary {
+            region: key.region.to_string(),
+            name: key.name,
+            created_ms: function.created_ms,
+        })
+    };
+    let functions: Vec<_> = rows.into_iter().filter_map(summarize).collect();
+    HostedFunctionList {
+        digest: store::hash(to_json(&functions).as_bytes()),
+        account,
+        functions,
+    }
+}
+
+async fn resolve(call: &Call<'_>, name: &str, version: &str) -> Result<Resolved, Failure> {
+    call.auth.function_host()?;
+    let key = call.authorize(name, None)?.key;
+    call.broker.catch_up_catalog().await?;
+    call.resolve(&FunctionRef::new(&key, Some(version))).await
+}
+
+pub(super) async fn get(
+    call: &Call<'_>,
+    input: GetHostedFunctionRequest,
+) -> Result<HostedFunction, Failure> {
+    let resolved = resolve(call, &input.function_name, &input.version).await?;
+    let function = resolved.snapshot();
+    let settings = registration(call.host, &resolved, WorkerKind::Host);
+    let session = execution_role::session(call.host, &resolved).await?;
+    let (mut layers, mut notices) = (Vec::new(), Vec::new());
+    for arn in function.settings.layers.iter().flatten() {
+        match layer_hash(call, function, arn) {
+            Some(sha256) => layers.push(sha256),
+            None => notices.push(format!(
+                "The layer {arn} is not available. Publish its content as a layer in this account."
+            )),
+        }
+    }
+    Ok(HostedFunction {
+        runtime: function
+            .settings
+            .runtime
+            .clone()
+            .ok_or_else(|| invalid("This version of the function has no runtime."))?,
+        code: function.code_sha256.clone(),
+        access_key: session.access_key,
+        secret_key: session.secret,
+        session_token: session.token,
+        settings,
+        layers,
+        notices,
+    })
+}
+
+fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String> {
+    let recorded = function
+        .settings
+        .layer_hashes
+        .as_ref()
+        .and_then(|hashes| hashes.get(arn));
+    // Earlier releases recorded no hashes.
+    recorded.cloned().or_else(|| {
+        let (layer, number) = layers::own_version(call, arn)?;
+        let version: LayerVersion = call.broker.document(&layer.version_row(number))?;
+        (version.code_bytes > 0).then_some(version.code_sha256)
+    })
+}
+
+/// Serves any package of the account, because the function may have been updated since the host fetched its hashes.
+pub(super) async fn get_package(
+    call: &Call<'_>,
+    input: GetHostedPackageRequest,
+) -> Result<CodeDownload, Failure> {
+    let resolved = resolve(call, &input.function_name, &input.version).await?;
+    let mut legacy = code::legacy_keys(&resolved);
+    for arn in resolved.snapshot().settings.layers.iter().flatten() {
+        legacy.extend(
+            layers::own_version(call, arn).map(|(layer, number)| PackageKey::layer(&layer, number)),
+        );
+    }
+    code::download(call, &input.sha256, &legacy).await
+}

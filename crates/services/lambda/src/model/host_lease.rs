@@ -1,0 +1,24 @@
+//! The row that records that an account has a function host. It only determines how long an invocation waits for a worker.
+
+use levada_broker::{Broker, Document};
+use levada_types::AccountId;
+use serde::{Deserialize, Serialize};
+
+/// Shared by all hosts of an account, and named after the account.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct HostLease {
+    pub(crate) expires_ms: u64,
+}
+
+impl Document for HostLease {
+    const KIND: &'static str = "function-host";
+}
+
+impl HostLease {
+    /// Returns 0 if the account has no host.
+    pub(crate) fn remaining_ms(broker: &Broker, account: AccountId) -> u64 {
+        let lease: Self = broker.document(&account.to_string()).unwrap_or_default();
+        lease.expires_ms.saturating_sub(broker.now_ms())
+    }
+}

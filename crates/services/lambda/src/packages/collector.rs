@@ -1,0 +1,121 @@
+//! Deletes unused packages and abandoned uploads. Runs on the catalog's leader.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use levada_broker::{BlobStore, Broker, RouteError};
+use levada_engine::proto::{BlobCondition, BlobWrite, ListBlobs};
+use levada_types::AccountId;
+use tracing::debug;
+
+use crate::model::function::Function;
+use crate::model::layer::LayerVersion;
+use crate::model::rows_under;
+use crate::model::version::Version;
+use crate::packages::store::PREFIX;
+
+const INTERVAL: Duration = Duration::from_secs(60);
+/// Consecutive rounds in which a blob must be unchanged and unused. This outlasts any request that is about to refer to it.
+const GRACE_ROUNDS: u32 = 5;
+const PAGE_BLOBS_MAX: u64 = 500;
+
+/// The number of rounds for which blobs have been unused, by key and version.
+type Unused = BTreeMap<(String, u64), u32>;
+
+pub(crate) async fn run(broker: &Broker) -> Infallible {
+    let mut rounds = broker.catalog_rounds();
+    let mut by_store = BTreeMap::<u64, Unused>::new();
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let mut previous = std::mem::take(&mut by_store);
+        if !rounds.begin() {
+            continue;
+        }
+        for store in broker.blob_stores(PREFIX) {
+            match collect(
+                broker,
+                &store,
+                previous.remove(&store.id()).unwrap_or_default(),
+            )
+            .await
+            {
+                Ok(unused) => drop(by_store.insert(store.id(), unused)),
+                Err(error) => {
+                    debug!(%error, store = store.name(), "failed to delete unused deployment packages")
+                }
+            }
+        }
+    }
+}
+
+async fn collect(
+    broker: &Broker,
+    store: &BlobStore,
+    previous: Unused,
+) -> Result<Unused, RouteError> {
+    broker.catch_up_catalog().await?;
+    let used = used_hashes(broker, store.owner());
+    let (mut unused, mut next) = (Unused::new(), Some(String::new()));
+    while let Some(from) = next {
+        let page = broker
+            .list_blobs(
+                store,
+                ListBlobs {
+                    from,
+                    count_max: PAGE_BLOBS_MAX,
+                    ..ListBlobs::default()
+                },
+            )
+            .await?;
+        next = page
+            .blobs
+            .last()
+            .filter(|_| page.is_truncated)
+            .map(|last| format!("{}\0", last.key));
+        for blob in page.blobs {
+            let id = (blob.key, blob.version);
+            match previous.get(&id).copied().unwrap_or_default() {
+                _ if used.contains(&id.0) => {}
+                rounds @ ..GRACE_ROUNDS => {
+                    unused.insert(id, rounds + 1);
+                }
+                _ => {
+                    let (key, version) = id;
+                    let is_unchanged = BlobCondition::version(key.clone(), version);
+                    broker
+                        .write_blobs(
+                            store,
+                            vec![is_unchanged],
+                            vec![BlobWrite::delete(key)],
+                            None,
+                        )
+                        .await?;
+                }
+            }
+        }
+    }
+    Ok(unused)
+}
+
+/// As on AWS, a function retains the content of a deleted layer.
+fn used_hashes(broker: &Broker, account: AccountId) -> BTreeSet<String> {
+    let mut used: BTreeSet<_> = rows_under::<LayerVersion>(broker, &account)
+        .into_iter()
+        .map(|layer| layer.code_sha256)
+        .collect();
+    let published = rows_under::<Version>(broker, &account)
+        .into_iter()
+        .map(|version| version.function);
+    for function in published.chain(rows_under::<Function>(broker, &account)) {
+        used.insert(function.code_sha256);
+        used.extend(
+            function
+                .settings
+                .layer_hashes
+                .unwrap_or_default()
+                .into_values(),
+        );
+    }
+    used
+}

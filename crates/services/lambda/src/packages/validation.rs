@@ -1,0 +1,61 @@
+//! Validates an uploaded zip file without unpacking its files.
+
+use std::io::{self, Cursor, Read as _};
+
+use levada_service::Failure;
+use levada_wire::lambda::package::{
+    ENTRIES_MAX, PATH_BYTES_MAX, UNZIPPED_BYTES_MAX, entry_path, is_contained_link,
+};
+use zip::ZipArchive;
+
+use crate::error::invalid;
+
+/// Signatures of directory entries in a file, including those of nested jars. Bounds the memory for parsing the directory.
+const SIGNATURES_MAX: usize = 3 * ENTRIES_MAX;
+
+fn malformed<E>(_: E) -> Failure {
+    invalid("Could not unzip uploaded file. Please check your file, then try to upload again.")
+}
+
+pub(crate) fn check(zip: &[u8]) -> Result<(), Failure> {
+    let too_many = || {
+        invalid(format!(
+            "The uploaded file has more than {ENTRIES_MAX} entries."
+        ))
+    };
+    if memchr::memmem::find_iter(zip, b"PK\x01\x02")
+        .nth(SIGNATURES_MAX)
+        .is_some()
+    {
+        return Err(too_many());
+    }
+    let mut archive = ZipArchive::new(Cursor::new(zip)).map_err(malformed)?;
+    if archive.len() > ENTRIES_MAX {
+        return Err(too_many());
+    }
+    let mut bytes = 0_u64;
+    for index in 0..archive.len() {
+        let entry = archive.by_index(index).map_err(malformed)?;
+        bytes = bytes.saturating_add(entry.size());
+        if bytes > UNZIPPED_BYTES_MAX {
+            return Err(invalid(format!(
+                "Unzipped size must be smaller than {UNZIPPED_BYTES_MAX} bytes"
+            )));
+        }
+        let name = entry.name().map_err(malformed)?.into_owned();
+        let escapes = || {
+            invalid(format!(
+                "The zip entry '{name:.200}' has an invalid path or points outside the package."
+            ))
+        };
+        let path = entry_path(&name).ok_or_else(escapes)?;
+        if entry.is_symlink() {
+            let target =
+                io::read_to_string(entry.take(PATH_BYTES_MAX as u64 + 1)).map_err(malformed)?;
+            if !is_contained_link(&path, &target) {
+                return Err(escapes());
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,223 @@
+// The Lambda runtime client for Node.js. It loads CommonJS and ES modules, and calls async and callback handlers.
+
+"use strict";
+
+const fs = require("node:fs");
+const net = require("node:net");
+const path = require("node:path");
+const { pathToFileURL, urlToHttpOptions } = require("node:url");
+const { format } = require("node:util");
+/** @type {any} */
+const Module = require("node:module");
+
+/** @typedef {{headers: Record<string, string>, body: string}} Response */
+
+const env = /** @type {Record<string, string>} */ ({ ...process.env });
+// Earlier runtimes ignore the return value of a handler that is not async.
+const usesReturnValue = Number(/\d+/.exec(env.AWS_EXECUTION_ENV)) >= 24;
+
+/** @type {string | undefined} */
+let requestId;
+
+/** An error with one of Lambda's `Runtime.*` types. */
+class RuntimeFault extends Error {
+  /** @param {string} kind @param {unknown} cause */
+  constructor(kind, cause) {
+    super(String(cause));
+    this.name = `Runtime.${kind}`;
+    this.stack = `${this.name}: ${cause instanceof Error ? cause.stack : cause}`;
+  }
+}
+
+/** A connection to the function host, whose responses always have a Content-Length. Libraries that patch `http` do not affect it. */
+class RuntimeApi {
+  #socket;
+  #chunks;
+
+  constructor() {
+    const [host, port] = env.AWS_LAMBDA_RUNTIME_API.split(":");
+    this.#socket = net.connect(Number(port), host).setNoDelay().unref();
+    this.#chunks = this.#socket[Symbol.asyncIterator]();
+  }
+
+  async #read() {
+    const { value, done } = await this.#chunks.next();
+    return done ? process.exit(1) : value;
+  }
+
+  /** @param {string} method @param {string} route @returns {Promise<Response>} */
+  async request(method, route, body = "") {
+    const head = `${method} /2018-06-01/runtime/${route} HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${Buffer.byteLength(body)}`;
+    this.#socket.ref().write(`${head}\r\n\r\n${body}`);
+    let start = await this.#read();
+    while (!start.includes("\r\n\r\n")) start = Buffer.concat([start, await this.#read()]);
+    const headBytes = start.indexOf("\r\n\r\n");
+    /** @type {string[]} */
+    const lines = start.toString("utf8", 0, headBytes).split("\r\n").slice(1);
+    const headers = Object.fromEntries(lines.map((line) => line.split(/: (.*)/s)));
+
+    const chunks = [start.subarray(headBytes + 4)];
+    let remaining = Number(headers["content-length"]) - chunks[0].length;
+    while (remaining > 0) {
+      const chunk = await this.#read();
+      chunks.push(chunk);
+      remaining -= chunk.length;
+    }
+    // The event loop must be able to become empty while a handler runs.
+    this.#socket.unref();
+    return { headers, body: Buffer.concat(chunks).toString() };
+  }
+}
+
+/** Formats console output as Lambda does. The host joins lines that end in a carriage return. */
+function patchConsole() {
+  // Output must be in the pipe before the response is sent.
+  for (const stream of [process.stdout, process.stderr]) Reflect.get(stream, "_handle")?.setBlocking(true);
+  for (const method of ["log", "trace", "debug", "info", "warn", "error", "fatal"]) {
+    const level = method === "log" ? "INFO" : method.toUpperCase();
+    Reflect.set(console, method, (/** @type {unknown[]} */ ...values) => {
+      const text = format(...values).replace(/\r?\n/g, "\r");
+      process.stdout.write(`${new Date().toISOString()}\t${requestId}\t${level}\t${text}\n`);
+    });
+  }
+}
+
+/** Redirects `require("/opt/...")` to the function's layers. */
+function redirectLayerPaths() {
+  const findPath = Module._findPath;
+  Module._findPath = (/** @type {string} */ request, /** @type {unknown[]} */ ...rest) =>
+    (request.startsWith("/opt/") && findPath(env.LAMBDA_LAYERS_ROOT + request.slice("/opt".length), ...rest)) ||
+    findPath(request, ...rest);
+}
+
+/** Handlers of custom resources assume that their response URL uses HTTPS on port 443. Sends those requests to the node instead. */
+function redirectStackResponses() {
+  /** @type {any} */
+  const https = require("node:https");
+  const request = https.request;
+  https.request = (/** @type {any} */ target, /** @type {any[]} */ ...rest) => {
+    const isUrl = typeof target === "string" || target instanceof URL;
+    const options = isUrl ? urlToHttpOptions(new URL(target)) : target;
+    if (!options?.path?.startsWith("/_levada/stack-responses/")) return request(target, ...rest);
+    const { protocol, hostname, port } = urlToHttpOptions(new URL(env.AWS_ENDPOINT_URL));
+    const overrides = typeof rest[0] === "object" ? rest.shift() : {};
+    const send = protocol === "https:" ? request : require("node:http").request;
+    return send({ ...options, ...overrides, protocol, hostname, port, agent: undefined }, ...rest);
+  };
+  Module.syncBuiltinESMExports();
+}
+
+/** @param {string} file @returns {boolean} Whether the nearest package.json declares ES modules. */
+function isInModulePackage(file) {
+  const directory = path.dirname(file);
+  const manifest = path.join(directory, "package.json");
+  return fs.existsSync(manifest) ? require(manifest).type === "module" : directory !== file && isInModulePackage(directory);
+}
+
+/** @param {string} name @returns {Promise<any>} */
+async function loadModule(name) {
+  const candidates = [".js", ".mjs", ".cjs"].map((extension) => path.resolve(name + extension));
+  const file = candidates.find((candidate) => fs.existsSync(candidate)) ?? require.resolve(name);
+  const isEsm = file.endsWith(".mjs") || (file.endsWith(".js") && isInModulePackage(file));
+  // The hook starts a thread, which most CommonJS functions do not need.
+  if (isEsm || fs.readFileSync(file).includes("import(")) Module.register?.("./node_resolve.mjs", pathToFileURL(__filename));
+  return isEsm ? import(pathToFileURL(file).href) : require(file);
+}
+
+/** @param {string} name @returns {Promise<Function>} */
+async function loadHandler(name) {
+  const [file, ...properties] = path.basename(name).split(".");
+  if (properties.length === 0) throw new RuntimeFault("MalformedHandlerName", `Bad handler '${name}': expected FILE.FUNCTION`);
+  const exported = await loadModule(path.join(path.dirname(name), file)).catch((error) => {
+    if (error instanceof SyntaxError) throw new RuntimeFault("UserCodeSyntaxError", error);
+    throw String(error?.code).endsWith("MODULE_NOT_FOUND") ? new RuntimeFault("ImportModuleError", error) : error;
+  });
+  const handler = properties.reduce((object, property) => object?.[property], exported);
+  if (typeof handler !== "function") {
+    throw new RuntimeFault("HandlerNotFound", `${name} is ${handler ? "not a function" : "undefined or not exported"}`);
+  }
+  return handler;
+}
+
+/** @param {Function} handler @param {Response} invocation @returns {Promise<unknown>} */
+function invoke(handler, { headers, body }) {
+  let onEmptyLoop = () => {};
+  const listener = () => onEmptyLoop();
+  process.once("beforeExit", listener);
+  return new Promise((resolve, reject) => {
+    onEmptyLoop = () => resolve(null);
+    /** @param {unknown} error @param {unknown} result */
+    const done = (error, result) => (error === null || error === undefined ? resolve(result) : reject(error));
+    const clientContext = headers["lambda-runtime-client-context"];
+    const context = {
+      awsRequestId: requestId,
+      invokedFunctionArn: headers["lambda-runtime-invoked-function-arn"],
+      functionName: env.AWS_LAMBDA_FUNCTION_NAME,
+      functionVersion: env.AWS_LAMBDA_FUNCTION_VERSION,
+      memoryLimitInMB: env.AWS_LAMBDA_FUNCTION_MEMORY_SIZE,
+      logGroupName: env.AWS_LAMBDA_LOG_GROUP_NAME,
+      logStreamName: env.AWS_LAMBDA_LOG_STREAM_NAME,
+      clientContext: clientContext && JSON.parse(clientContext),
+      callbackWaitsForEmptyEventLoop: true,
+      getRemainingTimeInMillis: () => Number(headers["lambda-runtime-deadline-ms"]) - Date.now(),
+      done,
+      succeed: resolve,
+      fail: reject,
+    };
+    /** @type {(() => void) | undefined} */
+    let firstCallback;
+    /** @type {typeof done} */
+    const callback = (error, result) => {
+      onEmptyLoop = firstCallback ??= () => done(error, result);
+      if (error || !context.callbackWaitsForEmptyEventLoop) firstCallback();
+    };
+    const returned = handler(JSON.parse(body), context, callback);
+    if (typeof returned?.then === "function") {
+      returned.then((/** @type {unknown} */ result) => (firstCallback ? firstCallback() : resolve(result)), reject);
+    } else if (usesReturnValue && returned !== undefined && handler.length < 3) {
+      resolve(returned);
+    }
+  }).finally(() => process.off("beforeExit", listener));
+}
+
+/** Logs an error and returns its payload. @param {string} title @param {unknown} error */
+function describeError(title, error) {
+  const payload = JSON.stringify(
+    error instanceof Error
+      ? { errorType: error.name, errorMessage: error.message, trace: String(error.stack).split("\n") }
+      : { errorType: typeof error, errorMessage: String(error), trace: [] },
+  );
+  console.error(`${title} \t${payload}`);
+  return payload;
+}
+
+let isCrashing = false;
+
+/** Fails the initialization or the current invocation, and exits. @param {unknown} error */
+function crash(error) {
+  if (isCrashing) return;
+  isCrashing = true;
+  const route = requestId ? `invocation/${requestId}/error` : "init/error";
+  new RuntimeApi().request("POST", route, describeError("Uncaught Exception", error)).finally(() => process.exit(1));
+}
+
+async function main() {
+  patchConsole();
+  redirectLayerPaths();
+  redirectStackResponses();
+  process.on("uncaughtException", crash);
+  process.on("unhandledRejection", (reason) => crash(new RuntimeFault("UnhandledPromiseRejection", reason)));
+  const api = new RuntimeApi();
+  const handler = await loadHandler(env._HANDLER);
+  for (;;) {
+    if (isCrashing) return;
+    const invocation = await api.request("GET", "invocation/next");
+    requestId = invocation.headers["lambda-runtime-aws-request-id"];
+    const [outcome, payload] = await invoke(handler, invocation)
+      .then((result) => ["response", JSON.stringify(result) ?? "null"])
+      .catch((error) => ["error", describeError("Invoke Error", error)]);
+    await api.request("POST", `invocation/${requestId}/${outcome}`, payload);
+  }
+}
+
+main().catch(crash);

@@ -14,8 +14,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::api::{self, Api, Asked, FunctionResult, Reply};
-use crate::function::Function;
-use crate::limits::{ANSWER_BYTES_MAX, CHILD_END_MAX, START_QUIET_MAX};
+use crate::function::{Function, log_stream_name};
+use crate::limits::{ANSWER_BYTES_MAX, CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, START_QUIET_MAX};
 use crate::log::Log;
 use crate::memory::Watched;
 use crate::node::requests::{Done, Event};
@@ -46,7 +46,7 @@ pub enum Ending {
     /// It had more memory than it may.
     #[error(
         "the function's process was killed: it used {peak_mb} MB of memory, and the limit is \
-         {memory_mb} MB (raise it with --memory)"
+         {memory_mb} MB (raise it with --memory or MemorySize)"
     )]
     Memory {
         /// What it had.
@@ -110,11 +110,20 @@ impl Child {
     /// Starts one in a slot.
     pub(crate) async fn start(function: Arc<Function>, slot: usize) -> Result<Self, Ending> {
         let api = Api::open().await?;
-        let variables = function.variables(api.address());
-        let (process, pipe) = Process::start(&function.command, variables)?;
-        let memory = function.memory.watch(process.group(), function.memory_mb);
+        let (stream, task_root) = (
+            log_stream_name(&function.version),
+            function.task_root.as_deref(),
+        );
+        let variables = function.variables(api.address(), &stream);
+        let (process, pipe) = Process::start(&function.command, variables, task_root)?;
+        let allowance_mb = task_root.map_or(0, |_| INTERPRETER_ALLOWANCE_MB);
+        let memory = function
+            .memory
+            .watch(process.group(), function.memory_mb + allowance_mb);
+        let logs = function.log_group.as_ref().and(function.logs.as_ref());
+        let stream = logs.map(|logs| logs.stream(&stream, &function.version));
         Ok(Self {
-            log: Log::new(pipe, function.output.clone(), slot),
+            log: Log::new(pipe, function.output.clone(), slot, stream),
             function,
             process,
             api,
@@ -123,6 +132,10 @@ impl Child {
             started: Instant::now(),
             start_took: None,
         })
+    }
+
+    pub(crate) const fn log(&mut self) -> &mut Log {
+        &mut self.log
     }
 
     /// Waits until it asks for its first event.
@@ -183,10 +196,14 @@ impl Child {
         // Nodes make ids of letters and digits.
         let id = header.to_str().unwrap_or_default();
         let (began, deadline, timeout) = (Instant::now(), event.deadline, event.timeout);
-        self.log.begin(&format!(
-            "START RequestId: {id} Version: {}",
-            self.function.version
-        ));
+        let start = format!("START RequestId: {id} Version: {}", self.function.version);
+        if self.start_took.is_some() && self.function.task_root.is_some() {
+            // A cold start's log tail includes the initialization.
+            self.log.catch_up();
+            self.log.note(&start);
+        } else {
+            self.log.begin(&start);
+        }
         self.memory.begin();
         let mut event = Some(event);
         let (result, ending) = loop {
@@ -376,7 +393,7 @@ pub(crate) fn exit_error(id: &str, ending: &Ending) -> Bytes {
 }
 
 /// An error in AWS's form.
-fn error(kind: &str, message: &str) -> Bytes {
+pub(crate) fn error(kind: &str, message: &str) -> Bytes {
     json!({"errorType": kind, "errorMessage": message})
         .to_string()
         .into()

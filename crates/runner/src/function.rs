@@ -2,11 +2,13 @@
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use levada_types::hex;
 
 use crate::environment::is_configurable;
+use crate::log_shipper::LogBuffer;
 use crate::memory::Memory;
 use crate::node::requests::Known;
 use crate::output::Output;
@@ -21,7 +23,7 @@ pub(crate) struct Function {
     pub(crate) command: Vec<OsString>,
     pub(crate) region: String,
     pub(crate) memory_mb: u64,
-    /// Variables from the supervisor's flags.
+    /// Variables from the supervisor's flags, or a host's defaults.
     pub(crate) inherited: Vec<(String, String)>,
     /// Variables that were configured for it by AWS's API.
     pub(crate) environment: Vec<(String, String)>,
@@ -31,6 +33,12 @@ pub(crate) struct Function {
     pub(crate) has_handler_argument: bool,
     /// The node's digest of these settings.
     pub(crate) digest: String,
+    /// The unpacked code of a hosted function. `None` under `levada functions run`.
+    pub(crate) task_root: Option<PathBuf>,
+    /// `None` if the node is too old to store logs.
+    pub(crate) log_group: Option<String>,
+    /// `None` if logs are not stored.
+    pub(crate) logs: Option<Arc<LogBuffer>>,
     pub(crate) output: Output,
     pub(crate) memory: Arc<Memory>,
 }
@@ -42,6 +50,16 @@ fn is_plain_handler(handler: &str) -> bool {
         && handler
             .chars()
             .all(|c| c.is_alphanumeric() || "_-./:$".contains(c))
+}
+
+/// A new log stream's name, in AWS's format.
+pub(crate) fn log_stream_name(version: &str) -> String {
+    let now = crate::output::moment(std::time::SystemTime::now());
+    format!(
+        "{}/[{version}]{}",
+        now[..10].replace('-', "/"),
+        hex(&rand::random::<[u8; 16]>())
+    )
 }
 
 impl Function {
@@ -76,17 +94,18 @@ impl Function {
             environment: passed,
             handler: known.handler,
             digest: known.digest,
+            log_group: known.log_group,
             ..self
         }
     }
 
     /// What a child finds in its environment besides the supervisor's own: what was configured, then what AWS sets, which the
     /// runtime clients want and cannot be configured otherwise.
-    pub(crate) fn variables(&self, api: SocketAddr) -> Vec<(String, String)> {
-        let directory = std::env::current_dir().unwrap_or_default();
-        let day = crate::output::moment(std::time::SystemTime::now());
-        let day = day[..10].replace('-', "/");
-        let stream = hex(&rand::random::<[u8; 16]>());
+    pub(crate) fn variables(&self, api: SocketAddr, log_stream: &str) -> Vec<(String, String)> {
+        let directory = self
+            .task_root
+            .clone()
+            .unwrap_or_else(|| std::env::current_dir().unwrap_or_default());
         let ours = [
             ("AWS_LAMBDA_RUNTIME_API", api.to_string()),
             ("AWS_LAMBDA_FUNCTION_NAME", self.name.clone()),
@@ -98,22 +117,20 @@ impl Function {
             ("AWS_LAMBDA_INITIALIZATION_TYPE", "on-demand".to_owned()),
             (
                 "AWS_LAMBDA_LOG_GROUP_NAME",
-                format!("/aws/lambda/{}", self.name),
+                self.log_group
+                    .clone()
+                    .unwrap_or_else(|| format!("/aws/lambda/{}", self.name)),
             ),
-            (
-                "AWS_LAMBDA_LOG_STREAM_NAME",
-                format!("{day}/[{}]{stream}", self.version),
-            ),
-            ("AWS_EXECUTION_ENV", "AWS_Lambda_levada".to_owned()),
+            ("AWS_LAMBDA_LOG_STREAM_NAME", log_stream.to_owned()),
             ("AWS_REGION", self.region.clone()),
             ("AWS_DEFAULT_REGION", self.region.clone()),
             ("LAMBDA_TASK_ROOT", directory.to_string_lossy().into_owned()),
         ];
         let ours = ours.map(|(name, value)| (name.to_owned(), value));
-        let handler = self
-            .handler
-            .clone()
-            .filter(|handler| is_plain_handler(handler) && std::env::var_os("_HANDLER").is_none());
+        let handler = self.handler.clone().filter(|handler| {
+            self.task_root.is_some()
+                || (is_plain_handler(handler) && std::env::var_os("_HANDLER").is_none())
+        });
         let handler = handler.map(|handler| ("_HANDLER".to_owned(), handler));
         self.inherited
             .iter()

@@ -5,6 +5,7 @@
 //!
 //! - `slot` keeps a child alive and brings it events; `child` has it work on them.
 //! - `api` is the Lambda Runtime API, `process`, `log` and `memory` are what else a child is made of.
+//! - `host` runs uploaded code for `levada functions host`, with the runtime clients in `runtimes/`.
 //! - `node` asks the broker. `limits` has every bound.
 //!
 //! The binary's `levada functions run` calls [`run`], and [`become_child`] in each child before it is the function.
@@ -13,8 +14,10 @@ mod api;
 mod child;
 mod environment;
 mod function;
+mod host;
 mod limits;
 mod log;
+mod log_shipper;
 mod memory;
 mod node;
 mod output;
@@ -26,6 +29,8 @@ mod slot;
 mod tests;
 
 pub use child::Ending;
+pub use host::{HostConfig, host};
+pub use levada_wire::lambda::SESSION_USE_SECS_MAX;
 pub use limits::CONCURRENCY_MAX;
 pub use node::requests::{Source, SourceError};
 pub use process::{CommandError, become_child};

@@ -70,3 +70,33 @@ pub(crate) const LOG_READ_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) const OUTPUT_WAITING_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Time for the last lines to be written at the end.
 pub(crate) const OUTPUT_END_MAX: Duration = Duration::from_secs(2);
+
+/// How long lines are collected before they are sent to CloudWatch Logs.
+pub(crate) const LOG_BATCH_DELAY: Duration = Duration::from_millis(250);
+/// Bytes of log events in one request. Even if every byte is escaped, the request fits a node's limit.
+pub(crate) const LOG_BATCH_BYTES_MAX: usize = 1024 * 1024;
+/// Bytes of a function's unsent log events. Further lines are dropped and counted.
+pub(crate) const LOG_BUFFER_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Time to send the remaining log events at shutdown.
+pub(crate) const LOG_FLUSH_MAX: Duration = Duration::from_secs(3);
+
+/// Functions of one host. Each has a connection to a node.
+pub(crate) const HOSTED_FUNCTIONS_MAX: usize = 1_000;
+/// Versions of one function that a host retains on disk.
+pub(crate) const DEPLOYMENTS_MAX: usize = 16;
+/// Concurrent downloads of a package or a set of layers, which are held in memory until they are unpacked.
+pub(crate) const DOWNLOADS_MAX: usize = 2;
+/// Time for a hosted process to initialize. AWS allows 10 s, but a host's CPUs are shared.
+pub(crate) const INIT_MAX: Duration = Duration::from_secs(30);
+/// Added to a hosted function's `MemorySize`, because resident memory includes the interpreter's shared pages.
+pub(crate) const INTERPRETER_ALLOWANCE_MB: u64 = 64;
+/// How often a host looks for idle processes.
+pub(crate) const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for an interpreter to report its version.
+pub(crate) const PROBE_MAX: Duration = Duration::from_secs(30);
+/// Bytes of a source file that is scanned for SDK imports.
+pub(crate) const SCANNED_FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
+/// Time for pip or npm to install an SDK.
+pub(crate) const SDK_INSTALL_MAX: Duration = Duration::from_secs(300);
+/// How long after a failure the installation is not retried, so that an offline host fails quickly.
+pub(crate) const SDK_RETRY_DELAY: Duration = Duration::from_secs(300);

@@ -10,6 +10,7 @@ use tokio::net::unix::pipe;
 use tokio::task::coop::consume_budget;
 
 use crate::limits::{LINE_BYTES_MAX, LOG_READ_BYTES_MAX, LOG_TAIL_BYTES};
+use crate::log_shipper::LogStream;
 use crate::output::{Output, Voice};
 
 /// Bytes of one read: what a pipe holds at most.
@@ -35,10 +36,18 @@ struct Lines {
     has_returned: bool,
     /// What is said during the invocation; some more than its end.
     tail: Vec<u8>,
+    stream: Option<LogStream>,
+    /// Whether the next line belongs to the previous log event.
+    is_continuation: bool,
 }
 
 impl Log {
-    pub(crate) fn new(pipe: pipe::Receiver, output: Output, slot: usize) -> Self {
+    pub(crate) fn new(
+        pipe: pipe::Receiver,
+        output: Output,
+        slot: usize,
+        stream: Option<LogStream>,
+    ) -> Self {
         Self {
             pipe,
             is_open: true,
@@ -50,6 +59,8 @@ impl Log {
                 left_out: 0,
                 has_returned: false,
                 tail: Vec::new(),
+                stream,
+                is_continuation: false,
             },
         }
     }
@@ -108,7 +119,7 @@ impl Log {
         self.lines.tell(line.as_bytes());
     }
 
-    /// Adds a line that only the invocation's caller sees.
+    /// Adds a line that is left out of the standard output.
     pub(crate) fn note(&mut self, line: &str) {
         self.lines.keep(line.as_bytes());
     }
@@ -137,6 +148,7 @@ impl Lines {
                 self.emit();
             }
             self.has_returned = bytes[end] == b'\r';
+            self.is_continuation = self.has_returned;
             bytes = &bytes[end + 1..];
         }
         if !bytes.is_empty() {
@@ -157,6 +169,7 @@ impl Lines {
         if !self.begun.is_empty() {
             self.emit();
         }
+        self.is_continuation = false;
     }
 
     fn emit(&mut self) {
@@ -176,6 +189,9 @@ impl Lines {
     }
 
     fn keep(&mut self, line: &[u8]) {
+        if let Some(stream) = &self.stream {
+            stream.push(line, self.is_continuation);
+        }
         let needed = &line[line.len().saturating_sub(LOG_TAIL_BYTES)..];
         if self.tail.len() + needed.len() > 4 * LOG_TAIL_BYTES {
             let surplus = self.tail.len().saturating_sub(LOG_TAIL_BYTES);
@@ -196,7 +212,7 @@ mod tests {
     fn log() -> (Log, io::PipeWriter) {
         let (reader, writer) = io::pipe().unwrap();
         let reader = pipe::Receiver::from_owned_fd(reader.into()).unwrap();
-        (Log::new(reader, Output::to(io::sink()), 1), writer)
+        (Log::new(reader, Output::to(io::sink()), 1, None), writer)
     }
 
     #[tokio::test]

@@ -37,9 +37,9 @@ struct Shared {
     written: Condvar,
 }
 
-/// The output; clones are the same one.
+/// The output; clones are the same one. The text is the prefix of slot numbers.
 #[derive(Clone)]
-pub(crate) struct Output(Arc<Shared>);
+pub(crate) struct Output(Arc<Shared>, Arc<str>);
 
 impl Output {
     /// Writes to the standard output from now on.
@@ -50,7 +50,7 @@ impl Output {
     /// Writes into something else.
     pub(crate) fn to(mut sink: impl std::io::Write + Send + 'static) -> Self {
         let shared = Arc::new(Shared::default());
-        let output = Self(Arc::clone(&shared));
+        let output = Self(Arc::clone(&shared), Arc::default());
         // It ends with the process: nobody waits for a reader that takes nothing.
         std::thread::spawn(move || {
             let mut batch = Vec::new();
@@ -62,6 +62,11 @@ impl Output {
             }
         });
         output
+    }
+
+    /// The same output, with a function's name in the lines of its processes.
+    pub(crate) fn labeled(&self, function: &str) -> Self {
+        Self(Arc::clone(&self.0), format!("{function} ").into())
     }
 
     /// Adds a line. It never waits.
@@ -76,7 +81,7 @@ impl Output {
         // Writing into memory does not fail.
         let _ = match voice {
             Voice::Supervisor => write!(text, "{now} [levada] "),
-            Voice::Slot(number) => write!(text, "{now} [{number}] "),
+            Voice::Slot(number) => write!(text, "{now} [{}{number}] ", self.1),
         };
         text.extend_from_slice(line);
         text.push(b'\n');

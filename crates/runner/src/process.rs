@@ -60,13 +60,19 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts a command, with these variables besides the supervisor's own. What it writes comes out of the pipe.
+    ///
+    /// With a `task_root`, it runs in that directory and inherits no variables.
     pub(crate) fn start(
         command: &[OsString],
         variables: impl IntoIterator<Item = (String, String)>,
+        task_root: Option<&Path>,
     ) -> io::Result<(Self, pipe::Receiver)> {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let (reader, writer) = io::pipe()?;
         let mut command = Command::new(program);
+        if let Some(directory) = task_root {
+            command.env_clear().current_dir(directory);
+        }
         for name in crate::environment::private_names() {
             command.env_remove(name);
         }
@@ -207,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn a_child_ends_with_what_it_has_started() {
         let script = "sleep 1000 & echo $!; exec sleep 1000";
-        let (process, pipe) = Process::start(&words(&["/bin/sh", "-c", script]), []).unwrap();
+        let (process, pipe) = Process::start(&words(&["/bin/sh", "-c", script]), [], None).unwrap();
         let mut read = [0; 64];
         pipe.readable().await.unwrap();
         let length = pipe.try_read(&mut read).unwrap();
@@ -235,7 +241,7 @@ mod tests {
             ),
         ] {
             let (mut process, _pipe) =
-                Process::start(&words(&["/bin/sh", "-c", script]), []).unwrap();
+                Process::start(&words(&["/bin/sh", "-c", script]), [], None).unwrap();
             assert_eq!(exit_words(process.ended().await.unwrap()), expected);
         }
     }

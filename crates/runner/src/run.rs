@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::child::Ending;
 use crate::function::Function;
 use crate::limits::NAME_CHARS_MAX;
+use crate::log_shipper::LogShipper;
 use crate::memory::Memory;
 use crate::node::exchange::Exchange;
 use crate::node::requests::{self, Served, Source};
@@ -47,6 +48,8 @@ pub struct Config {
     pub memory_mb: Option<u32>,
     /// What the function gets events from, besides what it has already.
     pub sources: Vec<Source>,
+    /// Whether the function's output is stored in CloudWatch Logs.
+    pub stores_logs: bool,
 }
 
 /// Why a function is not run, or no longer.
@@ -131,6 +134,7 @@ fn served(text: &str) -> Result<Served, RunError> {
     let version = version.map(HeaderValue::from_str).transpose();
     Ok(Served {
         name: name.to_owned(),
+        is_hosted: false,
         version: version.map_err(|_| RunError::Name(text.to_owned()))?,
     })
 }
@@ -149,6 +153,13 @@ pub(crate) async fn supervise(
         _ = stops.recv() => return Ok(()),
     };
     let function = Arc::new(function);
+    let line = Line::new(Arc::clone(&nodes), 0);
+    let shipper = LogShipper::start(
+        function.logs.clone().unwrap_or_default(),
+        line,
+        Arc::clone(&served),
+        output.clone(),
+    );
     let supervisor = hex(&rand::random::<[u8; 16]>());
     // Digits are fit for a header.
     let header =
@@ -184,7 +195,10 @@ pub(crate) async fn supervise(
     loop {
         tokio::select! {
             ended = slots.join_next() => match ended {
-                None => return Ok(()),
+                None => {
+                    shipper.finish().await;
+                    return Ok(());
+                }
                 Some(Ok(Ok(()))) => {}
                 Some(Ok(Err(Failed::Start(ending)))) => return Err(RunError::Start(ending)),
                 Some(Ok(Err(Failed::Call(error)))) => return Err(error.into()),
@@ -231,17 +245,25 @@ async fn register(
         ([_, .., last], Some(handler)) => last == handler.as_str(),
         _ => false,
     };
+    let mut inherited = config.variables.clone();
+    inherited.push((
+        "AWS_EXECUTION_ENV".to_owned(),
+        "AWS_Lambda_levada".to_owned(),
+    ));
     let function = Function {
         name: served.name.clone(),
         version: LATEST.to_owned(),
         command: [config.launcher.as_slice(), &config.command].concat(),
         region: nodes.client(0).region().to_owned(),
-        inherited: config.variables.clone(),
+        inherited,
         memory_mb: known.memory_mb,
         environment: Vec::new(),
         handler: known.handler.clone(),
         has_handler_argument,
         digest: String::new(),
+        task_root: None,
+        log_group: None,
+        logs: config.stores_logs.then(Arc::default),
         output: output.clone(),
         memory: Arc::clone(memory),
     };

@@ -1,5 +1,6 @@
 //! `levada functions`: functions written for AWS Lambda, and what invokes them.
 
+mod host;
 mod run;
 mod view;
 
@@ -14,6 +15,9 @@ pub(crate) use self::run::launcher;
 /// What is to be done.
 #[derive(Subcommand)]
 pub(crate) enum Command {
+    /// Run the uploaded code of all Lambda functions in an account, until interrupted.
+    #[command(after_help = host::EXAMPLES)]
+    Host(host::Options),
     /// Run a Lambda function as local processes, without containers, until interrupted.
     #[command(after_help = run::EXAMPLES)]
     Run(run::Options),
@@ -45,6 +49,7 @@ pub(crate) enum Error {
 /// Runs a command.
 pub(crate) fn run(command: Command) -> Result<(), Error> {
     match command {
+        Command::Host(options) => host::run(options),
         Command::Run(options) => run::run(options),
         Command::View(command) => Ok(crate::run(view::run(command))?),
         Command::Child(options) => Err(run::become_child(&options)),

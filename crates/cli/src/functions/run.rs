@@ -56,6 +56,9 @@ pub(crate) struct Options {
     /// ARN of a queue, stream or topic to add as an event source of the function. Can be repeated.
     #[arg(long, value_name = "ARN")]
     on: Vec<String>,
+    /// Do not store the function's output in CloudWatch Logs.
+    #[arg(long)]
+    no_cloudwatch_logs: bool,
 }
 
 /// Whose child it is, and what it becomes.
@@ -69,7 +72,7 @@ pub(crate) struct ChildOptions {
     command: Vec<OsString>,
 }
 
-fn parse_concurrency(text: &str) -> Result<usize, String> {
+pub(super) fn parse_concurrency(text: &str) -> Result<usize, String> {
     let number = text.parse().ok();
     let number = number.filter(|number| (1..=CONCURRENCY_MAX).contains(number));
     number.ok_or_else(|| format!("expected a number from 1 to {CONCURRENCY_MAX}"))
@@ -90,6 +93,7 @@ pub(super) fn run(options: Options) -> Result<(), Error> {
         concurrency: options.concurrency.unwrap_or(cores.min(CONCURRENCY_MAX)),
         timeout_secs: options.timeout,
         memory_mb: options.memory,
+        stores_logs: !options.no_cloudwatch_logs,
         sources: sources.collect::<Result<_, _>>()?,
     };
     // One thread: what is between a node and a function is little work for each event, and two threads would wake each other for

@@ -139,7 +139,7 @@ fn page(document: &FunctionDetails) -> String {
     if document.function.processes() == Some(0) {
         let name = &document.function.name;
         say(format!(
-            "not running; start it with: levada functions run {name} -- COMMAND"
+            "not running; start it with: levada functions run {name} -- COMMAND (or, for uploaded code: levada functions host)"
         ));
     } else {
         let (idle, busy) = (

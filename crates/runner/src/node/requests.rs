@@ -11,7 +11,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use levada_client::{Error, QueryService, Request, Response};
 use levada_wire::lambda::exchange::Given;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use thiserror::Error;
 use tokio::time::Instant;
@@ -30,6 +30,7 @@ const TIMEOUT_MS: HeaderName = HeaderName::from_static("levada-timeout-ms");
 const FUNCTION_ARN: HeaderName = HeaderName::from_static("levada-function-arn");
 const CLIENT_CONTEXT: HeaderName = HeaderName::from_static("levada-client-context");
 const CONFIG: HeaderName = HeaderName::from_static("levada-config");
+const HOSTED: HeaderName = HeaderName::from_static("levada-hosted");
 const TRACE: HeaderName = HeaderName::from_static("levada-trace");
 const VERSION: HeaderName = HeaderName::from_static("levada-version");
 
@@ -40,14 +41,33 @@ pub(crate) struct Served {
     pub(crate) name: String,
     /// The version or the alias, if it is run by itself.
     pub(crate) version: Option<HeaderValue>,
+    /// Whether its uploaded code runs, rather than a command.
+    pub(crate) is_hosted: bool,
 }
 
 impl Served {
+    /// A request about the function to the API of function hosts.
+    pub(crate) fn host_request(&self, suffix: &str, input: &impl Serialize) -> Request {
+        let path = format!("/_function-host/functions/{}{suffix}", self.name);
+        // The inputs have only string keys, so serialization cannot fail.
+        let mut request =
+            Request::rest(LAMBDA, &path, serde_json::to_vec(input).unwrap_or_default());
+        if self.is_hosted {
+            request
+                .headers
+                .insert(HOSTED, HeaderValue::from_static("true"));
+        }
+        request
+    }
+
     /// A call that is about it.
     fn call(&self, method: Method, what: &str, headers: HeaderMap, body: Bytes) -> Request {
         let mut headers = headers;
         if let Some(version) = &self.version {
             headers.insert(VERSION, version.clone());
+        }
+        if self.is_hosted {
+            headers.insert(HOSTED, HeaderValue::from_static("true"));
         }
         let path = format!("/_functions/{}{what}", self.name);
         let mut request = Request::new(LAMBDA, method, &path, body);
@@ -71,6 +91,8 @@ pub(crate) struct Known {
     #[serde(default)]
     pub(crate) exchanges: bool,
     pub(crate) handler: Option<String>,
+    /// `None` from an older node.
+    pub(crate) log_group: Option<String>,
     /// Identifies these settings. Empty from an older node.
     #[serde(default)]
     pub(crate) digest: String,
@@ -339,6 +361,7 @@ mod tests {
         let served = Served {
             name: "f".to_owned(),
             version: Some(HeaderValue::from_static("prod")),
+            is_hosted: false,
         };
         let mut call = next(&served, &worker, Some(done));
         make_last(&mut call);

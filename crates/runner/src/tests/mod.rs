@@ -59,6 +59,7 @@ impl Supervisor {
             concurrency,
             timeout_secs: Some(3),
             memory_mb: None,
+            stores_logs: false,
             sources: vec![
                 Source::parse("arn:aws:sqs:us-east-1:000000000000:orders").unwrap(),
                 Source::parse("arn:aws:kinesis:us-east-1:000000000000:stream/clicks").unwrap(),

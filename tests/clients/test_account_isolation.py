@@ -86,9 +86,15 @@ GET_ROUTES = ["/metrics", "/_levada/status", "/_levada/outbox", "/_levada/outbox
 
 # Each page's status for the second account: in its own scope, and with `?account=` naming the operator's.
 SECTIONS = ["alarms", "applications", "dead-letters", "delivery", "functions", "queues", "streams", "topics", "video"]
+SECTIONS += ["groups", "logs", "policies", "roles", "rules", "stacks", "users"]
 PAGES = {
     **dict.fromkeys(SECTIONS, (200, 403)),
     **{f"{section}/*": (404, 403) for section in SECTIONS},
+    **{f"{section}/*/settings": (404, 403) for section in ("functions", "logs", "queues", "streams", "topics")},
+    **dict.fromkeys(["logs/*/streams", "stacks/*/events", "stacks/*/template", "topics/*/subscriptions"], (404, 403)),
+    **dict.fromkeys(["buckets/*", "buckets/*/download", "buckets/*/object", "buckets/*/settings"], (404, 403)),
+    "buckets": (200, 403),
+    "regions": (200, 403),
     "": (200, 200),
     "nodes": (403, 403),
     "outbox": (403, 403),
@@ -98,7 +104,8 @@ PAGES = {
     "sign-in": (303, 303),
     "streams/*/result": (200, 200),
 }
-FORMS = {"queues/*": "purge", "queues/*/messages/*": "edited", "dead-letters/*": "all", "delivery/*": "flush", "functions/*": "pause"}
+# tests/console/test_forms.py covers the forms in console/src/forms.
+FORMS = {"queues/*/messages/*": "edited", "dead-letters/*": "all", "delivery/*": "flush", "functions/*": "pause"}
 
 
 def send(method, url, **options):
@@ -220,7 +227,7 @@ def test_console_pages_show_nothing_of_another_account(node, second, page):
     # The operator's visit fills the console's caches.
     console(node, ROOT)(page, q=NAME[:3])
     visit = console(node, second)
-    statuses, texts = zip(visit(page, q=NAME[:3]), visit(page, q=NAME[:3], account=ACCOUNT), strict=True)
+    statuses, texts = zip(visit(page, q=NAME[:3], item=NAME[:3]), visit(page, q=NAME[:3], item=NAME[:3], account=ACCOUNT), strict=True)
     assert SECRET not in str(texts) and ("*" in page or NAME not in str(texts))
     assert statuses == PAGES[page]
 

@@ -80,7 +80,7 @@ def test_a_purge_wants_the_name(node, visit, dead):
 
     def purge(written):
         visitor.go(f"/queues/{name}-dead")
-        visitor.page.get_by_text("Actions: send message, purge, delete").click()
+        visitor.page.get_by_role("link", name="Purge").click()
         visitor.page.get_by_label("to confirm").fill(written)
         visitor.page.get_by_role("button", name="Purge").click()
 
@@ -116,7 +116,7 @@ def test_a_form_of_another_page_does_nothing(node, dead):
     sqs, name, _, letters = dead
     own = f"http://{node.host}:{node.http_port}"
     connection = http.client.HTTPConnection(node.host, node.http_port, timeout=5)
-    connection.request("GET", f"/console/queues/{name}-dead")
+    connection.request("GET", f"/console/queues/{name}-dead?do=purge")
     answer = connection.getresponse()
     cookie = answer.getheader("Set-Cookie").split(";")[0]
     token = re.search(r'name="token" value="(\w+)"', answer.read().decode())[1]
@@ -144,6 +144,9 @@ def test_it_only_shows_unless_changes_are_on(tmp_path, visit):
         visitor.go("/queues/calm")
         assert "read-only" in visitor.page.inner_text("footer")
         assert visitor.page.locator("main form[method=post]").count() == 0
+        visitor.page.get_by_role("link", name="Send message").click()
+        assert visitor.page.get_by_role("button", name="Send message").is_disabled()
+        assert "--console-changes" in visitor.text()
         own = {"Origin": node.endpoint}
         connection = http.client.HTTPConnection(node.host, node.http_port, timeout=5)
         connection.request("GET", "/console")

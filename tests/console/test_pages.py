@@ -1,7 +1,5 @@
 """Every page: for who sees it, who does not, who has a telephone, and who has no mouse."""
 
-from itertools import pairwise
-
 import pytest
 from support.browser import PHONE, Visitor
 from support.troubles import SCRIPT
@@ -61,15 +59,13 @@ def test_a_page_is_for_everybody(wide, narrow, path):
         assert narrow.barriers() == []
 
 
-def test_the_header_has_one_row_on_a_laptop_and_two_on_a_tablet(troubled, visit):
-    visitor = visit(troubled)
-    visitor.go()
-    for width, expected in {900: 2, 1120: 1, 1280: 1, 1366: 1}.items():
-        visitor.page.set_viewport_size({"width": width, "height": 640})
-        boxes = visitor.page.locator(".top a, .top form").evaluate_all("all => all.map(e => e.getBoundingClientRect().toJSON())")
-        boxes.sort(key=lambda box: box["top"])
-        rows = 1 + sum(lower["top"] >= upper["bottom"] for upper, lower in pairwise(boxes))
-        assert (rows, visitor.overflow()) == (expected, 0), width
+def test_the_sidebar_becomes_a_menu_on_a_phone(wide, narrow):
+    for visitor, is_visible in ((wide, True), (narrow, False)):
+        visitor.go("/queues")
+        assert visitor.page.locator(".sidebar").is_visible() == is_visible
+    narrow.page.get_by_role("button", name="Menu").press("Enter")
+    narrow.page.get_by_role("link", name="Topics").click()
+    narrow.page.wait_for_url("**/console/topics")
 
 
 def test_the_first_page_is_small_and_whole(troubled, visit):
@@ -118,9 +114,8 @@ def test_the_keyboard_is_enough(troubled, visit):
 
 def test_a_page_stays_current_and_keeps_its_place(troubled, visit):
     visitor = visit(troubled)
-    visitor.go("/queues/mails")
+    visitor.go("/topics/news")
     page = visitor.page
-    page.get_by_text("Actions: send message, purge, delete").click()
     page.get_by_label("Message", exact=True).fill("half a sentence")
     before = page.locator("footer time").inner_text()
     page.wait_for_function(

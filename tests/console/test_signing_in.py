@@ -58,7 +58,7 @@ def test_a_user_sees_what_its_policies_allow(closed, visit):
     assert "not authorized to perform: levada:topics/list" in visitor.text()
     # It may look, but has no permission of SQS's.
     visitor.go("/queues/orders")
-    visitor.page.get_by_text("Actions: send message, purge, delete").click()
+    visitor.page.get_by_role("link", name="Delete", exact=True).click()
     visitor.page.get_by_label("to confirm").fill("orders")
     visitor.page.get_by_role("button", name="Delete queue").click()
     assert "not authorized to perform: sqs:deletequeue" in visitor.text()

@@ -7,6 +7,7 @@ mod destination;
 mod limits;
 mod model;
 mod pattern;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
@@ -15,4 +16,5 @@ mod topology;
 mod workers;
 
 pub use pattern::Pattern;
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Logs};

@@ -8,9 +8,11 @@ mod admin;
 mod authorization;
 mod call;
 mod rebinding;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
 mod views;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Iam};

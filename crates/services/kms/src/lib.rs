@@ -11,10 +11,12 @@ mod key_pairs;
 mod model;
 mod policy;
 mod resource_keys;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
 mod specs;
 mod store;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Kms};

@@ -5,7 +5,9 @@
 
 mod actions;
 mod authorization;
+mod resource_types;
 mod service;
 mod tagging;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, DynamoDb};

@@ -1,0 +1,12 @@
+//! The CloudFormation resource types of DynamoDB.
+
+mod global_table;
+mod table;
+
+use levada_service::stacks::Provider;
+
+/// The resource types of DynamoDB.
+pub static RESOURCE_TYPES: &[Provider] = &[
+    Provider::of::<table::Table>(),
+    Provider::of::<global_table::GlobalTable>(),
+];

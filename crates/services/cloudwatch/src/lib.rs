@@ -12,6 +12,7 @@ mod limits;
 mod model;
 mod point;
 pub mod query;
+mod resource_types;
 mod series;
 mod service;
 #[path = "../generated/shapes.rs"]
@@ -19,6 +20,7 @@ mod shapes;
 mod store;
 mod workers;
 
+pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, CloudWatch};
 
 // For the fuzzer, as is `query`.

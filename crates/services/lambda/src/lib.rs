@@ -23,10 +23,12 @@ mod metrics;
 mod model;
 mod packages;
 mod ports;
+mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
 mod workers;
 
 pub use api::API;
+pub use resource_types::RESOURCE_TYPES;
 pub use service::Lambda;

@@ -1,0 +1,28 @@
+// Sends the result of a custom resource request to CloudFormation.
+"use strict";
+
+exports.SUCCESS = "SUCCESS";
+exports.FAILED = "FAILED";
+
+// Uploads the response and completes the invocation. As on AWS, a failed upload is logged and not thrown.
+exports.send = async (event, context, status, data, physicalResourceId, noEcho) => {
+  const { StackId, RequestId, LogicalResourceId, ResponseURL } = event;
+  const body = JSON.stringify({
+    StackId,
+    RequestId,
+    LogicalResourceId,
+    Status: status,
+    Reason: `See the details in CloudWatch Log Stream: ${context.logStreamName}`,
+    PhysicalResourceId: physicalResourceId || context.logStreamName,
+    NoEcho: Boolean(noEcho),
+    Data: data,
+  });
+  try {
+    const response = await fetch(ResponseURL, { method: "PUT", body });
+    const text = await response.text();
+    if (!response.ok) throw new Error(`status ${response.status}: ${text}`);
+  } catch (error) {
+    console.error(`Failed to send the response to CloudFormation: ${error.cause ?? error}`);
+  }
+  context.done?.();
+};

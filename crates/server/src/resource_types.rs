@@ -15,6 +15,12 @@ pub fn resource_types() -> Vec<Provider> {
         levada_video::RESOURCE_TYPES,
         levada_events::RESOURCE_TYPES,
         levada_ssm::RESOURCE_TYPES,
+        levada_logs::RESOURCE_TYPES,
+        levada_iam::RESOURCE_TYPES,
+        levada_kms::RESOURCE_TYPES,
+        levada_dynamodb::RESOURCE_TYPES,
+        levada_cloudwatch::RESOURCE_TYPES,
+        levada_lambda::RESOURCE_TYPES,
     ]
     .concat()
 }

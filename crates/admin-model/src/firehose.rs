@@ -60,6 +60,9 @@ pub struct DeliveryStreamDetails {
 pub struct Location {
     pub bucket: String,
     pub prefix: String,
+    /// Whether the node itself serves the bucket.
+    #[serde(rename = "built_in")]
+    pub is_built_in: bool,
 }
 
 /// `firehose/preview`: where a record would be delivered.

@@ -64,9 +64,9 @@ Examples:
     /// Resubmit a delivery stream's failed records from its S3 error prefix, then delete the error
     /// objects.
     #[command(after_help = "Example:
-  AWS_ENDPOINT_URL_S3=https://s3.example.com levada firehose replay clicks
+  levada firehose replay clicks
 
-The object store's endpoint and credentials come from the AWS environment variables or profile.
+An external store's endpoint and credentials come from the AWS environment variables or profile.
 If the command is interrupted, running it again may duplicate the records of one object.")]
     Replay {
         /// Delivery stream name.

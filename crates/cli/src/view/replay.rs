@@ -57,12 +57,33 @@ pub(super) struct Replayed {
 /// Puts again what has failed of a delivery stream.
 pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
     let document = of.ask("firehose/show", json!({ "name": name })).await?;
-    let Location { bucket, prefix } = parse::<DeliveryStreamDetails>(&document)?.error_output;
+    let Location {
+        bucket,
+        prefix,
+        is_built_in,
+    } = parse::<DeliveryStreamDetails>(&document)?.error_output;
     // The store lists whole parts of names.
     let whole = prefix.rsplit_once('/').map_or("", |(whole, _)| whole);
-    let variable = of.at.node.aws.store_variables().await?;
-    let bucket = Bucket::new(&format!("s3://{bucket}/{whole}"), variable)?;
-    let client = of.client().await?;
+    let (client, url) = (of.client().await?, format!("s3://{bucket}/{whole}"));
+    let bucket = if is_built_in {
+        let keys = client.credentials().await?.unwrap_or_default();
+        Bucket::new(&url, |name: &str| match name {
+            "AWS_ENDPOINT_URL_S3" => Some(client.endpoint().url().to_owned()),
+            "AWS_REGION" => Some(client.region().to_owned()),
+            "AWS_ACCESS_KEY_ID" => Some(
+                of.scope
+                    .access_key
+                    .as_ref()
+                    .unwrap_or(&keys.access_key)
+                    .clone(),
+            ),
+            "AWS_SECRET_ACCESS_KEY" => Some(keys.secret_key.clone()),
+            "AWS_SESSION_TOKEN" => keys.session_token.clone(),
+            _ => None,
+        })?
+    } else {
+        Bucket::new(&url, of.at.node.aws.store_variables().await?)?
+    };
     let mut replayed = Replayed::default();
     for key in bucket.keys().await? {
         if !is_of(key.as_ref(), &prefix, name) {

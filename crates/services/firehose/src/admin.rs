@@ -9,6 +9,7 @@ use levada_admin_model::common::LastError;
 use levada_admin_model::firehose as model;
 use levada_broker::Broker;
 use levada_pipeline::compute;
+use levada_service::Host;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Scope, ViewError};
 use serde_json::{Value, json};
 
@@ -36,10 +37,10 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let row = DeliveryStream::find(&scope.broker, &key)
         .ok_or_else(|| scope.missing("delivery stream", &key.name))?;
     match call.name {
-        "firehose/show" => show(&scope, &key, &row).await,
+        "firehose/show" => show(call.host, &scope, &key, &row).await,
         "firehose/flush" => {
             flush(&scope.broker, &key).await?;
-            show(&scope, &key, &row).await
+            show(call.host, &scope, &key, &row).await
         }
         "firehose/preview" => {
             let record = Record::new(
@@ -75,7 +76,7 @@ async fn list(scope: &Scope, after: Option<&str>) -> Value {
     })
 }
 
-async fn show(scope: &Scope, key: &StreamKey, row: &DeliveryStream) -> AdminResult {
+async fn show(host: &Host, scope: &Scope, key: &StreamKey, row: &DeliveryStream) -> AdminResult {
     let destination = Destination::new(&row.destination).map_err(ViewError::Malformed)?;
     let details = model::DeliveryStreamDetails {
         stream: status(&scope.broker, key, row, &destination).await,
@@ -83,6 +84,7 @@ async fn show(scope: &Scope, key: &StreamKey, row: &DeliveryStream) -> AdminResu
         error_output: model::Location {
             prefix: destination.key.error_prefix(),
             bucket: destination.bucket,
+            is_built_in: host.built_in_buckets().is_some(),
         },
     };
     Ok(json!(details))

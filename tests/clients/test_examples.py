@@ -1,0 +1,78 @@
+"""Runs each program in examples/ against a real node."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+
+import pytest
+from support.nodes import ROOT, Cluster, free_ports
+from support.programs import Program
+
+
+@pytest.fixture(scope="module")
+def run():
+    cluster = Cluster(1)
+    cluster.nodes[0].environment |= {"LEVADA_RUN_FUNCTIONS": "true", "LEVADA_DOWNLOAD_SDKS": "false"}
+
+    def run(name, timeout_s=120, **variables):
+        environment = os.environ | variables | {"LEVADA_ENDPOINT": cluster.endpoints[0]}
+        command = [sys.executable, "-uB", ROOT / "examples" / f"{name}.py"]
+        return subprocess.check_output(command, env=environment, text=True, timeout=timeout_s).splitlines()
+
+    with cluster:
+        yield run
+
+
+def documents(lines):
+    return [json.loads(line) for line in lines if not line.startswith("s3://")]
+
+
+def test_fan_out(run):
+    assert run("fan_out") == ["all: [1036, 1037, 1038, 1039]", "placed: [1036, 1039]", "canceled: [1037]", "declined: [1038]"]
+
+
+def test_upload_events(run):
+    *queues, _, function = run("upload_events")
+    assert queues == ["thumbnails: ObjectCreated:Put cat.jpg", "search: ObjectCreated:Put cat.jpg"]
+    assert function == "function: cat.jpg has 2048 bytes"
+
+
+def test_topic_to_bucket(run):
+    assert sorted(row["product"] for row in documents(run("topic_to_bucket"))) == ["eraser", "pencil", "ruler"]
+
+
+def test_large_payloads(run):
+    received = "received 20,000,000 bytes, intact: True"
+    assert run("large_payloads") == ["objects after sending: 2", received, received, "objects after deleting the messages: 0"]
+
+
+@pytest.mark.slow
+def test_step_scaling(run):
+    lines = run("step_scaling", timeout_s=900)
+    steps = [int(line.split()[-1]) for line in lines if line.startswith("workers")]
+    assert steps in ([1, 4, 0], [1, 4, 1, 0])
+    assert lines[-1] == "completed 400 jobs"
+
+
+def test_trucks(run):
+    *shards, result = run("trucks")
+    assert len(shards) == 5 and all(int(line.split()[1]) > 0 for line in shards)
+    assert result == "100 of 100 routes are complete and in order"
+
+
+def test_mqtt_to_firehose(run, tmp_path):
+    mosquitto = shutil.which("mosquitto") or shutil.which("/usr/sbin/mosquitto")
+    if not mosquitto:
+        assert not os.environ.get("CI"), "mosquitto is not installed"
+        pytest.skip("mosquitto is not installed")
+    port = str(free_ports(1)[0])
+    # Without a configuration file, it listens only on the loopback interface.
+    broker = Program([mosquitto, "-p", port], tmp_path / "mosquitto.log")
+    try:
+        broker.says(" running\n")
+        rows = documents(run("mqtt_to_firehose", MQTT_PORT=port))
+    finally:
+        broker.kill()
+    assert {row["topic"].split("/")[1]: row["payload"] for row in rows} == {"cellar": "12.5", "kitchen": "21.0", "roof": "-3.5"}

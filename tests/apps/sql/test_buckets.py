@@ -67,9 +67,8 @@ def test_reference_data_from_a_bucket(sql, kinesis, store, tmp_path):
     make(kinesis, "truck-positions", 1)
     put(kinesis, "truck-positions", TRUCKS)
     store.client().put_object(Bucket=BUCKET, Key="drivers.csv", Body=b"truck-1,Ann\ntruck-2,Bo\n")
-    joined, declared = blocks("sql", "Join reference data")
-    query = joined[joined.index("SELECT") :]
-    (tmp_path / "drivers.sql").write_text(declared + query)
+    _, declared = blocks("sql", "Join reference data")
+    (tmp_path / "drivers.sql").write_text(declared)
     running = sql("drivers.sql")
     running.shows('{"truck":"truck-1","driver":"Ann","lat":48.0,"lon":8.5}')
     running.shows('{"truck":"truck-2","driver":"Bo","lat":49.0,"lon":8.5}')

@@ -167,3 +167,11 @@ def test_a_job_survives_the_death_of_what_it_runs_on(way, sql, kinesis, node, cl
     job("--savepoint", re.findall(r"file:\S+", stopped.log())[0])
     expected = Counter({200 // TRUCKS: 80 * TRUCKS})
     eventually(lambda: whole(come(kinesis, "truck-counts", 1, START_S)) == expected, START_S)
+
+
+def test_a_local_csv_file_is_sent_to_the_cluster(sql, cluster, tmp_path):
+    (tmp_path / "loads.csv").write_text("city;tons\n" + "Côte d'Or 東;0,5\n" + "".join(f"city {n};\n" for n in range(999)))
+    eventually(cluster.is_ready, START_S)
+    query = sql("--cluster", cluster.gateway, "-e", "SELECT * FROM 'loads.csv'")
+    query.shows('{"city":"Côte d\'Or 東","tons":0.5}')
+    query.shows('{"city":"city 998","tons":null}')

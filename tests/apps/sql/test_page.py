@@ -81,9 +81,9 @@ def test_queries_of_the_old_dialect(sql, kinesis, tmp_path):
 def test_reference_data_from_a_file(sql, kinesis, tmp_path):
     make(kinesis, "truck-positions", 1)
     put(kinesis, "truck-positions", [{"truck": f"truck-{n}", "lat": 47.0, "lon": 8.5} for n in range(3)])
-    (tmp_path / "drivers.csv").write_text("truck-1,Ann\ntruck-2,Bo\n")
+    (tmp_path / "drivers.csv").write_text("truck,driver\ntruck-1,Ann\ntruck-2,Bo\n")
     joined, _ = blocks("sql", "Join reference data")
-    (tmp_path / "drivers.sql").write_text(joined.replace("/tmp/drivers.csv", str(tmp_path / "drivers.csv")))
+    (tmp_path / "drivers.sql").write_text(joined)
     query = sql("drivers.sql")
     query.shows('{"truck":"truck-1","driver":"Ann","lat":47.0,"lon":8.5}')
     query.shows('{"truck":"truck-2","driver":"Bo","lat":47.0,"lon":8.5}')

@@ -6,7 +6,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from support.aws import client, eventually
-from support.guarded import ROLE
+from support.guarded import ROLE, denied
 from support.nodes import Cluster
 
 CHECKPOINT, SAVEPOINT = "file:/checkpoints/job/chk-7", "file:/savepoints/savepoint-1"
@@ -141,3 +141,18 @@ def test_permanent_errors_fail_the_start_without_quoting_the_object(analytics):
     assert "FAILED" in start(analytics, "missing", key="missing")
     operation = start(analytics, kind="PLAINTEXT")
     assert "does not match any application property" in operation and "hunter2" not in operation
+
+
+def test_code_in_a_built_in_bucket(flink):
+    cluster = Cluster(1)
+    (node,) = cluster.nodes
+    node.environment["LEVADA_FLINK_REST"] = f"http://127.0.0.1:{flink.server_port}"
+    with cluster:
+        analytics, s3 = client("kinesisanalyticsv2", node.endpoint), client("s3", node.endpoint)
+        s3.create_bucket(Bucket="code")
+        s3.put_object(Bucket="code", Key="app", Body=b"PK")
+        start(analytics)
+        assert status(analytics) == "RUNNING"
+        assert "s3://code/missing: NoSuchKey" in start(analytics, "other", key="missing")
+        with denied("s3:GetObject"):
+            start(client("kinesisanalyticsv2", node.endpoint, "444455556666"))

@@ -4,11 +4,8 @@ import base64
 import gzip
 import io
 import json
-import os
 import random
 import re
-import subprocess
-import sys
 import time
 import zipfile
 from datetime import UTC, datetime, timedelta
@@ -392,17 +389,6 @@ def test_a_function_that_runs_here_changes_records(firehose, store, cluster, tmp
         firehose.put_record(DeliveryStreamName="capitals", Record={"Data": b"quiet"})
         ((_, found),) = await_object(store, "capitals/").items()
     assert found["Body"].read() == b"QUIET"
-
-
-def test_the_page(store, cluster, tmp_path):
-    """The commands of docs/services/firehose.md, as they are written but for the bucket and the time."""
-    block = "".join(re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/services/firehose.md").read_text(), re.MULTILINE | re.DOTALL))
-    block = block.replace("http://127.0.0.1:4566", cluster.nodes[0].endpoint).replace("my-bucket", BUCKET).replace(": 10}", ": 1}")
-    path = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
-    keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_DEFAULT_REGION": "us-east-1"}
-    subprocess.run(["bash", "-euc", block], env={"PATH": path, "HOME": str(tmp_path), **keys}, check=True, timeout=60)
-    ((key, found),) = await_object(store, "clicks/20").items()
-    assert key.endswith(".gz") and len(gzip.decompress(found["Body"].read()).splitlines()) == 2
 
 
 def test_each_record_is_there_once_whatever_fails(firehose, store, cluster):

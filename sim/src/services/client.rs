@@ -21,7 +21,7 @@ fn request(method: &str, path: &str, headers: &[(&str, &str)], body: String) -> 
     request.body(body.into()).expect("the request is valid")
 }
 
-fn json_rpc(target: &str, version: &str, input: &Value) -> Request {
+pub(super) fn json_rpc(target: &str, version: &str, input: &Value) -> Request {
     let content_type = format!("application/x-amz-json-{version}");
     let headers = [("x-amz-target", target), ("content-type", &content_type)];
     request("POST", "/", &headers, input.to_string())

@@ -114,7 +114,9 @@ impl State {
             self.token = Some(token.to_owned());
         }
         let mut records = records_in(body);
-        if flow != Flow::QueueMapping && records.iter().copied().any(is_poison) {
+        if !matches!(flow, Flow::QueueMapping | Flow::LogSubscription)
+            && records.iter().copied().any(is_poison)
+        {
             return (StatusCode::PAYLOAD_TOO_LARGE, String::new());
         }
         let mut failures = Vec::new();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use flate2::read::GzDecoder;
 use levada_broker::{DropReason, Dropped};
 
 use crate::world::Failure;
@@ -12,6 +13,7 @@ use crate::world::Failure;
 pub(super) const RECORD_PREFIX: &str = "record-";
 /// Functions and endpoints always reject one record in this many.
 const POISON_INTERVAL: u64 = 7;
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// A source, its worker and its destinations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,10 +25,11 @@ pub(super) enum Flow {
     StreamMapping,
     AsyncInvocation,
     TopicPush,
+    LogSubscription,
 }
 
 impl Flow {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::DirectToBucket,
         Self::StreamToBucket,
         Self::DirectToEndpoint,
@@ -34,6 +37,7 @@ impl Flow {
         Self::StreamMapping,
         Self::AsyncInvocation,
         Self::TopicPush,
+        Self::LogSubscription,
     ];
 
     /// The name of the flow's resources.
@@ -75,13 +79,19 @@ pub(super) fn is_poison(record: u64) -> bool {
     record.is_multiple_of(POISON_INTERVAL)
 }
 
-/// The records in a body, whether they are plain text or JSON strings in base64.
+/// The records in a body, whether they are plain text or JSON strings in base64, with or without gzip.
 pub(super) fn records_in(body: &str) -> Vec<u64> {
     let mut records = Vec::new();
     for piece in body.split('"') {
         let decoded = BASE64_STANDARD
             .decode(piece)
             .unwrap_or_else(|_| piece.into());
+        if decoded.starts_with(&GZIP_MAGIC)
+            && let Ok(text) = std::io::read_to_string(GzDecoder::new(&decoded[..]))
+        {
+            records.extend(records_in(&text));
+            continue;
+        }
         let text = String::from_utf8_lossy(&decoded);
         records.extend(
             text.split(RECORD_PREFIX)

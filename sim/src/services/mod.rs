@@ -1,8 +1,9 @@
-//! The services workload: Firehose, Lambda and SNS workers run on every node, and are driven through AWS's APIs.
+//! The services workload: Firehose, Lambda, Logs and SNS workers run on every node, and are driven through AWS's APIs.
 
 mod client;
 pub(crate) mod destinations;
 mod ledger;
+mod logs;
 pub(crate) mod node;
 mod resources;
 pub(crate) mod scenario;

@@ -44,6 +44,7 @@ impl Services {
             Arc::new(levada_sqs::Sqs::new(Vec::new())),
             Arc::new(levada_kinesis::Kinesis),
             Arc::new(levada_lambda::Lambda::new(broker.clone())),
+            Arc::new(levada_logs::Logs::default()),
             Arc::new(Firehose::new(broker.clone(), stores)),
             Arc::new(Sns::new(SnsOptions {
                 signer: Arc::new(NoSigner),
@@ -103,6 +104,10 @@ impl Services {
                 Err(body)
             }
         }
+    }
+
+    pub(super) fn now_ms(&self) -> u64 {
+        self.host.now_ms()
     }
 
     /// Copies the drop counters to the ledgers, as a metrics scraper would.

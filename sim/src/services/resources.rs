@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::client::{Client, Request, firehose, kinesis, lambda, sns, sqs, text};
 use super::destinations::{Destinations, URL};
 use super::ledger::{Flow, RECORD_PREFIX};
+use super::logs;
 
 const FUNCTIONS: &str = "/2015-03-31/functions";
 const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
@@ -25,7 +26,7 @@ pub(super) fn queue_url(name: &str) -> String {
 }
 
 /// The request that sends a record to a flow's source.
-pub(super) fn put(flow: Flow, record: u64) -> Request {
+pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Request {
     let (name, text) = (flow.name(), format!("{RECORD_PREFIX}{record}"));
     let data = BASE64_STANDARD.encode(&text);
     match flow {
@@ -46,6 +47,7 @@ pub(super) fn put(flow: Flow, record: u64) -> Request {
             &format!("{FUNCTIONS}/{name}/invocations"),
             text.into(),
         ),
+        Flow::LogSubscription => logs::put(&name, record, &text, now_ms),
         Flow::TopicPush => sns(
             "Publish",
             &[("TopicArn", &arn("sns", &name)), ("Message", &text)],
@@ -114,6 +116,10 @@ impl Client {
                 self.create_function(&name).await;
                 String::new()
             }
+            Flow::LogSubscription => {
+                self.create_log_group(&name).await;
+                String::new()
+            }
             Flow::TopicPush => self.subscribe(&name, destinations).await,
         };
         self.update(flow, &id, &old).await;
@@ -156,6 +162,9 @@ impl Client {
                     &format!("/2019-09-25/functions/{name}/event-invoke-config"),
                     input,
                 )
+            }
+            Flow::LogSubscription => {
+                logs::subscribe(&name, &arn("lambda", &format!("function:{target}")))
             }
             Flow::TopicPush => set_attribute(
                 id,

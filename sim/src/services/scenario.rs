@@ -148,9 +148,15 @@ impl Scenario {
 
     /// Sends a record once, and returns whether it was acknowledged.
     async fn send(&self, client: &mut Client, flow: Flow, record: u64) -> bool {
-        let Some(response) = client.try_call(put(flow, record)).await else {
+        let Some(now_ms) = client.cluster_time_ms().await else {
             return false;
         };
+        let Some(response) = client.try_call(put(flow, record, now_ms)).await else {
+            return false;
+        };
+        if response.get("rejectedLogEventsInfo").is_some() {
+            return false;
+        }
         let mut state = self.destinations.lock();
         state.ledger(flow).acknowledged.insert(record);
         if flow.reads_stream() {

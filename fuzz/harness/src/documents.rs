@@ -88,9 +88,11 @@ pub fn policies(data: &[u8]) -> bool {
     let text = String::from_utf8_lossy(data);
     let (policy, value) = text.split_once('\0').unwrap_or((&text, ""));
     let event: Value = serde_json::from_str(value).unwrap_or_default();
-    Pattern::parse(policy)
-        .map(|pattern| pattern.matches(&event))
-        .is_ok()
+    // Almost any text is a valid list of terms, so only a match counts as acceptance.
+    levada_logs::Pattern::parse(policy).is_ok_and(|pattern| pattern.matches(value))
+        | Pattern::parse(policy)
+            .map(|pattern| pattern.matches(&event))
+            .is_ok()
         | filter(policy, value, FilterScope::MessageAttributes)
         | filter(policy, value, FilterScope::MessageBody)
         | access_policy(policy, value)

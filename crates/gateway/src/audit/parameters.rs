@@ -18,7 +18,7 @@ const VALUE_BYTES_MAX: usize = 512;
 /// Recorded elements of a list: as many as `DeleteAlarms` accepts.
 const ELEMENTS_MAX: usize = 100;
 
-/// Scalar members that are recorded. Those in lower case belong to admin operations.
+/// Scalar members that are recorded. Those in lower case belong to CloudWatch Logs and to admin operations.
 const SCALARS: &[&str] = &[
     "AWSServiceName",
     "AccessKeyId",
@@ -93,10 +93,21 @@ const SCALARS: &[&str] = &[
     "access_key",
     "account",
     "address",
+    "deletionProtectionEnabled",
+    "destinationArn",
+    "filterName",
+    "kmsKeyId",
+    "logGroupIdentifier",
+    "logGroupName",
+    "logStreamName",
     "mode",
     "name",
     "node",
     "partition",
+    "policyName",
+    "resourceArn",
+    "retentionInDays",
+    "roleArn",
 ];
 /// Lists of scalars that are recorded.
 const LISTS: &[&str] = &["AlarmNames", "ResourceARNList"];

@@ -21,16 +21,21 @@ def send(
     reason: str | None = None,
 ) -> None:
     """Uploads the response. As on AWS, a failed upload is logged and not raised."""
-    response = {name: event[name] for name in ("StackId", "RequestId", "LogicalResourceId")}
+    response = {
+        name: event[name] for name in ("StackId", "RequestId", "LogicalResourceId")
+    }
     response.update(
         Status=responseStatus,
-        Reason=reason or f"See the details in CloudWatch Log Stream: {context.log_stream_name}",
+        Reason=reason
+        or f"See the details in CloudWatch Log Stream: {context.log_stream_name}",
         PhysicalResourceId=physicalResourceId or context.log_stream_name,
         NoEcho=noEcho,
         Data=responseData,
     )
     body = json.dumps(response).encode()
-    request = urllib.request.Request(event["ResponseURL"], body, {"Content-Type": ""}, method="PUT")
+    request = urllib.request.Request(
+        event["ResponseURL"], body, {"Content-Type": ""}, method="PUT"
+    )
     try:
         urllib.request.urlopen(request).close()
     except OSError as error:

@@ -64,6 +64,8 @@ def test_every_form_gives_the_same_table(declare, form):
         (b"a\n01/02/2024\n", "", 0, ':2: the value "01/02/2024" of column "a" is ambiguous'),
         (b"t1,5\nt2,6\n", "", 0, ":1: this line is read as the header"),
         (b"t1,5\nt2,6\n", "(a STRING, b INT)", 0, ": read 2 rows"),
+        (b"t1,red;green;blue\n", "(a STRING, b STRING)", 0, ": read 1 rows"),
+        (b"a,b\n,-\nx,1\n", "", 0, ":2: this row contains only placeholders"),
         (b"B;other;A\n5;x;t1\n", "(a STRING, b INT)", 0, ": read 1 rows"),
         (b"b,c\n5,6\n", "(a STRING, b INT)", 1, ':1: the header has no column "a"'),
         (b"a,b\nt1,3000000000\n", "(a STRING, b INT)", 1, ':2: the value "3000000000" of column "b" is not a valid INT'),

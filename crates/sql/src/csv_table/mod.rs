@@ -46,7 +46,7 @@ pub(crate) fn parse(
 ) -> Result<Table, Diagnostic> {
     let mut warnings = Vec::new();
     let text = decode::decode(bytes, options.encoding.as_deref(), &mut warnings)?;
-    let (rows, delimiter) = rows::split(&text, options.delimiter)?;
+    let (rows, delimiter) = rows::split(&text, options.delimiter, options.columns.len())?;
     let layout = if options.columns.is_empty() {
         Layout::infer(&rows, identifiers, &mut warnings)?
     } else {
@@ -103,6 +103,12 @@ fn check_rows(
             row.cells.len()
         );
         warnings.push(Diagnostic::new(row.line, message));
+    }
+    if let Some(row) = rows.first().filter(|row| row.values().all(value::is_null)) {
+        warnings.push(Diagnostic::new(
+            row.line,
+            "this row contains only placeholders, but is read as data",
+        ));
     }
     let is_total = |row: &&Row| {
         matches!(

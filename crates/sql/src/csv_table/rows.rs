@@ -40,7 +40,11 @@ impl Row {
 }
 
 /// Returns the rows and their delimiter.
-pub(super) fn split(text: &str, delimiter: Option<u8>) -> Result<(Vec<Row>, u8), Diagnostic> {
+pub(super) fn split(
+    text: &str,
+    delimiter: Option<u8>,
+    declared_width: usize,
+) -> Result<(Vec<Row>, u8), Diagnostic> {
     // Excel's first line `sep=;`. Its line break stays, to preserve line numbers.
     let (text, stated) = match text.as_bytes() {
         [b's', b'e', b'p', b'=', stated, b'\n', ..] => (&text[5..], Some(*stated)),
@@ -48,7 +52,7 @@ pub(super) fn split(text: &str, delimiter: Option<u8>) -> Result<(Vec<Row>, u8),
     };
     let delimiter = delimiter
         .or(stated)
-        .unwrap_or_else(|| detect_delimiter(text));
+        .unwrap_or_else(|| detect_delimiter(text, declared_width));
     let (text, open_quote) = unpad_quotes(text, delimiter);
     if let Some(line) = open_quote {
         return Err(Diagnostic::new(line, "a quoted value has no closing quote"));
@@ -90,7 +94,7 @@ pub(super) fn mode(numbers: impl Iterator<Item = usize>) -> (usize, usize) {
 }
 
 /// Selects the delimiter that gives the most rows the same number of fields.
-fn detect_delimiter(text: &str) -> u8 {
+fn detect_delimiter(text: &str, declared_width: usize) -> u8 {
     let lines = text.split_inclusive('\n').take(SAMPLE_RECORDS);
     let sample = &text[..lines.map(str::len).sum::<usize>()];
     let last = sample
@@ -109,7 +113,12 @@ fn detect_delimiter(text: &str) -> u8 {
             .map(|row| row.cells.len())
             .collect();
         let (rows, width) = mode(widths.iter().copied().filter(|width| *width > 1));
-        let score = (rows, delimiter != b',' || !has_decimal_commas, width);
+        let score = (
+            rows,
+            delimiter != b',' || !has_decimal_commas,
+            width == declared_width,
+            width,
+        );
         // An occasional delimiter is part of the values of a single column.
         (rows * 3 > widths.len()).then_some((score, delimiter))
     });

@@ -12,6 +12,7 @@ mod console_scale;
 mod delivery;
 mod failover;
 mod floor;
+mod function_host;
 mod functions;
 mod idle;
 mod metrics;
@@ -152,6 +153,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "functions",
         "one and three nodes: function invocation latency and throughput, and 1,000 idle event source mappings",
+    ),
+    (
+        "function-host",
+        "one node: cold starts and warm invocations of uploaded Python functions",
     ),
     (
         "metrics",
@@ -407,6 +412,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "streams-idle" => streams::idle::idle(bench).await,
         "delivery" => delivery::delivery(bench).await,
         "delivery-outage" => outage::outage(bench).await,
+        "function-host" => function_host::function_host(bench).await,
         "functions" => functions::functions(bench).await,
         "metrics" => metrics::metrics(bench).await,
         "console-scale" => console_scale::run(bench).await,

@@ -147,6 +147,8 @@ REFUSED = [
      violation("r1", "role", like(r"arn:(aws[a-zA-Z-]*)?:iam::\d{12}:role/?[a-zA-Z_0-9+=,.@\-_/]+"))),
     ("create_function", new(Code={"ZipFile": b"no package"}), 400, PARAMETER,
      "Could not unzip uploaded file. Please check your file, then try to upload again."),
+    ("update_function_code", {"FunctionName": "{function}", "S3Bucket": "no-bucket", "S3Key": "code.zip"}, 400, PARAMETER,
+     "Error occurred while GetObject. S3 Error Code: NoSuchBucket. S3 Error Message: The specified bucket does not exist"),
     ("create_function", new(Architectures=["x86_64", "arm64"]), 400, VALIDATION,
      violation("[x86_64, arm64]", "architectures", at_most(1))),
     ("create_function", new(Architectures=["X86_64"]), 400, VALIDATION, violation("[X86_64]", "architectures",
@@ -216,9 +218,6 @@ OTHERWISE = [
     ("A function runs by its own command, so any runtime will do, AWS's next one too.",
      "create_function", new("{new}", Runtime="PYTHON3.9"),
      f"Value PYTHON3.9 at 'runtime' failed to satisfy constraint: Member must satisfy enum value set: {RUNTIMES}"),
-    ("The code is not fetched: it runs where it was started.",
-     "update_function_code", {"FunctionName": "{function}", "S3Bucket": "no-bucket", "S3Key": "code.zip"},
-     "Error occurred while GetObject. S3 Error Code: NoSuchBucket. S3 Error Message: The specified bucket does not exist"),
     ("A function takes the network of the machine that it runs on.",
      "create_function", new("{new}", VpcConfig={"SubnetIds": ["subnet-1"], "SecurityGroupIds": ["sg-1"]}),
      "Error occurred while DescribeSubnets. EC2 Error Code: InvalidSubnetID.NotFound."

@@ -14,6 +14,7 @@ import boto3
 import pytest
 from support.aws import eventually
 from support.endpoints import HttpEndpoint
+from support.hosted import PATH, deploy, execution_role, invoke, returning
 from support.nodes import Node, binary, free_ports
 from support.store import Store
 
@@ -81,7 +82,7 @@ COMMANDS = {
     "video list": "video stream",
 }
 # Each of these has a test named after it.
-WITH_OWN_TEST = {"agent", "functions run", "kubernetes members", "outbox follow", "restore", "video put"}
+WITH_OWN_TEST = {"agent", "functions host", "functions run", "kubernetes members", "outbox follow", "restore", "video put"}
 OFFLINE = {"agent check", "certs create", "completions", "recover", "serve", "version"}
 
 
@@ -217,6 +218,16 @@ def test_functions_run(shell, node, flag):
     with shell.start(f"{line} -- {sys.executable} -m awslambdaric app.handler", **overridden):
         shell.wait_for(f"arn:aws:lambda:{REGION}")
         assert b"/orders" in aws(node, "lambda").invoke(FunctionName=name)["Payload"].read()
+
+
+def test_functions_host(shell, node):
+    """A hosted function trusts the host's CA bundle, but uses its own role."""
+    functions, role = aws(node, "lambda"), execution_role(aws(node, "iam"))
+    sts = "boto3.client('sts', endpoint_url=os.environ['AWS_ENDPOINT_URL'])"
+    name = deploy(functions, returning(f"{sts}.get_caller_identity()['Arn']", "os, boto3"), Role=role)
+    with shell.start(f"functions host --no-download --cache {shell.home}/cache", PATH=PATH):
+        shell.wait_for("hosting the functions")
+        assert ":assumed-role/" in invoke(functions, name)
 
 
 def test_kubernetes_members(shell):

@@ -239,7 +239,11 @@ def test_payloads_that_are_refused(functions, function):
         functions.invoke(FunctionName=function, Payload=long)
 
 
-def test_nobody_runs_the_function(functions, function):
+def test_nobody_runs_the_function(functions, function, endpoint, tmp_path):
+    with refused("ResourceConflictException", "levada functions host", 409):
+        invoke(functions, function, {})
+    with Running(tmp_path, endpoint, function) as app:
+        app.wait_registered()
     with refused("TooManyRequestsException", status=429):
         invoke(functions, function, {})
 

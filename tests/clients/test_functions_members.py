@@ -8,6 +8,7 @@ from datetime import datetime
 
 import pytest
 from support.aws import arn_of, client, eventually, receive_all, refused
+from support.functions import package
 from support.kinesis import wait_active
 
 KEY = "arn:aws:kms:us-east-1:000000000000:key/1"
@@ -17,7 +18,7 @@ def test_get_returns_what_create_took(functions, make_function, sqs, queue):
     publishers = {"SigningProfileVersionArns": ["arn:aws:signer:us-east-1:000000000000:/signing-profiles/a"]}
     signing = functions.create_code_signing_config(AllowedPublishers=publishers)["CodeSigningConfig"]
     settings = {"TenancyConfig": {"TenantIsolationMode": "PER_TENANT"}, "DurableConfig": {"ExecutionTimeout": 5}}
-    code = {"S3Bucket": "code", "S3Key": "a.zip", "SourceKMSKeyArn": KEY}
+    code = {"ZipFile": package(), "SourceKMSKeyArn": KEY}
     arn = signing["CodeSigningConfigArn"]
     name = make_function(Code=code, CodeSigningConfigArn=arn, **settings)["FunctionName"]
     assert functions.get_function_code_signing_config(FunctionName=name)["CodeSigningConfigArn"] == arn

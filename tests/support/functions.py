@@ -4,6 +4,7 @@ The function notes what it is given in a file beside it, and does what another f
 what a function saw.
 """
 
+import contextlib
 import io
 import json
 import os
@@ -101,6 +102,9 @@ class Running:
             self.process = subprocess.Popen(
                 self.command, cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment
             )
+        # Until its first supervisor registers, a function with uploaded code is reported to have no host.
+        with contextlib.suppress(AssertionError):
+            eventually(lambda: (self.directory / "log").stat().st_size > self.log_start, STOP_TIMEOUT_S)
         return self
 
     def __exit__(self, *_):

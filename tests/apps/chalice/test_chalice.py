@@ -57,5 +57,5 @@ def invoked(functions: Any) -> bytes | None:
     """The price of four, once somebody runs the function."""
     try:
         return functions.invoke(FunctionName="shop-dev-price", Payload=b'{"count": 4}')["Payload"].read()
-    except functions.exceptions.TooManyRequestsException:
+    except (functions.exceptions.TooManyRequestsException, functions.exceptions.ResourceConflictException):
         return None

@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use levada_analytics::{Engine, Location};
 use levada_broker::Broker;
 use levada_firehose::Stores;
 use levada_flink::{Cluster, FlinkError, SqlGateway};
+use levada_s3::ExternalStore;
 use levada_service::Service;
+use levada_service::buckets::ObjectLocation;
 use levada_sns::deliver::{ExitSettings, NodeSigner};
 use levada_sqs::QueueDeclaration;
 use levada_wire::Api;
@@ -50,7 +53,7 @@ static SERVICES: &[(&Api, Constructor)] = &[
     (&levada_events::API, |_| Arc::new(levada_events::EventBridge::default())),
     (&levada_ssm::API, |_| Arc::new(levada_ssm::Ssm)),
     (&levada_tagging::API, |_| Arc::new(levada_tagging::Tagging)),
-    (&levada_s3::API, |_| Arc::new(levada_s3::S3)),
+    (&levada_s3::API, s3),
 ];
 
 pub(crate) fn apis() -> Vec<&'static Api> {
@@ -86,6 +89,43 @@ fn analytics(setup: &mut Setup<'_>) -> Arc<dyn Service> {
         |error| error!(%error, "failed to set up the Flink client; stream applications cannot run"),
     );
     Arc::new(levada_analytics::Analytics::new(engine.ok()))
+}
+
+fn s3(setup: &mut Setup<'_>) -> Arc<dyn Service> {
+    let config = setup.config;
+    let listeners: Vec<_> = config
+        .tls
+        .iter()
+        .map(|tls| tls.listen)
+        .chain([config.http_listen])
+        .collect();
+    let source = config.s3.external_source(
+        &|name| std::env::var(name).ok(),
+        &listeners,
+        config.public_url.as_deref(),
+    );
+    let external = source.map(|source| -> Box<dyn ExternalStore> {
+        tracing::info!("{source} selects an external object store; to use built-in buckets instead, set s3.built_in = true");
+        Box::new(External(stores(config.s3.clone())))
+    });
+    Arc::new(levada_s3::S3::new(config.s3.max_bytes, external))
+}
+
+struct External(Stores);
+
+impl ExternalStore for External {
+    fn get<'a>(
+        &'a self,
+        location: ObjectLocation<'a>,
+        bytes_max: usize,
+    ) -> BoxFuture<'a, Result<Bytes, (String, bool)>> {
+        self.0.get(
+            location.bucket,
+            location.key,
+            location.version.map(str::to_owned),
+            bytes_max,
+        )
+    }
 }
 
 /// The object store that the configuration or AWS's environment variables name.

@@ -156,6 +156,12 @@ pub(super) fn overlay(
     of.set("LEVADA_CONSOLE_ENABLED", &mut console.enabled, values::flag)?;
     of.set("LEVADA_CONSOLE_CHANGES", &mut console.changes, values::flag)?;
     let s3 = &mut file.s3;
+    of.set("LEVADA_S3_BUILT_IN", &mut s3.built_in, values::flag)?;
+    of.set(
+        "LEVADA_S3_MAX_BYTES",
+        &mut s3.max_bytes,
+        super::tiering::size,
+    )?;
     of.set("LEVADA_S3_ENDPOINT", &mut s3.endpoint, values::base_url)?;
     of.set("LEVADA_S3_REGION", &mut s3.region, values::region)?;
     of.set("LEVADA_S3_ACCESS_KEY", &mut s3.access_key, values::text)?;

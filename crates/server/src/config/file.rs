@@ -159,6 +159,9 @@ pub(super) struct Encryption {
 #[derive(Debug, Default, serde::Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct S3 {
+    pub(super) built_in: Option<bool>,
+    #[serde(deserialize_with = "super::tiering::bytes")]
+    pub(super) max_bytes: Option<u64>,
     #[serde(deserialize_with = "base_url")]
     pub(super) endpoint: Option<String>,
     #[serde(deserialize_with = "region")]

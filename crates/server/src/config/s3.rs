@@ -1,12 +1,21 @@
-//! `[s3]`: the store whose buckets delivery streams write into.
+//! `[s3]`: built-in buckets, or an external object store.
+
+use std::net::{IpAddr, SocketAddr};
 
 use levada_service::auth::buckets::BucketRules;
+use levada_service::web::hostnames::host_of;
 
 use super::{ConfigError, Secret, file};
+
+const MAX_BYTES_DEFAULT: u64 = 10 << 30;
 
 /// What is said of the store. What is not said is taken from AWS's own variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct S3 {
+    /// Whether to serve built-in buckets. By default, they are served unless an external store is configured.
+    pub built_in: Option<bool>,
+    /// The limit of the total size of built-in buckets.
+    pub max_bytes: u64,
     /// Its URL.
     pub endpoint: Option<String>,
     /// Its region.
@@ -28,6 +37,8 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
         }
     };
     Ok(S3 {
+        built_in: file.built_in,
+        max_bytes: file.max_bytes.unwrap_or(MAX_BYTES_DEFAULT),
         endpoint: file.endpoint,
         region: file.region.map(|region| region.to_string()),
         keys,
@@ -36,7 +47,56 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
     })
 }
 
+/// Whether a URL addresses one of this node's listeners.
+fn is_own_url(url: &str, listeners: &[SocketAddr]) -> bool {
+    let address = url.split_once("://").map_or(url, |(_, address)| address);
+    let default_port = if url.starts_with("https") { 443 } else { 80 };
+    let port = address
+        .rsplit_once(':')
+        .and_then(|(_, port)| port.parse().ok())
+        .unwrap_or(default_port);
+    let host = host_of(address);
+    let ip = host.parse::<IpAddr>().ok();
+    let is_local = host.split('.').any(|label| label == "localhost")
+        || ip.is_some_and(|ip| ip.is_loopback() || ip.is_unspecified());
+    listeners.iter().any(|listener| {
+        let accepts_local = listener.ip().is_loopback() || listener.ip().is_unspecified();
+        listener.port() == port && (ip == Some(listener.ip()) || (is_local && accepts_local))
+    })
+}
+
 impl S3 {
+    /// The setting or variable that selects an external store; None if the node serves built-in buckets.
+    ///
+    /// A shell that is set up for Levada's clients selects none: its endpoint is the node itself, or its keys are placeholders.
+    pub(crate) fn external_source(
+        &self,
+        variable: &dyn Fn(&str) -> Option<String>,
+        listeners: &[SocketAddr],
+        public_url: Option<&str>,
+    ) -> Option<&'static str> {
+        if let Some(built_in) = self.built_in {
+            return (!built_in).then_some("s3.built_in");
+        }
+        let named =
+            |name: &'static str| Some((name, variable(name).filter(|value| !value.is_empty())?));
+        let configured = self.endpoint.clone().map(|url| ("s3.endpoint", url));
+        if let Some((source, url)) = configured
+            .or(named("AWS_ENDPOINT_URL_S3"))
+            .or(named("AWS_ENDPOINT_URL"))
+        {
+            let url = url.trim_end_matches('/');
+            return (Some(url) != public_url && !is_own_url(url, listeners)).then_some(source);
+        }
+        if self.keys.is_some() {
+            return Some("s3.access_key");
+        }
+        // Without an endpoint, the store is Amazon S3, which accepts only keys that AWS issued.
+        let (source, key) = named("AWS_ACCESS_KEY_ID")?;
+        ((key.starts_with("AKIA") || key.starts_with("ASIA")) && !key.ends_with("EXAMPLE"))
+            .then_some(source)
+    }
+
     /// What one of AWS's variables would have to say for the same. `variable` looks up those that there are.
     pub fn variable(
         &self,
@@ -59,6 +119,43 @@ impl S3 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_another_store_disables_built_in_buckets() {
+        for (key, endpoint, expected) in [
+            ("", "", None),
+            ("test", "", None),
+            ("AKIAIOSFODNN7EXAMPLE", "", None),
+            ("AKIA2", "http://localhost:4566/", None),
+            ("test", "http://[::1]:4566", None),
+            ("test", "https://mq.example.com", None),
+            ("AKIA2", "", Some("AWS_ACCESS_KEY_ID")),
+            ("test", "http://localhost:9000", Some("AWS_ENDPOINT_URL")),
+            ("test", "http://store:4566", Some("AWS_ENDPOINT_URL")),
+        ] {
+            let variable = |name: &str| match name {
+                "AWS_ACCESS_KEY_ID" => Some(key.to_owned()),
+                "AWS_ENDPOINT_URL" => Some(endpoint.to_owned()),
+                _ => None,
+            };
+            let source = |built_in| {
+                let settings = S3 {
+                    built_in,
+                    ..S3::default()
+                };
+                settings.external_source(
+                    &variable,
+                    &[([0, 0, 0, 0], 4566).into()],
+                    Some("https://mq.example.com"),
+                )
+            };
+            assert_eq!(source(None), expected, "{key} {endpoint}");
+            assert_eq!(
+                (source(Some(true)), source(Some(false))),
+                (None, Some("s3.built_in"))
+            );
+        }
+    }
 
     #[test]
     fn settings_come_before_awss_variables() {

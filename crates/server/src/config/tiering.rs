@@ -33,7 +33,7 @@ pub(super) struct Table {
     secret_key: Option<String>,
     #[serde(deserialize_with = "local_secs")]
     local_secs: Option<u32>,
-    #[serde(deserialize_with = "local_bytes")]
+    #[serde(deserialize_with = "bytes")]
     local_bytes: Option<u64>,
     #[serde(deserialize_with = "cache_bytes")]
     cache_bytes: Option<u64>,
@@ -137,7 +137,7 @@ fn bucket_url(text: &str) -> Meaning<String> {
 }
 
 /// A number with an optional decimal or binary unit.
-fn size(text: &str) -> Meaning<u64> {
+pub(super) fn size(text: &str) -> Meaning<u64> {
     parse_size::parse_size(text.trim())
         .map_err(|_| "a number of bytes, or a size such as 500MB or 20GiB".to_owned())
 }
@@ -185,7 +185,7 @@ fn local_secs<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> 
     parsed(d, values::within(0, u32::MAX))
 }
 
-fn local_bytes<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u64>, D::Error> {
+pub(super) fn bytes<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u64>, D::Error> {
     parsed(d, size)
 }
 

@@ -39,6 +39,8 @@ const SETTINGS: [(&str, &str, &str, &str); 49] = [
     ("[delivery.push]", "adm = 'http://a'", "LEVADA_PUSH_ADM", "http://a"),
     ("[delivery.push]", "amazon_tokens = 'http://a'", "LEVADA_PUSH_AMAZON_TOKENS", "http://a"),
     ("[delivery.lambda]", "endpoint = 'http://a'", "LEVADA_LAMBDA_ENDPOINT", "http://a"),
+    ("[s3]", "built_in = false", "LEVADA_S3_BUILT_IN", "off"),
+    ("[s3]", "max_bytes = 1024", "LEVADA_S3_MAX_BYTES", "1KiB"),
     ("[s3]", "endpoint = 'https://a'", "LEVADA_S3_ENDPOINT", "https://a/"),
     ("[s3]", "region = 'eu-west-1'", "LEVADA_S3_REGION", "eu-west-1"),
     ("[s3]\nsecret_key = 's'", "access_key = 'k'", "LEVADA_S3_ACCESS_KEY", "k"),

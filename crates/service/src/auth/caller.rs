@@ -231,6 +231,14 @@ impl Caller {
         self.proved.clone()
     }
 
+    /// The same caller, continuing the trace of an earlier request.
+    pub fn with_trace(self, trace: &str) -> Self {
+        Self {
+            trace: HeaderValue::from_str(trace).ok(),
+            ..self
+        }
+    }
+
     /// The trace that the request belongs to; empty if it names none.
     pub fn trace(&self) -> &[u8] {
         let trace = self.trace.as_ref();

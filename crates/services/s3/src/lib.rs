@@ -1,9 +1,24 @@
-//! Event notifications of S3-compatible object stores.
+//! S3: built-in buckets (ADR 66), and a webhook for the event notifications of external object stores.
 
+mod access;
+mod actions;
+mod destination;
+mod error;
+mod fuzzing;
+mod limits;
+mod model;
 mod normalize;
+mod port;
+mod protocol;
 mod seaweed;
 mod service;
+mod state;
+mod storage;
+mod topology;
 mod webhook;
+mod workers;
 
+pub use fuzzing::fuzz_parsers;
 pub use normalize::{StoreEvents, normalize};
-pub use service::{API, S3};
+pub use service::API;
+pub use state::{ExternalStore, S3};

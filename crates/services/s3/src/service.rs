@@ -1,25 +1,149 @@
-//! Registers the webhook with the node.
+//! Registers the API, the webhook and the workers with the node.
 
-use futures::future::BoxFuture;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use futures::future::{BoxFuture, ready};
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, stream};
+use http::request::Parts;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body as _, Incoming};
+use levada_broker::HomeKind;
+use levada_service::ports::Ports;
+use levada_service::prometheus::Page;
+use levada_service::tags::Taggable;
+use levada_service::topology::Topology;
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
-use levada_service::web::response::HttpResponse;
-use levada_service::{Context, Failure, Host, Pending, Service};
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_service::web::is_read_only;
+use levada_service::web::pacer::Pacer;
+use levada_service::web::response::{self, HttpResponse};
+use levada_service::web::transfer::Transfer;
+use levada_service::{Context, Failure, Host, Pending, Response, Service};
+use levada_wire::api::RestXml;
+use levada_wire::{Api, ApiRequest, AwsError, Encoded};
 
-/// The API. Levada serves no action of S3 itself.
-pub static API: Api = Api::new("s3", &[]);
+use crate::actions::dispatch;
+use crate::error::{Error, unavailable};
+use crate::limits::BUFFERED_BYTES_MAX;
+use crate::protocol::payload::{Payload, Source, buffered, incomplete};
+use crate::protocol::request::Request;
+use crate::protocol::routes::{self, Action};
+use crate::state::S3;
+use crate::workers::{collector, expiry, notifier};
 
-/// Event notifications of S3-compatible object stores.
-#[derive(Debug)]
-pub struct S3;
+/// The API.
+pub static API: Api = Api {
+    rest_xml: Some(RestXml {
+        action: routes::action,
+        audit_parameters: routes::audit_parameters,
+    }),
+    unaudited: &[
+        "AbortMultipart",
+        "CompleteMultipart",
+        "CopyObject",
+        "CreateMultipart",
+        "DeleteObject",
+        "Head",
+        "PutObject",
+        "UploadPart",
+    ],
+    ..Api::new("s3", Action::NAMES)
+};
+
+impl S3 {
+    fn parse(&self, action: usize, head: &Parts) -> Result<Request, Error> {
+        match self.external {
+            Some(_) => Err(AwsError::no_buckets().into()),
+            None => Request::parse(action, head),
+        }
+    }
+
+    async fn call_buffered(
+        &self,
+        cx: Context<'_>,
+        request: Request,
+        body: Bytes,
+    ) -> Result<Response, Error> {
+        let size = body.len() as u64;
+        let (head, mut body) =
+            dispatch(self, cx, &request, Payload::new(buffered(body), Some(size)))
+                .await?
+                .into_parts();
+        let mut data = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|_| unavailable("Failed to read the object."))?;
+            data.extend_from_slice(&frame.into_data().unwrap_or_default());
+            if data.len() > BUFFERED_BYTES_MAX {
+                return Err(AwsError::request_entity_too_large(BUFFERED_BYTES_MAX).into());
+            }
+        }
+        Ok(Response::Encoded(Encoded {
+            status: head.status.as_u16(),
+            ..Encoded::ok(cx.protocol, data)
+        }))
+    }
+}
+
+/// Reads a body at no more than the account's byte rate.
+fn paced(body: &mut Incoming, mut pacer: Pacer) -> Source<'_> {
+    let mut frames = body.into_data_stream();
+    Box::pin(stream::poll_fn(move |task| {
+        std::task::ready!(pacer.poll_ready(task));
+        let frame = std::task::ready!(frames.poll_next_unpin(task));
+        std::task::Poll::Ready(frame.map(|frame| {
+            frame
+                .inspect(|data| pacer.charge(data.len()))
+                .map_err(|_| incomplete())
+        }))
+    }))
+}
 
 impl Service for S3 {
     fn api(&self) -> &'static Api {
         &API
     }
 
-    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
-        Err(AwsError::no_buckets().into())
+    fn call<'a>(
+        &'a self,
+        cx: Context<'a>,
+        request: ApiRequest<'_>,
+    ) -> Result<Pending<'a>, Failure> {
+        let parsed = self
+            .parse(request.action, request.head)
+            .map_err(|error| error.failure)?;
+        Ok(Box::pin(
+            self.call_buffered(cx, parsed, request.body)
+                .map_err(|error| error.failure),
+        ))
+    }
+
+    fn transfer<'a>(
+        &'a self,
+        cx: Context<'a>,
+        transfer: Transfer<'a>,
+    ) -> BoxFuture<'a, Result<HttpResponse, Error>> {
+        Box::pin(async move {
+            let request = self.parse(transfer.action, transfer.head)?;
+            let size = if transfer.body.is_end_stream() {
+                Some(0)
+            } else {
+                transfer.body.size_hint().exact()
+            };
+            let pacer = Pacer::new(&cx.host.quotas, cx.caller.account);
+            let mut payload = Payload::new(paced(transfer.body, pacer), size);
+            payload.configure(&request, transfer.verifier)?;
+            let response = dispatch(self, cx, &request, payload).await?;
+            let share = cx.room.admit(
+                response.body().size_hint().lower() as usize,
+                is_read_only(&request.method),
+            );
+            Ok(response::holding(
+                response,
+                share.map_err(|_| AwsError::throttling())?,
+            ))
+        })
     }
 
     fn endpoint(&self) -> Option<Endpoint> {
@@ -41,5 +165,64 @@ impl Service for S3 {
             request.body,
             request.body_room,
         ))
+    }
+
+    fn taggable(&self) -> Option<&dyn Taggable> {
+        Some(self)
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        if self.external.is_some() {
+            None
+        } else {
+            Some(self)
+        }
+    }
+
+    fn write_metrics(&self, page: &mut Page) {
+        page.single("levada_s3_stored_bytes", "gauge", "Size of all built-in buckets in the cluster, including metadata and incomplete uploads.", self.capacity.used_bytes());
+        page.single(
+            "levada_s3_max_bytes",
+            "gauge",
+            "The setting s3.max_bytes.",
+            self.capacity.bytes_max,
+        );
+        page.single(
+            "levada_s3_notifications_sent_total",
+            "counter",
+            "Bucket notifications that this node delivered.",
+            self.notifications_sent.load(Ordering::Relaxed),
+        );
+        page.single(
+            "levada_s3_notifications_failed_total",
+            "counter",
+            "Failed attempts of this node to deliver a bucket notification.",
+            self.notifications_failed.load(Ordering::Relaxed),
+        );
+    }
+
+    fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.buckets = Some(self);
+    }
+
+    fn start(&self, host: &Arc<Host>) {
+        let wakeups = Arc::clone(&self.wakeups);
+        let wake = move |bucket: Bytes| {
+            wakeups.add(String::from_utf8_lossy(&bucket).into_owned());
+            ready(Bytes::new()).boxed()
+        };
+        host.broker()
+            .answer_at_home(HomeKind::Buckets, Arc::new(wake));
+    }
+
+    /// Also runs with an external store, because this node can lead the buckets that other nodes serve.
+    fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
+        Box::pin(async move {
+            tokio::select! {
+                never = notifier::run(self, host) => never,
+                never = collector::run(host.broker(), &self.capacity) => never,
+                never = expiry::run(host.broker()) => never,
+            }
+        })
     }
 }

@@ -39,7 +39,16 @@ async fn apply_one(
     arn: &str,
     change: &TagChange,
 ) -> Result<(), Failure> {
+    // A bucket's ARN has neither a region nor an account.
+    let bucket = arn.split_once(":s3:::").map(|(_, resource)| Arn {
+        text: arn,
+        service: "s3",
+        region: caller.region.clone(),
+        account: caller.account,
+        resource,
+    });
     let request = Arn::parse(arn)
+        .or(bucket)
         .filter(|arn| arn.account == caller.account && arn.region == caller.region)
         .and_then(|arn| {
             host.services()

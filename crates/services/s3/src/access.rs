@@ -1,0 +1,83 @@
+//! Authorizes callers and workers for buckets and objects.
+
+use std::collections::BTreeMap;
+
+use levada_identity::AuthMode;
+use levada_policy::iam::Outcome;
+use levada_service::auth::access::AccessRequest;
+use levada_service::auth::cross_account::{Requester, SharedResource};
+use levada_service::buckets::BucketActor;
+use levada_service::{Caller, Host};
+use levada_wire::AwsError;
+
+use crate::error::Result;
+use crate::storage::bucket::{Bucket, attribute};
+
+/// Authorizes an action on an object or, without a key, on the bucket.
+pub(crate) fn permit(
+    host: &Host,
+    actor: BucketActor<'_>,
+    bucket: &Bucket,
+    action: &str,
+    key: Option<&str>,
+    keys: &[(&str, &str)],
+) -> Result<()> {
+    let resource = key.map_or_else(|| bucket.arn(), |key| format!("{}/{key}", bucket.arn()));
+    let (owner, tags, policy) = (
+        bucket.owner(),
+        bucket.tags(),
+        bucket.attribute(attribute::POLICY),
+    );
+    match actor {
+        BucketActor::Caller(caller) => {
+            // As on AWS, a policy can neither lock out the owner's root nor let another account change the policy.
+            let is_root = caller
+                .principal()
+                .is_none_or(|principal| principal.is_root());
+            let ignores_policy =
+                action.ends_with("BucketPolicy") && (is_root || caller.account != owner);
+            let request = AccessRequest {
+                action,
+                resource: &resource,
+                owner,
+                keys,
+                tags: Some(&tags),
+            };
+            Ok(host
+                .access
+                .permit_by(caller, policy.filter(|_| !ignores_policy), request)?)
+        }
+        BucketActor::Worker { account, role } => {
+            let region = bucket.region();
+            let role = role.filter(|arn| arn.split(':').nth(4) == Some(&account.to_string()));
+            let arn = role.map_or_else(
+                || Caller::internal(account, region.clone()).arn(),
+                str::to_owned,
+            );
+            let requester = Requester {
+                arns: vec![arn.clone()],
+                condition_keys: BTreeMap::from([("aws:PrincipalArn".to_owned(), arn.clone())]),
+            };
+            let shared = SharedResource {
+                arn: &resource,
+                owner,
+                region: &region,
+                policy,
+                tags: &tags,
+            };
+            match shared.evaluate(&host.access, (account, role), &requester, action) {
+                Outcome::Allow => Ok(()),
+                Outcome::NoMatch if account == owner => Ok(()),
+                Outcome::Deny
+                    if account == owner && host.identity().mode() != AuthMode::Enforce =>
+                {
+                    Ok(())
+                }
+                _ => Err(AwsError::access_denied(format!(
+                    "The bucket policy does not allow {arn} to perform {action} on {resource}"
+                ))
+                .into()),
+            }
+        }
+    }
+}

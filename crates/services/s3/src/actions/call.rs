@@ -1,0 +1,155 @@
+//! The context of one request, and the steps that handlers share.
+
+use std::sync::Arc;
+
+use levada_engine::proto::BlobCondition;
+use levada_service::Context;
+use levada_service::buckets::BucketActor;
+use levada_service::limits::ANSWER_ROOM_WAIT_MAX;
+use levada_wire::AwsError;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
+
+use crate::access;
+use crate::error::{Error, Result, no_such_key, precondition_failed, unsupported};
+use crate::model::event::{Event, EventKind};
+use crate::model::keys;
+use crate::protocol::request::Request;
+use crate::state::S3;
+use crate::storage::bucket::Bucket;
+use crate::storage::transaction::Transaction;
+use crate::storage::upload::Admission;
+
+/// Condition keys with the value of the query parameter of the same name.
+const PARAMETER_KEYS: [&str; 3] = ["s3:delimiter", "s3:max-keys", "s3:prefix"];
+/// Condition keys with the value of the header of the same name.
+const HEADER_KEYS: [&str; 9] = [
+    "s3:if-match",
+    "s3:if-none-match",
+    "s3:x-amz-acl",
+    "s3:x-amz-content-sha256",
+    "s3:x-amz-copy-source",
+    "s3:x-amz-metadata-directive",
+    "s3:x-amz-server-side-encryption",
+    "s3:x-amz-server-side-encryption-aws-kms-key-id",
+    "s3:x-amz-storage-class",
+];
+/// Limits the work of matching wildcards.
+const CONDITION_VALUE_BYTES_MAX: usize = 4_096;
+
+pub(super) struct Call<'a> {
+    pub(super) service: &'a S3,
+    pub(super) cx: Context<'a>,
+    pub(super) request: &'a Request,
+}
+
+impl Call<'_> {
+    /// The request's bucket, if the caller is allowed the request's action.
+    pub(super) async fn bucket(&self) -> Result<Bucket> {
+        let bucket = self.unauthorized_bucket().await?;
+        let key = Some(self.request.key.as_str()).filter(|key| !key.is_empty());
+        self.permit(&bucket, self.request.action.permission(), key)?;
+        Ok(bucket)
+    }
+
+    pub(super) async fn unauthorized_bucket(&self) -> Result<Bucket> {
+        self.find(&self.request.bucket, "x-amz-expected-bucket-owner")
+            .await
+    }
+
+    pub(super) async fn find(&self, name: &str, owner_header: &str) -> Result<Bucket> {
+        let bucket = Bucket::find(self.cx.host.broker(), name).await?;
+        match self.request.header(owner_header) {
+            Some(expected) if expected.parse() != Ok(bucket.owner()) => {
+                Err(AwsError::access_denied("Access Denied").into())
+            }
+            _ => Ok(bucket),
+        }
+    }
+
+    pub(super) fn permit(&self, bucket: &Bucket, action: &str, key: Option<&str>) -> Result<()> {
+        let owner = bucket.owner().to_string();
+        let mut keys = vec![("s3:ResourceAccount", owner.as_str())];
+        let name = |key: &'static str| key.trim_start_matches("s3:");
+        keys.extend(
+            HEADER_KEYS
+                .into_iter()
+                .filter_map(|key| Some((key, self.request.header(name(key))?))),
+        );
+        // On an object, these parameters have no effect, so they must not satisfy a condition.
+        if self.request.key.is_empty() && action.starts_with("s3:ListBucket") {
+            keys.extend(
+                PARAMETER_KEYS
+                    .into_iter()
+                    .filter_map(|key| Some((key, self.request.parameters(name(key)).pop()?))),
+            );
+        }
+        for (_, value) in &mut keys {
+            *value = &value[..value.floor_char_boundary(CONDITION_VALUE_BYTES_MAX)];
+        }
+        access::permit(
+            self.cx.host,
+            BucketActor::Caller(self.cx.caller),
+            bucket,
+            action,
+            key,
+            &keys,
+        )
+    }
+
+    /// As on AWS, only a caller who may list the bucket learns that a key does not exist.
+    pub(super) fn missing(&self, bucket: &Bucket, key: &str) -> Error {
+        self.permit(bucket, "s3:ListBucket", None)
+            .err()
+            .unwrap_or_else(|| no_such_key(key))
+    }
+
+    pub(super) async fn reserve_transfer(&self) -> Result<OwnedSemaphorePermit> {
+        match timeout(
+            ANSWER_ROOM_WAIT_MAX,
+            Arc::clone(&self.service.transfers).acquire_owned(),
+        )
+        .await
+        {
+            Ok(Ok(permit)) => Ok(permit),
+            _ => Err(AwsError::throttling().into()),
+        }
+    }
+
+    pub(super) fn admission(&self) -> Admission<'_> {
+        Admission {
+            host: self.cx.host,
+            caller: self.cx.caller,
+            capacity: &self.service.capacity,
+        }
+    }
+
+    pub(super) fn event(&self, kind: EventKind, key: &str) -> Event {
+        Event::new(kind, key, Some(self.cx.caller), Some(self.cx.request_id))
+    }
+
+    /// A transaction that commits only if the request's `If-Match` and `If-None-Match` hold.
+    pub(super) async fn conditional<'b>(&self, bucket: &'b Bucket) -> Result<Transaction<'b>> {
+        let key = &self.request.key;
+        let mut transaction = Transaction::new(bucket)?;
+        match self.request.header("if-none-match") {
+            Some("*") => transaction.require(
+                BlobCondition::version(keys::object(key), 0),
+                precondition_failed(),
+            ),
+            Some(_) => return Err(unsupported("writes with an If-None-Match other than *").into()),
+            None => {}
+        }
+        if let Some(etags) = self.request.header("if-match") {
+            let object = bucket.object(key).await?.ok_or_else(|| no_such_key(key))?;
+            if !object.metadata.matches(etags) {
+                return Err(precondition_failed());
+            }
+            transaction.require(
+                BlobCondition::version(object.blob.key, object.blob.version),
+                precondition_failed(),
+            );
+        }
+        Ok(transaction)
+    }
+}

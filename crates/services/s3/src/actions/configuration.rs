@@ -1,0 +1,120 @@
+//! The subresources of a bucket that are stored as the client sent them.
+
+use http::StatusCode;
+use levada_policy::iam::Policy;
+use levada_service::web::response::{self, HttpResponse};
+use levada_wire::s3::XML;
+use serde::Deserialize;
+
+use super::call::Call;
+use crate::error::{Code, Result, unsupported};
+use crate::limits::{CONFIGURATION_BYTES_MAX, POLICY_BYTES_MAX};
+use crate::model::lifecycle::Lifecycle;
+use crate::protocol::payload::Payload;
+use crate::protocol::routes::Action;
+use crate::protocol::xml;
+use crate::storage::bucket::attribute;
+
+const DEFAULT_ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
+    <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Versioning {
+    status: String,
+    mfa_delete: String,
+}
+
+fn attribute_of(action: Action) -> &'static str {
+    match action.selector() {
+        "policy" => attribute::POLICY,
+        subresource => subresource,
+    }
+}
+
+pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
+    let (bucket, action) = (call.bucket().await?, call.request.action);
+    let document = match (bucket.attribute(attribute_of(action)), action) {
+        (Some(document), _) => document,
+        (None, Action::GetBucketVersioning) => "<VersioningConfiguration/>",
+        (None, Action::GetBucketEncryption) if call.cx.host.encryption().may_be_claimed() => {
+            DEFAULT_ENCRYPTION
+        }
+        (None, _) => {
+            let code = match action {
+                Action::GetBucketCors => Code::NoSuchCORSConfiguration,
+                Action::GetBucketEncryption => Code::ServerSideEncryptionConfigurationNotFoundError,
+                Action::GetBucketLifecycleConfiguration => Code::NoSuchLifecycleConfiguration,
+                Action::GetBucketOwnershipControls => Code::OwnershipControlsNotFoundError,
+                Action::GetBucketPolicy => Code::NoSuchBucketPolicy,
+                _ => Code::NoSuchPublicAccessBlockConfiguration,
+            };
+            return Err(code.error(format!(
+                "The bucket's {} configuration does not exist",
+                action.selector()
+            )));
+        }
+    };
+    let content_type = if action == Action::GetBucketPolicy {
+        "application/json"
+    } else {
+        XML
+    };
+    let mut response = response::page(StatusCode::OK, content_type, document.to_owned());
+    if action == Action::GetBucketLifecycleConfiguration {
+        // Terraform waits until it reads this default.
+        xml::set_header(
+            &mut response,
+            "x-amz-transition-default-minimum-object-size",
+            "all_storage_classes_128K",
+        );
+    }
+    Ok(response)
+}
+
+pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
+    let (bucket, action) = (call.bucket().await?, call.request.action);
+    let text = payload.text(CONFIGURATION_BYTES_MAX).await?;
+    match action {
+        Action::PutBucketPolicy => check_policy(&text)?,
+        Action::PutBucketLifecycleConfiguration => drop(Lifecycle::parse(&text)?),
+        Action::PutBucketVersioning => {
+            let versioning: Versioning = xml::parse(&text, "VersioningConfiguration")?;
+            if versioning.status != "Suspended" || versioning.mfa_delete == "Enabled" {
+                return Err(unsupported("versioning").into());
+            }
+        }
+        Action::PutBucketCors => xml::check(&text, "CORSConfiguration")?,
+        Action::PutBucketEncryption => xml::check(&text, "ServerSideEncryptionConfiguration")?,
+        Action::PutBucketOwnershipControls => xml::check(&text, "OwnershipControls")?,
+        _ => xml::check(&text, "PublicAccessBlockConfiguration")?,
+    }
+    bucket
+        .update(attribute_of(action), &|_| Ok(Some(text.clone())))
+        .await?;
+    Ok(xml::empty(if action == Action::PutBucketPolicy {
+        StatusCode::NO_CONTENT
+    } else {
+        StatusCode::OK
+    }))
+}
+
+fn check_policy(text: &str) -> Result<()> {
+    if text.split_whitespace().map(str::len).sum::<usize>() > POLICY_BYTES_MAX {
+        return Err(Code::MalformedPolicy.error(format!("Normalized policy document exceeds the maximum allowed size of {POLICY_BYTES_MAX} bytes")));
+    }
+    let policy =
+        Policy::parse(text).map_err(|error| Code::MalformedPolicy.error(error.to_string()))?;
+    if !policy.names_resources() {
+        return Err(Code::MalformedPolicy.error("Missing required field Resource"));
+    }
+    Ok(())
+}
+
+pub(super) async fn delete(call: &Call<'_>) -> Result<HttpResponse> {
+    call.bucket()
+        .await?
+        .update(attribute_of(call.request.action), &|_| Ok(None))
+        .await?;
+    Ok(xml::empty(StatusCode::NO_CONTENT))
+}

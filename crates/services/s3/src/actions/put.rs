@@ -1,0 +1,135 @@
+//! `PutObject` and `CopyObject`.
+
+use http::StatusCode;
+use levada_service::clock::iso_ms;
+use levada_service::web::response::HttpResponse;
+use levada_wire::protocol::xml::XmlWriter;
+
+use super::call::Call;
+use super::get::{is_modified, set_checksum};
+use crate::error::{Code, Result, precondition_failed};
+use crate::model::event::EventKind;
+use crate::model::object::{Metadata, Object};
+use crate::protocol::checksum::Algorithm;
+use crate::protocol::payload::Payload;
+use crate::protocol::{range, xml};
+use crate::storage::bucket::Bucket;
+use crate::storage::download::Download;
+use crate::storage::upload::Staged;
+
+pub(super) async fn object(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
+    let (bucket, request) = (call.bucket().await?, call.request);
+    if request.parameter("partNumber").is_some() {
+        return Err(Code::InvalidArgument.error("partNumber requires an uploadId"));
+    }
+    let headers = request.object_headers()?;
+    let mut staged = Staged::write(call.admission(), &bucket, payload).await?;
+    staged.metadata.headers = headers;
+    Ok(uploaded(
+        &commit(call, &bucket, staged, EventKind::Put).await?.0,
+    ))
+}
+
+pub(super) async fn copy(call: &Call<'_>) -> Result<HttpResponse> {
+    let (bucket, request) = (call.bucket().await?, call.request);
+    let headers = match request.header("x-amz-metadata-directive") {
+        None | Some("COPY") => None,
+        Some("REPLACE") => Some(request.object_headers()?),
+        Some(_) => return Err(Code::InvalidArgument.error("Unknown metadata directive.")),
+    };
+    let algorithm = request
+        .header("x-amz-checksum-algorithm")
+        .map(Algorithm::parse)
+        .transpose()?;
+    if headers.is_none()
+        && algorithm.is_none()
+        && request.copy_source()? == (request.bucket.clone(), request.key.clone())
+    {
+        return Err(Code::InvalidRequest.error("This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata."));
+    }
+    let (mut staged, source) = stage_copy(call, &bucket, None, algorithm).await?;
+    staged.metadata.headers = headers.unwrap_or(source.headers);
+    let (metadata, modified_ms) = commit(call, &bucket, staged, EventKind::Copy).await?;
+    Ok(xml::document("CopyObjectResult", |out| {
+        write_summary(out, &metadata, modified_ms)
+    }))
+}
+
+async fn commit(
+    call: &Call<'_>,
+    bucket: &Bucket,
+    staged: Staged,
+    kind: EventKind,
+) -> Result<(Metadata, u64)> {
+    // The notification configuration may have changed during the upload.
+    let bucket = bucket.reload().await?;
+    staged
+        .commit_object(
+            call.conditional(&bucket).await?,
+            call.event(kind, &call.request.key),
+        )
+        .await
+}
+
+/// Authorizes the read of the request's copy source, and stages its data in `bucket`. Also returns the source's metadata.
+pub(super) async fn stage_copy(
+    call: &Call<'_>,
+    bucket: &Bucket,
+    range: Option<&str>,
+    algorithm: Option<Algorithm>,
+) -> Result<(Staged, Metadata)> {
+    let (name, key) = call.request.copy_source()?;
+    let source = call
+        .find(&name, "x-amz-source-expected-bucket-owner")
+        .await?;
+    call.permit(&source, "s3:GetObject", Some(&key))?;
+    let select = |object: &Object| {
+        if !is_modified(call.request, "x-amz-copy-source-", object)? {
+            return Err(precondition_failed());
+        }
+        let size = object.blob.size();
+        let selected = range.map_or(Some(0..size), |header| range::parse(header, u64::MAX));
+        selected.filter(|range| range.end <= size).ok_or_else(|| {
+            Code::InvalidArgument.error(format!(
+                "Range specified is not valid for source object of size: {size}"
+            ))
+        })
+    };
+    let _transfer = call.reserve_transfer().await?;
+    let Download {
+        object,
+        length,
+        data,
+    } = Download::open(&source, &key, &select)
+        .await?
+        .ok_or_else(|| call.missing(&source, &key))?;
+    let mut payload = Payload::new(data, Some(length));
+    if let Some(algorithm) = algorithm.or(object
+        .metadata
+        .checksum
+        .as_ref()
+        .map(|checksum| checksum.algorithm))
+    {
+        payload.compute(algorithm)?;
+    }
+    Ok((
+        Staged::write(call.admission(), bucket, payload).await?,
+        object.metadata,
+    ))
+}
+
+/// The response to the upload of an object or a part.
+pub(super) fn uploaded(metadata: &Metadata) -> HttpResponse {
+    let mut response = xml::empty(StatusCode::OK);
+    xml::set_header(&mut response, "etag", &metadata.quoted_etag());
+    set_checksum(&mut response, metadata);
+    response
+}
+
+pub(super) fn write_summary(out: &mut XmlWriter<'_>, metadata: &Metadata, modified_ms: u64) {
+    out.text_element("LastModified", &iso_ms(modified_ms));
+    out.text_element("ETag", &metadata.quoted_etag());
+    if let Some(checksum) = &metadata.checksum {
+        out.text_element(&checksum.element(), &checksum.value);
+    }
+}

@@ -1,0 +1,66 @@
+//! The metadata of objects, parts and multipart uploads.
+
+use std::collections::BTreeMap;
+
+use levada_engine::proto::Blob;
+use serde::{Deserialize, Serialize};
+
+use crate::error::Result;
+use crate::protocol::checksum::{Algorithm, Checksum};
+
+/// An object or a part.
+#[derive(Debug)]
+pub(crate) struct Object {
+    pub(crate) blob: Blob,
+    pub(crate) metadata: Metadata,
+}
+
+impl Object {
+    pub(crate) fn decode(blob: Blob) -> Result<Self> {
+        Ok(Self {
+            metadata: super::from_json(&blob.value)?,
+            blob,
+        })
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Metadata {
+    /// Without quotes.
+    pub(crate) etag: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) checksum: Option<Checksum>,
+    /// Content headers and user metadata.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) headers: BTreeMap<String, String>,
+    /// The multipart upload that created the object, so that its completion can be retried.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) upload_id: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) part_sizes: Vec<u64>,
+}
+
+impl Metadata {
+    pub(crate) fn quoted_etag(&self) -> String {
+        format!("\"{}\"", self.etag)
+    }
+
+    /// Whether the value of `If-Match` or `If-None-Match` includes the ETag.
+    pub(crate) fn matches(&self, etags: &str) -> bool {
+        etags
+            .split(',')
+            .map(str::trim)
+            .any(|etag| etag == "*" || etag.trim_matches('"') == self.etag)
+    }
+}
+
+/// A multipart upload in progress.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Upload {
+    pub(crate) headers: BTreeMap<String, String>,
+    pub(crate) algorithm: Option<Algorithm>,
+    /// Whether the checksum type is `FULL_OBJECT` instead of `COMPOSITE`.
+    pub(crate) is_full_object: bool,
+}

@@ -1,0 +1,189 @@
+//! Reads and writes objects for other services.
+
+use bytes::Bytes;
+use futures::{TryFutureExt as _, TryStreamExt as _};
+use levada_service::auth::access::AccessRequest;
+use levada_service::auth::buckets::is_bucket_name;
+use levada_service::buckets::{BucketActor, Buckets, NewObject, ObjectLocation};
+use levada_service::{Caller, Host, Pending};
+use levada_wire::AwsError;
+
+use crate::access::permit;
+use crate::error::{Code, Result, no_such_bucket, no_such_key, unavailable};
+use crate::model::event::{Event, EventKind};
+use crate::model::object::Object;
+use crate::protocol::payload::{Payload, buffered};
+use crate::protocol::request::{check_key, check_version};
+use crate::state::S3;
+use crate::storage::bucket::{Bucket, bucket_arn};
+use crate::storage::download::Download;
+use crate::storage::transaction::Transaction;
+use crate::storage::upload::{Admission, Staged};
+
+impl Buckets for S3 {
+    fn is_built_in(&self) -> bool {
+        self.external.is_none()
+    }
+
+    fn exists(&self, host: &Host, bucket: &str) -> bool {
+        self.is_built_in() && Bucket::local(host.broker(), bucket).is_some()
+    }
+
+    fn put<'a>(
+        &'a self,
+        host: &'a Host,
+        actor: BucketActor<'a>,
+        object: NewObject<'a>,
+    ) -> Pending<'a, ()> {
+        Box::pin(put(self, host, actor, object).map_err(|error| error.failure))
+    }
+
+    fn get<'a>(
+        &'a self,
+        host: &'a Host,
+        actor: BucketActor<'a>,
+        location: ObjectLocation<'a>,
+        bytes_max: usize,
+    ) -> Pending<'a, Bytes> {
+        Box::pin(get(self, host, actor, location, bytes_max).map_err(|error| error.failure))
+    }
+
+    fn authorize<'a>(
+        &'a self,
+        host: &'a Host,
+        caller: &'a Caller,
+        action: &'a str,
+        bucket: &'a str,
+        key: &'a str,
+    ) -> Pending<'a, ()> {
+        Box::pin(async move {
+            let arn = bucket_arn(&caller.region, bucket);
+            host.options.buckets.permit(caller.account, &arn)?;
+            if !self.is_built_in() {
+                return Ok(());
+            }
+            host.broker().catch_up_catalog().await?;
+            if let Some(bucket) = Bucket::local(host.broker(), bucket) {
+                return permit(
+                    host,
+                    BucketActor::Caller(caller),
+                    &bucket,
+                    action,
+                    Some(key),
+                    &[],
+                )
+                .map_err(|error| error.failure);
+            }
+            let request = AccessRequest {
+                action,
+                resource: &format!("{arn}/{key}"),
+                owner: caller.account,
+                keys: &[],
+                tags: None,
+            };
+            Ok(host.access.permit_too(caller, None, request)?)
+        })
+    }
+}
+
+fn caller_of(host: &Host, actor: BucketActor<'_>) -> Caller {
+    match actor {
+        BucketActor::Caller(caller) => caller.clone(),
+        BucketActor::Worker { account, .. } => {
+            Caller::internal(account, host.options.default_region.clone())
+        }
+    }
+}
+
+async fn put(
+    service: &S3,
+    host: &Host,
+    actor: BucketActor<'_>,
+    object: NewObject<'_>,
+) -> Result<()> {
+    if !service.is_built_in() {
+        return Err(AwsError::no_buckets().into());
+    }
+    check_key(object.key)?;
+    let bucket = Bucket::find(host.broker(), object.bucket).await?;
+    permit(host, actor, &bucket, "s3:PutObject", Some(object.key), &[])?;
+    let caller = caller_of(host, actor);
+    let size = object.body.len() as u64;
+    let admission = Admission {
+        host,
+        caller: &caller,
+        capacity: &service.capacity,
+    };
+    let mut staged = Staged::write(
+        admission,
+        &bucket,
+        Payload::new(buffered(object.body), Some(size)),
+    )
+    .await?;
+    for (name, value) in [
+        ("content-type", object.content_type),
+        ("content-encoding", object.content_encoding),
+    ] {
+        staged
+            .metadata
+            .headers
+            .extend(value.map(|value| (name.to_owned(), value.to_owned())));
+    }
+    let event = Event::new(EventKind::Put, object.key, Some(&caller), None);
+    staged
+        .commit_object(Transaction::new(&bucket)?, event)
+        .await
+        .map(drop)
+}
+
+async fn get(
+    service: &S3,
+    host: &Host,
+    actor: BucketActor<'_>,
+    location: ObjectLocation<'_>,
+    bytes_max: usize,
+) -> Result<Bytes> {
+    if !is_bucket_name(location.bucket) {
+        return Err(no_such_bucket(location.bucket));
+    }
+    if let Some(store) = &service.external {
+        let caller = caller_of(host, actor);
+        host.options
+            .buckets
+            .permit(caller.account, &bucket_arn(&caller.region, location.bucket))?;
+        return store
+            .get(location, bytes_max)
+            .await
+            .map_err(|(message, is_retryable)| {
+                if is_retryable {
+                    unavailable(message)
+                } else {
+                    Code::InvalidRequest.error(message)
+                }
+            });
+    }
+    check_version(location.version)?;
+    let bucket = Bucket::find(host.broker(), location.bucket).await?;
+    permit(
+        host,
+        actor,
+        &bucket,
+        "s3:GetObject",
+        Some(location.key),
+        &[],
+    )?;
+    let select = |object: &Object| match object.blob.size() {
+        size if size <= bytes_max as u64 => Ok(0..size),
+        size => Err(Code::EntityTooLarge.error(format!(
+            "The object has {size} bytes, and the limit is {bytes_max} bytes."
+        ))),
+    };
+    let mut download = Download::open(&bucket, location.key, &select)
+        .await?
+        .ok_or_else(|| no_such_key(location.key))?;
+    let mut body = Vec::with_capacity(download.length as usize);
+    while let Some(chunk) = download.data.try_next().await? {
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body.into())
+}

@@ -1,0 +1,267 @@
+//! Delivers pending notifications at least once.
+//!
+//! A worker runs for each bucket and destination while it has a backlog, so a failing destination delays no other.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use levada_broker::DropReason;
+use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
+use levada_pipeline::{Backoff, ConfigSource, Settled, Worker};
+use levada_service::Host;
+use levada_service::ports::ServiceEvent;
+use tokio::time::MissedTickBehavior;
+
+use crate::destination::Destination;
+use crate::error::{Error, Result, describe};
+use crate::limits::NOTIFICATION_RETENTION;
+use crate::model::event::{Envelope, Event};
+use crate::model::{from_json, keys};
+use crate::state::S3;
+use crate::storage::bucket::{Bucket, page_of};
+
+/// Finds the backlogs of newly led partitions, and those whose wake-up was lost.
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// Notifications in flight to one destination.
+const BATCH_MAX: u64 = 64;
+
+pub(crate) async fn run(service: &S3, host: &Host) -> Infallible {
+    let broker = host.broker();
+    let (mut active, mut workers) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut scans = tokio::time::interval(SCAN_INTERVAL);
+    scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        let buckets = tokio::select! {
+            _ = scans.tick() => Bucket::all(broker),
+            names = service.wakeups.take() => names.iter().filter_map(|name| Bucket::local(broker, name)).collect(),
+            Some(id) = workers.next() => {
+                active.remove(&id);
+                continue;
+            }
+        };
+        for bucket in buckets {
+            let request = ListBlobs {
+                delimiter: keys::SEPARATOR.to_owned(),
+                ..page_of(keys::EVENTS)
+            };
+            for prefix in broker
+                .list_led_blobs(&bucket.store, request)
+                .unwrap_or_default()
+                .prefixes
+            {
+                let destination = keys::name(&prefix)
+                    .trim_end_matches(keys::SEPARATOR)
+                    .to_owned();
+                if active.insert((bucket.store.id(), destination.clone())) {
+                    workers.push(drain(
+                        service,
+                        host,
+                        Backlog {
+                            bucket: bucket.clone(),
+                            destination,
+                        },
+                    ));
+                }
+            }
+        }
+    }
+}
+
+async fn drain(service: &S3, host: &Host, backlog: Backlog) -> (u64, String) {
+    let mut notifier = Notifier {
+        service,
+        host,
+        backlog: &backlog,
+        cursor: String::new(),
+        last_error: None,
+    };
+    // `report` never stops the worker.
+    let _ = levada_pipeline::run(&backlog, &mut notifier).await;
+    (backlog.bucket.store.id(), backlog.destination)
+}
+
+/// The pending notifications of one bucket for one destination.
+struct Backlog {
+    bucket: Bucket,
+    destination: String,
+}
+
+impl Backlog {
+    /// Empty unless this node leads the bucket's partition.
+    fn peek(&self, from: &str, count_max: u64) -> Vec<Blob> {
+        let request = ListBlobs {
+            from: from.to_owned(),
+            count_max,
+            ..page_of(keys::events(&self.destination))
+        };
+        self.bucket
+            .broker
+            .list_led_blobs(&self.bucket.store, request)
+            .unwrap_or_default()
+            .blobs
+    }
+}
+
+/// A notification contains its own configuration. The worker stops when the backlog is empty or has another leader.
+impl ConfigSource for Backlog {
+    type Config = ();
+
+    fn current(&self) -> Option<()> {
+        self.peek("", 1).pop().map(drop)
+    }
+
+    async fn changed(&self, (): &()) {
+        std::future::pending().await
+    }
+}
+
+struct Notifier<'a> {
+    service: &'a S3,
+    host: &'a Host,
+    backlog: &'a Backlog,
+    /// Moves past failed notifications, so that they cannot block later ones.
+    cursor: String,
+    last_error: Option<String>,
+}
+
+impl Worker<()> for Notifier<'_> {
+    type Batch = Vec<Blob>;
+    type Error = Error;
+    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
+
+    async fn read(&mut self, (): &()) -> Result<Vec<Blob>> {
+        // Half of each batch is the oldest notifications, so that they are retried and expire even if the backlog grows.
+        let mut batch = self.backlog.peek("", BATCH_MAX / 2);
+        let after = |blobs: &[Blob]| {
+            blobs
+                .last()
+                .map(|blob| keys::after(&blob.key))
+                .unwrap_or_default()
+        };
+        let later = self
+            .backlog
+            .peek(after(&batch).as_str().max(&self.cursor), BATCH_MAX / 2);
+        self.cursor = after(&later);
+        batch.extend(later);
+        Ok(batch)
+    }
+
+    async fn deliver(&mut self, (): &(), batch: Vec<Blob>) -> Result<()> {
+        let Backlog {
+            bucket,
+            destination,
+        } = self.backlog;
+        let is_configured = bucket.reload().await?.destinations()?.contains(destination);
+        let results = join_all(batch.iter().map(|blob| self.settle(blob, is_configured))).await;
+        let (mut writes, mut failure) = (Vec::new(), None);
+        for (blob, result) in batch.into_iter().zip(results) {
+            match result {
+                Ok(_settled) => writes.push(BlobWrite::delete(blob.key)),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match failure {
+            Some(error) if writes.is_empty() => return Err(error),
+            Some(_) => {}
+            None => {
+                self.last_error = None;
+                writes.push(BlobWrite::delete(keys::failure(destination)));
+            }
+        }
+        bucket.write(Vec::new(), writes).await.map(drop)
+    }
+
+    async fn report(&mut self, (): &(), error: Error) -> Result<()> {
+        let Backlog {
+            bucket,
+            destination,
+        } = self.backlog;
+        let error = describe(error).message.into_owned();
+        if self.last_error.as_ref() != Some(&error) {
+            tracing::warn!(
+                bucket = bucket.name(),
+                destination,
+                error,
+                "failed to deliver bucket notifications; will retry"
+            );
+            let write = BlobWrite::put(keys::failure(destination), error.clone());
+            self.last_error = bucket
+                .write(Vec::new(), vec![write])
+                .await
+                .ok()
+                .map(|_| error);
+        }
+        Ok(())
+    }
+}
+
+impl Notifier<'_> {
+    /// Delivers a notification. It is dropped if it fails after its retention, or if a removed destination rejects it.
+    async fn settle(&self, blob: &Blob, is_configured: bool) -> Result<Settled> {
+        let Err(error) = self.send(blob).await.map_err(describe) else {
+            self.service
+                .notifications_sent
+                .fetch_add(1, Ordering::Relaxed);
+            return Ok(Settled::confirmed());
+        };
+        self.service
+            .notifications_failed
+            .fetch_add(1, Ordering::Relaxed);
+        let is_transient = error.status >= 500 || error.query_code == "Throttling";
+        let reason = if Duration::from_millis(self.host.now_ms().saturating_sub(blob.modified_at))
+            > NOTIFICATION_RETENTION
+        {
+            DropReason::Expired
+        } else if !is_configured && !is_transient {
+            DropReason::Rejected
+        } else {
+            return Err(error.into());
+        };
+        Ok(Settled::dropped(
+            self.host.broker(),
+            "s3",
+            &self.backlog.bucket.arn(),
+            reason,
+            1,
+        ))
+    }
+
+    async fn send(&self, blob: &Blob) -> Result<()> {
+        let Backlog {
+            bucket,
+            destination,
+        } = self.backlog;
+        let event: Event = from_json(&blob.value)?;
+        let (bucket_arn, region) = (bucket.arn(), bucket.region());
+        let envelope = Envelope {
+            bucket: bucket.name(),
+            bucket_arn: &bucket_arn,
+            owner: bucket.owner(),
+            region: &region,
+            time_ms: blob.modified_at,
+            version: blob.version,
+        };
+        if *destination != bucket.event_bus() {
+            let destination = Destination::open(self.host, bucket, destination).await?;
+            return destination
+                .send(event.message(&envelope), &event.trace)
+                .await;
+        }
+        let (detail_type, detail) = event.bus_event(&envelope);
+        let event = ServiceEvent {
+            account: bucket.owner(),
+            region,
+            source: "aws.s3",
+            detail_type,
+            resources: vec![bucket_arn],
+            time_ms: blob.modified_at,
+            detail,
+        };
+        Ok(self.host.ports.events()?.put(self.host, event).await?)
+    }
+}

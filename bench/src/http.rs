@@ -151,10 +151,12 @@ pub(crate) enum Api {
     Sns,
     /// Streams.
     Kinesis,
+    /// Event buses.
+    Events,
 }
 
 impl Api {
-    /// All.
+    /// The services that the reference server imitates.
     pub(crate) const ALL: [Self; 3] = [Self::Sqs, Self::Sns, Self::Kinesis];
 
     /// What `X-Amz-Target` begins with, up to the action; none where the action is a field of a form.
@@ -162,6 +164,7 @@ impl Api {
         match self {
             Self::Sqs => Some("AmazonSQS."),
             Self::Sns => None,
+            Self::Events => Some("AWSEvents."),
             Self::Kinesis => Some("Kinesis_20131202."),
         }
     }
@@ -171,6 +174,7 @@ impl Api {
         match self {
             Self::Sqs => "sqs",
             Self::Sns => "sns",
+            Self::Events => "events",
             Self::Kinesis => "kinesis",
         }
     }
@@ -180,7 +184,7 @@ impl Api {
         match self {
             Self::Sqs => "application/x-amz-json-1.0",
             Self::Sns => "application/x-www-form-urlencoded",
-            Self::Kinesis => "application/x-amz-json-1.1",
+            Self::Kinesis | Self::Events => "application/x-amz-json-1.1",
         }
     }
 }
@@ -306,7 +310,7 @@ pub(crate) fn has_failed_entry(api: Api, answer: &[u8]) -> bool {
     let sign: &[u8] = match api {
         Api::Sqs => b"\"SenderFault\"",
         Api::Sns => b"<SenderFault>",
-        Api::Kinesis => b"\"ErrorCode\":\"",
+        Api::Kinesis | Api::Events => b"\"ErrorCode\":\"",
     };
     memchr::memmem::find(answer, sign).is_some()
 }

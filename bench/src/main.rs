@@ -255,6 +255,7 @@ async fn create(plan: &Plan) -> Result<(), String> {
     let endpoint = &plan.endpoints[0];
     match plan.api {
         Api::Sqs => {}
+        Api::Events => suite::events::create(endpoint, &plan.queue, 1).await?,
         Api::Sns => return suite::topics::create(endpoint, &plan.queue).await,
         Api::Kinesis => {
             return suite::streams::create(endpoint, &plan.queue, reference::STREAM_SHARDS)

@@ -76,6 +76,19 @@ impl Template {
         Self::of(http::form(host, "Publish", &fields))
     }
 
+    /// PutEvents with one event, whose detail has a text of `bytes` that begins with a field.
+    pub(crate) fn put_event(host: &str, bus: &str, bytes: usize) -> Self {
+        let detail =
+            serde_json::json!({"tenant": "t0", "total": 1, "text": body(bytes)}).to_string();
+        let entry = serde_json::json!({"EventBusName": bus, "Source": "bench", "DetailType": "order", "Detail": detail});
+        Self::new(
+            host,
+            Api::Events,
+            "PutEvents",
+            &format!(r#"{{"Entries":[{entry}]}}"#),
+        )
+    }
+
     /// PutRecord with data of `bytes` whose base64 begins with a field.
     pub(crate) fn put(host: &str, stream: &str, bytes: usize) -> Self {
         let body = format!("{{\"StreamName\":\"{stream}\",{}}}", record(bytes));

@@ -107,6 +107,7 @@ pub(crate) fn template(plan: &Plan, endpoint: &str) -> Template {
     let template = match (plan.api, plan.batch) {
         (Api::Sqs, ..=1) => Template::send(endpoint, name, bytes, fifo),
         (Api::Sqs, batch) => Template::send_batch(endpoint, name, bytes, fifo, batch),
+        (Api::Events, _) => Template::put_event(endpoint, name, bytes),
         (Api::Sns, _) => Template::publish(endpoint, name, bytes, &[]),
         (Api::Kinesis, ..=1) => Template::put(endpoint, name, bytes),
         (Api::Kinesis, batch) => Template::put_batch(endpoint, name, bytes, batch),

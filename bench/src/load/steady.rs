@@ -139,10 +139,11 @@ pub(super) struct Message<'a> {
 }
 
 impl Message<'_> {
-    /// The time that the sender stamped, on this process's clock. It begins the text, which may be in a topic's document.
+    /// The time that the sender stamped, on this process's clock. It begins the text, which may be in a topic's document or an event.
     fn sent_ns(&self) -> u64 {
         let document = self.body.split_once("\"Message\" : \"");
         document
+            .or_else(|| self.body.strip_prefix('{')?.split_once("\"text\":\""))
             .map_or(&*self.body, |(_, text)| text)
             .get(..FIELD_DIGITS)
             .and_then(|digits| digits.parse().ok())

@@ -10,6 +10,7 @@ mod builds;
 mod console;
 mod console_scale;
 mod delivery;
+pub(crate) mod events;
 mod failover;
 mod floor;
 mod function_host;
@@ -177,6 +178,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "peers",
         "three nodes against NATS and RabbitMQ, one node against ElasticMQ (scripts/bench --peers)",
+    ),
+    (
+        "events",
+        "one node: PutEvents to a queue with 1 and 300 rules, against a raw Publish",
     ),
     (
         "topics",
@@ -419,6 +424,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "console" => console::console(bench).await,
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,
+        "events" => events::events(bench).await,
         "topics" => topics::throughput::topics(bench).await,
         "topics-filtered" => topics::filtered::filtered(bench).await,
         "topics-dead" => topics::dead::dead(bench).await,

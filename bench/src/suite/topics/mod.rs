@@ -35,7 +35,7 @@ pub(crate) async fn create(endpoint: &str, topic: &str) -> Result<(), String> {
 }
 
 /// Subscribes a queue, which gets what is published as it was published.
-async fn subscribe_raw(endpoint: &str, topic: &str, queue: &str) -> Result<(), String> {
+pub(super) async fn subscribe_raw(endpoint: &str, topic: &str, queue: &str) -> Result<(), String> {
     subscribe_queue(endpoint, topic, queue, true).await
 }
 

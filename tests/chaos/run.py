@@ -10,6 +10,7 @@ from support.workload import Load
 from chaos.catalog import Catalog
 from chaos.cellar import Cellar
 from chaos.deliveries import Deliveries
+from chaos.events import Events
 from chaos.faults import KINDS, Course, family_of
 from chaos.faults.base import carry_through
 from chaos.functions import Functions
@@ -64,6 +65,7 @@ class Run:
             Leases(endpoints, "lease", self.history, seed=self.seed, slowdown=slowdown) as leases,
             Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed, slowdown) as deliveries,
             Functions(endpoints, self.world.directory, slowdown) as functions,
+            Events(endpoints, slowdown) as events,
             TieredStream(self.world, load, slowdown) if self.world.s3 else nullcontext() as tiered,
             Probe(self.world.directory / "probe", self.history) as self.probe,
         ):
@@ -79,7 +81,7 @@ class Run:
                 while time.monotonic() < end and not self.wrong and (count is None or len(self.done) < count):
                     self._one(course.next(self.world), load)
                     self.wrong = load.violations() + catalog.crashed + leases.crashed + deliveries.crashed
-                    self.wrong += functions.crashed + self._panics()
+                    self.wrong += functions.crashed + events.crashed + self._panics()
                     if not self.wrong and len(self.done) % self.drain_every == 0:
                         self._drain(load)
                         load.resume()
@@ -89,6 +91,8 @@ class Run:
                     self._deliver(deliveries)
                 if not self.wrong:
                     self._handle(functions)
+                if not self.wrong:
+                    self._verify_events(events)
                 if not self.wrong and tiered:
                     self._verify_tiering(tiered)
             except (AssertionError, OSError) as error:  # a node that did not come back, a command that failed
@@ -124,6 +128,11 @@ class Run:
         self.wrong, found = functions.count()
         self.history.mark("functions", kept=len(functions.acknowledged), found=found, wrong=self.wrong)
         self.say(f"{len(functions.acknowledged)} records acknowledged, {found} handled by the function, {len(self.wrong)} wrong")
+
+    def _verify_events(self, events):
+        self.wrong, expected, found = events.count()
+        self.history.mark("events", kept=expected, found=found, wrong=self.wrong)
+        self.say(f"rules and log filters: {expected} deliveries expected, {found} found, {len(self.wrong)} wrong")
 
     def _verify_tiering(self, tiered):
         self.say("replaying the tiered streams")

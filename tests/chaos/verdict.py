@@ -12,7 +12,7 @@ STALL_S = 0.3
 # Of the many clients one always ends a call within this, be it in vain: else nothing ran here at all.
 SILENCE_S = 5.0
 # What is counted once, at the end.
-COUNTED = ("cellar", "deliveries", "functions", "tiering")
+COUNTED = ("cellar", "deliveries", "events", "functions", "tiering")
 
 
 class Verdict:
@@ -114,6 +114,8 @@ class Verdict:
             lines.append(f"delivery stream: {delivered['kept']} records acknowledged, {delivered['found']} in the bucket")
         if handled := self.counted.get("functions"):
             lines.append(f"function: {handled['kept']} records acknowledged, {handled['found']} handled")
+        if routed := self.counted.get("events"):
+            lines.append("rules and log filters: {kept} deliveries expected, {found} found".format_map(routed))
         if tiered := self.counted.get("tiering"):
             lines.append("tiering: {kept} records acknowledged, {found} replayed; {objects} objects".format_map(tiered))
         failed = sum(self.errors.values())

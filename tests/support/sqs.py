@@ -24,6 +24,8 @@ SERVICES = {
     "sqs": ("AmazonSQS", "1.0"),
     "kinesis": ("Kinesis_20131202", "1.1"),
     "dynamodb": ("DynamoDB_20120810", "1.0"),
+    "events": ("AWSEvents", "1.1"),
+    "logs": ("Logs_20140328", "1.1"),
     "firehose": ("Firehose_20150804", "1.1"),
 }
 

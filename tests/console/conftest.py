@@ -4,7 +4,9 @@ import os
 
 import pytest
 from support.browser import Visitor, chromium, launched
+from support.guarded import guarded_cluster
 from support.nodes import Node, free_ports
+from support.shop import create as create_shop
 from support.troubles import cause
 
 CHANGES = "[console]\nchanges = true\n"
@@ -48,3 +50,14 @@ def visit(browser):
     yield open_one
     for visitor in visitors:
         visitor.leave()
+
+
+@pytest.fixture(scope="session")
+def shop():
+    """A node that enforces authentication, with an application that fails at several stages."""
+    cluster = guarded_cluster(LEVADA_CONSOLE_CHANGES="true")
+    node = cluster.nodes[0]
+    node.environment["LEVADA_AUDIT_FILE"] = str(node.directory / "audit")
+    with cluster:
+        create_shop(node)
+        yield node

@@ -1,5 +1,6 @@
 """CSV files as SQL tables. `--declare --cluster` prints the parsed rows without contacting Flink."""
 
+import json
 import re
 
 import pytest
@@ -10,8 +11,8 @@ from support.operate import levada
 
 CLEAN = 'truck,driver,load,rate,since,zip\nt1,José,1200,1.5,2024-01-15,01234\nt2,"Bo, Jr.",,1234.25,2023-11-02,94110\n'
 GERMAN = "truck;driver;load;rate;since;zip\nt1;José;1.200;1,5;15.01.2024;01234\nt2;Bo, Jr.;n/a;1.234,25;2.11.2023;94110\n"
-VALUES = "'t1'|'José'|'1200'|'1.5'|'2024-01-15'|'01234'|'t2'|'Bo, Jr.'|NULL|'1234.25'|'2023-11-02'|'94110'".split("|")
-TYPES = ["STRING", "STRING", "BIGINT", "DOUBLE", "DATE", "STRING"]
+ROWS = [["t1", "José", "1200", "1.5", "2024-01-15", "01234"], ["t2", "Bo, Jr.", None, "1234.25", "2023-11-02", "94110"]]
+COLUMNS = {"truck": "STRING", "driver": "STRING", "load": "BIGINT", "rate": "DOUBLE", "since": "DATE", "zip": "STRING"}
 FORMS = {
     "clean": CLEAN.encode(),
     "bom and crlf": CLEAN.replace("\n", "\r\n").encode("utf-8-sig"),
@@ -38,16 +39,15 @@ def declare(endpoint, tmp_path):
     return declare
 
 
-def cells(done):
+def table(done):
     assert done.returncode == 0, done.stderr
-    return re.findall(r"CAST\((.*?) AS (\w+)\)", done.stdout)
+    columns = {name: kind for kind, name in re.findall(r"AS (\w+)\) AS `(.*)`", done.stdout)}
+    return columns, [json.loads(line) for line in done.stdout.splitlines() if line.startswith("[")]
 
 
 @pytest.mark.parametrize("form", FORMS)
 def test_every_form_gives_the_same_table(declare, form):
-    done = declare(FORMS[form])
-    assert cells(done) == list(zip(VALUES, TYPES * 2, strict=True))
-    assert "(`truck`, `driver`, `load`, `rate`, `since`, `zip`)" in done.stdout
+    assert table(declare(FORMS[form])) == (COLUMNS, ROWS)
 
 
 @pytest.mark.parametrize(
@@ -78,11 +78,11 @@ def test_messages_specify_the_file_and_line(declare, content, columns, status, m
 
 def test_options_resolve_ambiguities(declare):
     done = declare("a;b\nМосква;1.200".encode("cp1251"), options=", 'csv.encoding' = 'windows-1251', 'csv.decimal-separator' = ','")
-    assert cells(done) == [("'Москва'", "STRING"), ("'1200'", "BIGINT")]
+    assert table(done) == ({"a": "STRING", "b": "BIGINT"}, [["Москва", "1200"]])
 
 
-def test_a_cluster_receives_a_limited_number_of_rows(declare):
-    assert "at most 1000 rows" in declare(b"a\n" + b"1\n" * 1001).stderr
+def test_a_cluster_receives_a_limited_amount_of_data(declare):
+    assert "at most 1048576 bytes" in declare(b"a\n" + (b"x" * 1000 + b"\n") * 1100).stderr
 
 
 def test_a_file_in_a_built_in_bucket_is_read_with_a_valid_signature():

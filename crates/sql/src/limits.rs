@@ -48,5 +48,5 @@ pub(crate) const REFERENCE_BYTES_MAX: usize = 64 << 20;
 pub(crate) const REFERENCE_ROWS_MAX: usize = 1_000_000;
 /// Cells of a CSV file. Each needs about 60 bytes of memory in addition to its text.
 pub(crate) const REFERENCE_CELLS_MAX: usize = 5_000_000;
-/// Rows of a CSV file that is sent to a Flink cluster, which compiles them into the job.
-pub(crate) const REFERENCE_CLUSTER_ROWS_MAX: usize = 1_000;
+/// Bytes of the JSON rows that are sent to a Flink cluster, which compiles them into the job.
+pub(crate) const REFERENCE_CLUSTER_BYTES_MAX: usize = 1 << 20;

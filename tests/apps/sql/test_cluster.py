@@ -170,8 +170,8 @@ def test_a_job_survives_the_death_of_what_it_runs_on(way, sql, kinesis, node, cl
 
 
 def test_a_local_csv_file_is_sent_to_the_cluster(sql, cluster, tmp_path):
-    (tmp_path / "loads.csv").write_text("city;tons\n" + "Côte d'Or 東;0,5\n" + "".join(f"city {n};\n" for n in range(999)))
+    (tmp_path / "loads.csv").write_text("city;tons\n" + "Côte d'Or\\東;0,5\n" + "".join(f"city {n};\n" for n in range(40_000)))
     eventually(cluster.is_ready, START_S)
-    query = sql("--cluster", cluster.gateway, "-e", "SELECT * FROM 'loads.csv'")
-    query.shows('{"city":"Côte d\'Or 東","tons":0.5}')
-    query.shows('{"city":"city 998","tons":null}')
+    query = sql("--cluster", cluster.gateway, "-e", "SELECT * FROM 'loads.csv' WHERE tons > 0 OR city = 'city 39999'")
+    query.shows('{"city":"Côte d\'Or\\\\東","tons":0.5}')
+    query.shows('{"city":"city 39999","tons":null}')

@@ -16,13 +16,16 @@ use levada_flink::Statement;
 
 use self::declaration::Declaration;
 pub(crate) use self::files::built_in_bucket_settings;
-use crate::csv_table::{self, Column, Table};
+use crate::csv_table::{self, Table};
 use crate::error::{SqlError, Wrong};
-use crate::limits::REFERENCE_CLUSTER_ROWS_MAX;
+use crate::limits::REFERENCE_CLUSTER_BYTES_MAX;
 use crate::names::{Named, Use, names};
 use crate::query::{Engine, Query};
 use crate::say::{say, saying};
 use crate::tokens::{Kind, quote, text, tokens, unquote};
+
+/// The target size of a string literal. Java limits a constant to 64 KiB.
+const LITERAL_BYTES: usize = 16 << 10;
 
 /// A parsed file.
 pub(crate) struct Reference {
@@ -134,9 +137,11 @@ async fn read(
         Err(error) if error.is_limit => return unreadable(error.message),
         Err(error) => return invalid(format!("{path}:{}", error.line), error.message),
     };
-    if is_cluster && table.row_count > REFERENCE_CLUSTER_ROWS_MAX {
+    if is_cluster
+        && json_rows(&table).map(|row| row.len()).sum::<usize>() > REFERENCE_CLUSTER_BYTES_MAX
+    {
         return unreadable(format!(
-            "at most {REFERENCE_CLUSTER_ROWS_MAX} rows can be sent to a Flink cluster; put the file where Flink can read it, and declare its columns"
+            "at most {REFERENCE_CLUSTER_BYTES_MAX} bytes of rows can be sent to a Flink cluster; put the file where Flink can read it, and declare its columns"
         ));
     }
     say(&format!(
@@ -200,48 +205,60 @@ impl Reference {
     }
 
     fn create_table(&self, options: &str) -> String {
-        let columns = self.join(",\n  ", |column| {
-            format!("{} {}", quote(&column.name), column.kind.name())
-        });
+        let columns: Vec<_> = self
+            .table
+            .columns
+            .iter()
+            .map(|column| format!("{} {}", quote(&column.name), column.kind.name()))
+            .collect();
+        let columns = columns.join(",\n  ");
         format!(
             "CREATE TEMPORARY TABLE {} (\n  {columns}\n) {options}",
             quote(&self.name)
         )
     }
 
+    /// Packs the rows into a few literals, because Flink generates code for each row of a `VALUES` clause.
     fn create_view(&self) -> String {
-        // `VALUES` needs at least one row.
-        let rows = (0..self.table.row_count.max(1)).map(|row| {
-            self.join(", ", |column| {
-                let value = column.values.get(row).and_then(Option::as_deref);
-                format!(
-                    "CAST({} AS {})",
-                    value.map_or_else(|| "NULL".to_owned(), text),
-                    column.kind.name()
-                )
-            })
-        });
-        format!(
-            "CREATE TEMPORARY VIEW {} AS SELECT * FROM (VALUES\n  ({})\n) AS t ({}){}",
-            quote(&self.name),
-            rows.collect::<Vec<_>>().join("),\n  ("),
-            self.join(", ", |column| quote(&column.name)),
-            if self.table.row_count == 0 {
-                " WHERE FALSE"
-            } else {
-                ""
-            },
-        )
-    }
-
-    fn join(&self, separator: &str, item: impl Fn(&Column) -> String) -> String {
-        self.table
+        let (mut literals, mut lines) = (Vec::new(), String::from("\n"));
+        for row in json_rows(&self.table) {
+            if lines.len() + row.len() > LITERAL_BYTES {
+                literals.push(text(&lines));
+                lines.truncate(1);
+            }
+            lines.extend([row.as_str(), "\n"]);
+        }
+        literals.push(text(&lines));
+        let columns = self
+            .table
             .columns
             .iter()
-            .map(item)
-            .collect::<Vec<_>>()
-            .join(separator)
+            .enumerate()
+            .map(|(index, column)| {
+                let (kind, name) = (column.kind.name(), quote(&column.name));
+                format!(
+                    "CAST(JSON_VALUE(line, 'lax $[{index}]' ERROR ON ERROR) AS {kind}) AS {name}"
+                )
+            });
+        format!(
+            "CREATE TEMPORARY VIEW {} AS SELECT\n  {}\nFROM (VALUES ({})) AS chunks (chunk)\n\
+             CROSS JOIN UNNEST(SPLIT(chunk, CHR(10))) AS lines (line) WHERE line <> ''",
+            quote(&self.name),
+            columns.collect::<Vec<_>>().join(",\n  "),
+            literals.join("), ("),
+        )
     }
+}
+
+/// Each row as a JSON array.
+fn json_rows(table: &Table) -> impl Iterator<Item = String> {
+    (0..table.row_count).map(move |row| {
+        let values = table
+            .columns
+            .iter()
+            .map(|column| column.values[row].as_deref());
+        values.collect::<serde_json::Value>().to_string()
+    })
 }
 
 fn options(path: &str, format: &str) -> String {

@@ -10,6 +10,7 @@ mod model;
 mod normalize;
 mod port;
 mod protocol;
+mod resource_types;
 mod seaweed;
 mod service;
 mod state;
@@ -20,5 +21,6 @@ mod workers;
 
 pub use fuzzing::fuzz_parsers;
 pub use normalize::{StoreEvents, normalize};
+pub use resource_types::RESOURCE_TYPES;
 pub use service::API;
 pub use state::{ExternalStore, S3};

@@ -1,0 +1,14 @@
+//! The CloudFormation resource types of S3.
+
+mod bucket;
+mod configuration;
+mod policy;
+mod request;
+
+use levada_service::stacks::Provider;
+
+/// The resource types that stacks can deploy.
+pub static RESOURCE_TYPES: &[Provider] = &[
+    Provider::of::<bucket::Bucket>(),
+    Provider::of::<policy::BucketPolicy>(),
+];

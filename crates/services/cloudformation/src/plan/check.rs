@@ -1,0 +1,95 @@
+//! Checks a template without a cluster.
+
+use std::collections::BTreeMap;
+
+use levada_service::stacks::{Findings, Provider};
+use levada_types::{AccountId, Region};
+
+use super::definition::scope;
+use super::validate::validate;
+use crate::model::{Deployment, Parameter, StackId};
+use crate::registry::Registry;
+use crate::template::sections::Template;
+use crate::template::{syntax, transform};
+
+/// Lists the unsupported and ignored parts of a template. A parameter without a value or default can have any value.
+pub fn check_template(
+    text: &str,
+    parameters: &BTreeMap<String, String>,
+    providers: &[Provider],
+) -> Findings {
+    check_with(text, parameters, &Registry::new(providers))
+}
+
+pub(crate) fn check_with(
+    text: &str,
+    parameters: &BTreeMap<String, String>,
+    registry: &Registry,
+) -> Findings {
+    let mut findings = Findings::default();
+    if let Err(error) = check(text, parameters, registry, &mut findings) {
+        findings.errors.push(error);
+    }
+    findings
+}
+
+fn check(
+    text: &str,
+    specified: &BTreeMap<String, String>,
+    registry: &Registry,
+    findings: &mut Findings,
+) -> Result<(), String> {
+    let mut root = syntax::parse(text)?;
+    let original = Template::read(root.clone())?;
+    for (name, value) in specified {
+        let declaration = original
+            .parameters
+            .get(name)
+            .ok_or_else(|| format!("Parameters: [{name}] do not exist in the template"));
+        findings.errors.extend(
+            declaration
+                .and_then(|declaration| declaration.check(name, value))
+                .err(),
+        );
+    }
+    let mut values = BTreeMap::new();
+    for (name, declaration) in original
+        .parameters
+        .iter()
+        .filter(|(_, declaration)| !declaration.is_ssm_value())
+    {
+        let value = specified
+            .get(name)
+            .cloned()
+            .or_else(|| declaration.default_value());
+        values.extend(value.map(|value| (name.clone(), value)));
+    }
+    transform::apply(&mut root, &original.transforms, &values, findings);
+    let parameters = values.into_iter().map(|(name, value)| {
+        (
+            name,
+            Parameter {
+                value,
+                ..Parameter::default()
+            },
+        )
+    });
+    let deployment = Deployment {
+        parameters: parameters.collect(),
+        ..Deployment::default()
+    };
+    let stack = StackId {
+        account: AccountId::DEFAULT,
+        region: Region::us_east_1(),
+        name: "stack".to_owned(),
+        uuid: "00000000-0000-0000-0000-000000000000".to_owned(),
+    };
+    let plan = validate(
+        &scope(Template::read(root)?, &stack, &deployment)?,
+        registry,
+        &deployment.tags,
+    );
+    findings.errors.extend(plan.findings.errors);
+    findings.ignored.extend(plan.findings.ignored);
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Deploys the template of `levada serve --template`. Several nodes may do so at the same time.
+
+use levada_broker::RouteError;
+use levada_service::Failure;
+use levada_service::stacks::invalid;
+use levada_types::boxed;
+
+use crate::actions::call::Call;
+use crate::actions::operations::{self, NO_UPDATES};
+use crate::model::{Event, Stack, new_uuid};
+use crate::shapes::{
+    Capability, CreateStackInput, DeleteStackInput, StackStatus, UpdateStackInput,
+};
+use crate::store::table::{Group, decode};
+
+#[boxed]
+pub(crate) async fn deploy(
+    call: &Call<'_>,
+    name: &str,
+    template: &str,
+) -> Result<Option<String>, Failure> {
+    let before = call.until_idle(name).await?;
+    let (stack_name, template_body) = (name.to_owned(), Some(template.to_owned()));
+    let (capabilities, client_request_token) = (Some(Capability::ALL.to_vec()), Some(new_uuid()));
+    let started = match &before {
+        Some(stack) if stack.status == StackStatus::RollbackComplete => {
+            operations::delete(
+                call,
+                &DeleteStackInput {
+                    stack_name: stack.id.arn(),
+                    ..Default::default()
+                },
+            )
+            .await?;
+            return deploy(call, name, template).await;
+        }
+        Some(_) => {
+            let input = UpdateStackInput {
+                stack_name,
+                template_body,
+                capabilities,
+                client_request_token,
+                ..Default::default()
+            };
+            operations::update(call, &input).await.map(drop)
+        }
+        None => {
+            let input = CreateStackInput {
+                stack_name,
+                template_body,
+                capabilities,
+                client_request_token,
+                retain_except_on_create: Some(true),
+                ..Default::default()
+            };
+            operations::create(call, &input).await.map(drop)
+        }
+    };
+    let after = call.until_idle(name).await?;
+    match (started, after) {
+        (Err(failure), Some(stack)) if failure == invalid(NO_UPDATES) => {
+            Ok(stack.deployment.warning)
+        }
+        (Err(failure), after) if after == before => Err(failure),
+        (Ok(()), Some(stack)) if stack.committed == stack.operation.number => {
+            Ok(stack.deployment.warning)
+        }
+        (Ok(()), Some(stack)) => Err(invalid(describe_failure(call, &stack).await?)),
+        // Another node has changed the stack, so retry.
+        _ => Err(RouteError::Overloaded.into()),
+    }
+}
+
+async fn describe_failure(call: &Call<'_>, stack: &Stack) -> Result<String, Failure> {
+    let mut lines = vec![format!("The stack is in state {}.", stack.status)];
+    for (_, bytes) in call
+        .store
+        .all(&Group::events(&stack.id))
+        .await?
+        .iter()
+        .rev()
+    {
+        let event: Event = decode(bytes)?;
+        if event.client_token == stack.operation.client_token
+            && (event.status.ends_with("FAILED") || event.status.contains("ROLLBACK"))
+        {
+            lines.extend(
+                event
+                    .reason
+                    .map(|reason| format!("{}: {reason}", event.logical_id)),
+            );
+        }
+    }
+    Ok(lines.join("\n"))
+}

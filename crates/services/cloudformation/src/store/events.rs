@@ -1,0 +1,66 @@
+//! The event history of a stack. The running operation appends to it; requests append only while the stack is idle.
+
+use levada_broker::StackWrite;
+use levada_service::Failure;
+use serde::{Deserialize, Serialize};
+
+use super::stacks::lease_key;
+use super::table::{Group, Store};
+use crate::limits::EVENTS_MAX;
+use crate::model::{Event, Stack, StackId};
+
+/// An event that has not been published yet.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Notification {
+    pub(crate) topics: Vec<String>,
+    pub(crate) event: Event,
+}
+
+/// Keys decrease, so that a listing starts with the newest event. They all have 20 digits.
+fn key(number: u64) -> String {
+    (u64::MAX - number).to_string()
+}
+
+/// The writes that append events to the `count` earlier ones, and queue the notifications of a running operation.
+pub(crate) fn append(
+    stack: &Stack,
+    count: u64,
+    events: Vec<Event>,
+    now_ms: u64,
+) -> Vec<StackWrite> {
+    let (history, topics) = (
+        Group::events(&stack.id),
+        &stack.deployment.notification_arns,
+    );
+    let outbox = Group::outbox(&lease_key(&stack.id, stack.operation.number));
+    let mut writes = Vec::new();
+    for (mut event, number) in events.into_iter().zip(count + 1..) {
+        event.time_ms = now_ms;
+        event.client_token.clone_from(&stack.operation.client_token);
+        writes.push(history.put(&key(number), &event));
+        if number > EVENTS_MAX {
+            writes.push(history.delete(&key(number - EVENTS_MAX)));
+        }
+        if stack.is_busy() && !topics.is_empty() {
+            writes.push(outbox.put(
+                &format!("{number:020}"),
+                &Notification {
+                    topics: topics.clone(),
+                    event,
+                },
+            ));
+        }
+    }
+    writes
+}
+
+impl Store {
+    /// The number of events that the stack has ever had.
+    pub(crate) async fn event_count(&self, stack: &StackId) -> Result<u64, Failure> {
+        let newest = self.page(&Group::events(stack), None, 1).await?;
+        Ok(newest
+            .first()
+            .and_then(|(key, _)| key.parse::<u64>().ok())
+            .map_or(0, |key| u64::MAX - key))
+    }
+}

@@ -1,0 +1,203 @@
+//! The structure of a template. Expressions remain unevaluated trees.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use super::parameters::Declaration;
+use super::tree;
+use crate::limits::{DESCRIPTION_BYTES_MAX, NAME_LEN_MAX, RESOURCES_MAX, SECTION_ENTRIES_MAX};
+
+pub(crate) const FORMAT_VERSION: &str = "2010-09-09";
+
+#[derive(Debug, Default)]
+pub(crate) struct Template {
+    pub(crate) description: Option<String>,
+    pub(crate) metadata: Option<Value>,
+    pub(crate) transforms: Vec<String>,
+    pub(crate) parameters: BTreeMap<String, Declaration>,
+    pub(crate) rules: BTreeMap<String, Rule>,
+    pub(crate) mappings: BTreeMap<String, Value>,
+    pub(crate) conditions: BTreeMap<String, Value>,
+    pub(crate) resources: BTreeMap<String, Resource>,
+    pub(crate) outputs: BTreeMap<String, Output>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
+pub(crate) struct Resource {
+    #[serde(rename = "Type")]
+    pub(crate) type_name: String,
+    pub(crate) properties: Value,
+    pub(crate) metadata: Value,
+    pub(crate) depends_on: Option<Value>,
+    pub(crate) condition: Option<String>,
+    pub(crate) deletion_policy: Value,
+    pub(crate) update_replace_policy: Value,
+    pub(crate) creation_policy: Option<Value>,
+    pub(crate) update_policy: Option<Value>,
+    /// SAM's transform implements it.
+    pub(crate) connectors: Option<Value>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+pub(crate) struct Output {
+    pub(crate) value: Value,
+    pub(crate) description: Option<Value>,
+    pub(crate) condition: Option<String>,
+    pub(crate) export: Option<Export>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+pub(crate) struct Export {
+    pub(crate) name: Value,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Rule {
+    pub(crate) rule_condition: Option<Value>,
+    pub(crate) assertions: Vec<Assertion>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct Assertion {
+    pub(crate) assert: Value,
+    pub(crate) assert_description: Option<String>,
+}
+
+impl Template {
+    pub(crate) fn read(root: Value) -> Result<Self, String> {
+        let Value::Object(mut root) = root else {
+            return Err("unsupported structure.".into());
+        };
+        if root
+            .remove("AWSTemplateFormatVersion")
+            .is_some_and(|version| version != FORMAT_VERSION)
+        {
+            return Err(format!(
+                "AWSTemplateFormatVersion must be {FORMAT_VERSION}."
+            ));
+        }
+        prepare_resources(root.get_mut("Resources"))?;
+        let transform_name = |transform: &Value| {
+            tree::text(transform.get("Name").unwrap_or(transform)).unwrap_or_default()
+        };
+        let template = Self {
+            description: root.remove("Description").as_ref().and_then(tree::text),
+            metadata: root.remove("Metadata"),
+            transforms: tree::list(root.remove("Transform").as_ref())
+                .iter()
+                .map(transform_name)
+                .collect(),
+            parameters: section(&mut root, "Parameters", SECTION_ENTRIES_MAX)?,
+            rules: section(&mut root, "Rules", SECTION_ENTRIES_MAX)?,
+            mappings: section(&mut root, "Mappings", SECTION_ENTRIES_MAX)?,
+            conditions: section(&mut root, "Conditions", RESOURCES_MAX)?,
+            resources: section(&mut root, "Resources", RESOURCES_MAX)?,
+            outputs: section(&mut root, "Outputs", SECTION_ENTRIES_MAX)?,
+        };
+        // A transform can define further sections.
+        if template.transforms.is_empty() && !root.is_empty() {
+            let names: Vec<_> = root.keys().map(String::as_str).collect();
+            return Err(format!(
+                "Invalid template property or properties [{}]",
+                names.join(", ")
+            ));
+        }
+        if template
+            .description
+            .as_ref()
+            .is_some_and(|text| text.len() > DESCRIPTION_BYTES_MAX)
+        {
+            return Err(format!(
+                "'Description' length is greater than {DESCRIPTION_BYTES_MAX}."
+            ));
+        }
+        template.check_names()?;
+        Ok(template)
+    }
+
+    fn check_names(&self) -> Result<(), String> {
+        for name in self
+            .resources
+            .keys()
+            .chain(self.parameters.keys())
+            .chain(self.outputs.keys())
+        {
+            if !(1..=NAME_LEN_MAX).contains(&name.len())
+                || !name.bytes().all(|byte| byte.is_ascii_alphanumeric())
+            {
+                return Err(format!(
+                    "Logical ID {name} must consist of 1 to {NAME_LEN_MAX} alphanumeric characters."
+                ));
+            }
+        }
+        match self
+            .parameters
+            .keys()
+            .find(|name| self.resources.contains_key(*name))
+        {
+            Some(name) => Err(format!(
+                "{name} is the name of both a parameter and a resource."
+            )),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Reports structural errors in AWS's wording, and removes the members that only document a resource.
+fn prepare_resources(resources: Option<&mut Value>) -> Result<(), String> {
+    const NOT_AN_OBJECT: &str = "Any Resources member must be an object.";
+    let resources = match resources {
+        Some(Value::Object(resources)) if !resources.is_empty() => resources,
+        None | Some(Value::Null | Value::Object(_)) => {
+            return Err("At least one Resources member must be defined.".into());
+        }
+        Some(_) => return Err(NOT_AN_OBJECT.into()),
+    };
+    for (name, resource) in resources {
+        if name.starts_with("Fn::") {
+            return Err(format!("[/Resources] {name} is not supported."));
+        }
+        let resource = resource.as_object_mut().ok_or(NOT_AN_OBJECT)?;
+        if !resource.contains_key("Type") {
+            return Err(format!(
+                "[/Resources/{name}] Every Resources object must contain a Type member."
+            ));
+        }
+        resource.remove("Description");
+        resource.remove("Version");
+    }
+    Ok(())
+}
+
+fn section<T: DeserializeOwned>(
+    root: &mut Map<String, Value>,
+    name: &str,
+    entries_max: usize,
+) -> Result<BTreeMap<String, T>, String> {
+    let entries = match root.remove(name) {
+        None | Some(Value::Null) => Map::new(),
+        Some(Value::Object(entries)) => entries,
+        Some(_) => return Err(format!("The {name} section must be an object.")),
+    };
+    if entries.len() > entries_max {
+        return Err(format!(
+            "Number of {}, {}, is greater than maximum allowed, {entries_max}",
+            name.to_lowercase(),
+            entries.len()
+        ));
+    }
+    let mut section = BTreeMap::new();
+    for (key, entry) in entries {
+        let entry = T::deserialize(entry).map_err(|error| format!("[/{name}/{key}] {error}"))?;
+        section.insert(key, entry);
+    }
+    Ok(section)
+}

@@ -1,0 +1,73 @@
+//! The state that the steps of one phase share.
+
+use std::sync::OnceLock;
+
+use levada_service::stacks::invalid;
+use levada_service::{Failure, Host};
+
+use super::journal::Journal;
+use crate::model::{Deployment, Requester, Stack};
+use crate::plan::definition::scope;
+use crate::registry::Registry;
+use crate::shapes::StackStatus;
+use crate::store::stacks::lease_key;
+use crate::store::table::Store;
+use crate::template::evaluate::Scope;
+use crate::template::sections::Template;
+use crate::template::syntax;
+
+/// Resources of one stack that are changed at the same time.
+pub(super) const CONCURRENT_STEPS_MAX: usize = 32;
+
+pub(super) struct Phase<'a> {
+    pub(super) host: &'a Host,
+    pub(super) store: &'a Store,
+    pub(super) registry: &'a Registry,
+    pub(super) journal: &'a Journal,
+    /// The stack at the start of the phase.
+    pub(super) stack: &'a Stack,
+    /// The identity that changes resources.
+    pub(super) requester: Requester,
+    /// The identity that checks whether a resource exists.
+    pub(super) inspector: Requester,
+    /// Set once the operation has been cancelled or has timed out.
+    pub(super) cancellation: OnceLock<&'static str>,
+}
+
+impl Phase<'_> {
+    /// Whether the phase deploys a new template.
+    pub(super) fn is_forward(&self) -> bool {
+        matches!(
+            self.stack.status,
+            StackStatus::CreateInProgress | StackStatus::UpdateInProgress
+        )
+    }
+
+    pub(super) async fn scope(&self, deployment: &Deployment) -> Result<Scope, Failure> {
+        let text = self
+            .store
+            .text(&self.stack.id, deployment.processed_template())
+            .await?;
+        let template = syntax::parse(&text)
+            .and_then(Template::read)
+            .map_err(invalid)?;
+        scope(template, &self.stack.id, deployment).map_err(invalid)
+    }
+
+    pub(super) fn lease_key(&self) -> String {
+        lease_key(&self.stack.id, self.stack.operation.number)
+    }
+}
+
+/// The status reason of a stack whose resources failed.
+pub(super) fn failure_summary(verb: &str, mut logical_ids: Vec<&str>) -> String {
+    if logical_ids.is_empty() {
+        return String::new();
+    }
+    logical_ids.sort_unstable();
+    logical_ids.dedup();
+    format!(
+        "The following resource(s) failed to {verb}: [{}]. ",
+        logical_ids.join(", ")
+    )
+}

@@ -1,0 +1,188 @@
+//! Stores the progress of an operation under its lease.
+//!
+//! Concurrent steps share transactions. Each transaction renews the lease and is conditional on it, so a former owner cannot
+//! store anything. The operation is polled only while the lease is valid, so a former owner cannot start requests either.
+
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_broker::{Before, RouteError, StackWrite};
+use levada_service::stacks::invalid;
+use levada_service::{Failure, Host, Pending};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, timeout};
+
+use crate::model::{Event, Stack};
+use crate::store::events;
+use crate::store::stacks::{Lease, lease_key};
+use crate::store::table::{Group, Store, encode};
+
+/// How long the owner may continue after it sent its last successful transaction.
+pub(super) const LEASE_TIME: Duration = Duration::from_secs(4);
+const RENEW_INTERVAL: Duration = Duration::from_secs(1);
+const QUEUED_ENTRIES_MAX: usize = 64;
+/// A transaction accepts no further entries once it has this size.
+const BATCH_BYTES: usize = 512 * 1024;
+
+struct Entry {
+    writes: Vec<StackWrite>,
+    events: Vec<Event>,
+    reply: oneshot::Sender<bool>,
+}
+
+pub(super) struct Journal(mpsc::Sender<Entry>);
+
+impl Journal {
+    /// Stores rows and events atomically, and returns whether the conditions held. An entry with conditions must be the only
+    /// one in flight. If the store fails, the whole operation is dropped instead.
+    pub(super) async fn append(
+        &self,
+        writes: Vec<StackWrite>,
+        events: Vec<Event>,
+    ) -> Result<bool, Failure> {
+        let (reply, result) = oneshot::channel();
+        self.0
+            .send(Entry {
+                writes,
+                events,
+                reply,
+            })
+            .await
+            .map_err(|_| RouteError::Unavailable)?;
+        Ok(result.await.map_err(|_| RouteError::Unavailable)?)
+    }
+}
+
+pub(super) struct Writer<'a> {
+    host: &'a Host,
+    store: Store,
+    lease: Lease,
+    stored: Bytes,
+    expiry: watch::Sender<Instant>,
+    entries: mpsc::Receiver<Entry>,
+    /// The stack when the lease was acquired, for its topics and client token.
+    stack: Option<Stack>,
+    event_count: u64,
+}
+
+/// Acquires a lease, unless its row has changed since it was read.
+pub(super) async fn acquire<'a>(
+    host: &'a Host,
+    lease: &Lease,
+    stored: Bytes,
+) -> Result<Option<(Journal, Writer<'a>)>, Failure> {
+    let (store, (sender, entries)) = (Store::of(host), mpsc::channel(QUEUED_ENTRIES_MAX));
+    let mut writer = Writer {
+        host,
+        lease: Lease {
+            node: store.0.node().0,
+            ..lease.clone()
+        },
+        store,
+        stored,
+        expiry: watch::Sender::new(Instant::now()),
+        entries,
+        stack: None,
+        event_count: 0,
+    };
+    if !writer.commit(Vec::new()).await? {
+        return Ok(None);
+    }
+    writer.stack = writer
+        .store
+        .reload(&lease.stack)
+        .await?
+        .map(|stored| stored.stack);
+    writer.event_count = writer.store.event_count(&lease.stack).await?;
+    Ok(Some((Journal(sender), writer)))
+}
+
+impl Writer<'_> {
+    /// Runs `work` until it finishes or the lease is lost.
+    pub(super) async fn run(mut self, mut work: Pending<'_, ()>) -> Result<(), Failure> {
+        let expiry = self.expiry.subscribe();
+        // A renewal completes in this task, so the suspended work needs no waker.
+        let fenced = poll_fn(|cx| {
+            let is_valid = Instant::now() < *expiry.borrow();
+            if is_valid {
+                work.as_mut().poll(cx)
+            } else {
+                Poll::Pending
+            }
+        });
+        tokio::select! {
+            biased;
+            result = self.write_entries() => result.map(drop),
+            result = fenced => result,
+        }
+    }
+
+    async fn write_entries(&mut self) -> Result<Infallible, Failure> {
+        loop {
+            let (mut writes, mut events, mut replies, mut bytes) =
+                (Vec::new(), Vec::new(), Vec::new(), 0);
+            let mut next = timeout(RENEW_INTERVAL, self.entries.recv())
+                .await
+                .ok()
+                .flatten();
+            while let Some(entry) = next {
+                bytes += entry
+                    .writes
+                    .iter()
+                    .flat_map(|write| &write.value)
+                    .map(Bytes::len)
+                    .sum::<usize>();
+                writes.extend(entry.writes);
+                events.extend(entry.events);
+                replies.push(entry.reply);
+                next = if bytes < BATCH_BYTES {
+                    self.entries.try_recv().ok()
+                } else {
+                    None
+                };
+            }
+            let added = events.len() as u64;
+            if let Some(stack) = &self.stack {
+                writes.extend(events::append(
+                    stack,
+                    self.event_count,
+                    events,
+                    self.host.now_ms(),
+                ));
+            }
+            let is_committed = self.commit(writes).await?;
+            if is_committed {
+                self.event_count += added;
+            } else if !self.commit(Vec::new()).await? {
+                return Err(invalid("another node has taken over the operation"));
+            }
+            for reply in replies {
+                // The receiver is dropped only with the whole operation.
+                let _ = reply.send(is_committed);
+            }
+        }
+    }
+
+    async fn commit(&mut self, mut writes: Vec<StackWrite>) -> Result<bool, Failure> {
+        self.lease.version += 1;
+        let (key, renewed, sent) = (
+            lease_key(&self.lease.stack, self.lease.operation),
+            encode(&self.lease),
+            Instant::now(),
+        );
+        writes.push(Group::leases().write(
+            &key,
+            Some(renewed.clone()),
+            Before::Value(self.stored.clone()),
+        ));
+        let is_committed = self.store.commit(&writes).await?;
+        if is_committed {
+            self.stored = renewed;
+            self.expiry.send_replace(sent + LEASE_TIME);
+        }
+        Ok(is_committed)
+    }
+}

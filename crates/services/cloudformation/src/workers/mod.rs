@@ -1,0 +1,13 @@
+//! Executes stack operations. See `docs/internals/adr/0070-stacks.md`.
+
+mod apply;
+mod context;
+mod create;
+mod custom;
+mod delete;
+mod journal;
+mod notifications;
+mod phases;
+mod step;
+pub(crate) mod supervisor;
+mod update;

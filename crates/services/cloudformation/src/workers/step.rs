@@ -1,0 +1,174 @@
+//! The building blocks for changing one physical resource.
+
+use levada_broker::{RouteError, StackWrite};
+use levada_service::stacks::{Handler, Optional as _, Physical, StackContext, invalid};
+use levada_service::{Failure, random};
+use levada_types::boxed;
+use serde_json::{Value, json};
+
+use super::context::Phase;
+use super::custom::CustomResource;
+use crate::errors::reason;
+use crate::model::{Event, Instance, digest};
+use crate::registry::is_custom;
+use crate::session::StackSession;
+use crate::shapes::ResourceStatus;
+use crate::store::table::{Group, decode, encode, unchanged};
+
+const TOKEN_ALPHABET: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+const TOKEN_LEN: usize = 12;
+
+pub(super) fn new_token() -> String {
+    (0..TOKEN_LEN)
+        .map(|_| char::from(TOKEN_ALPHABET[random::below(TOKEN_ALPHABET.len())]))
+        .collect()
+}
+
+pub(super) struct Step<'a> {
+    pub(super) phase: &'a Phase<'a>,
+    pub(super) instance: Instance,
+    pub(super) session: StackSession<'a>,
+    /// The properties to include in events.
+    pub(super) event_properties: Option<String>,
+    /// Further writes for the next save.
+    pub(super) writes: Vec<StackWrite>,
+    /// The release of the name lock, while the lock is held.
+    pub(super) unlock: Option<StackWrite>,
+    events: Vec<Event>,
+}
+
+impl<'a> Step<'a> {
+    pub(super) fn new(phase: &'a Phase<'a>, instance: Instance) -> Self {
+        Self {
+            phase,
+            instance,
+            session: StackSession::new(phase.host, &phase.stack.id, &phase.requester),
+            event_properties: None,
+            writes: Vec::new(),
+            unlock: None,
+            events: Vec::new(),
+        }
+    }
+
+    pub(super) fn context(&self) -> StackContext<'_> {
+        let stack = &self.phase.stack.id;
+        StackContext {
+            host: self.phase.host,
+            account: stack.account,
+            region: &stack.region,
+            stack_name: &stack.name,
+            logical_id: &self.instance.logical_id,
+            token: &self.instance.token,
+            session: &self.session,
+        }
+    }
+
+    pub(super) fn handler(&self, properties: &Value) -> Result<Box<dyn Handler + 'a>, Failure> {
+        let type_name = &self.instance.type_name;
+        match self.phase.registry.get(type_name) {
+            Some(provider) => provider.parse(properties),
+            None if is_custom(type_name) => Ok(Box::new(CustomResource::new(
+                self.phase, type_name, properties,
+            )?)),
+            None => Err(invalid(format!(
+                "Resource type {type_name} is not supported."
+            ))),
+        }
+    }
+
+    /// Sets the status. The next save stores it with its event.
+    pub(super) fn enter(&mut self, status: ResourceStatus, reason: Option<&str>) {
+        self.instance.updated_ms = self.phase.host.now_ms();
+        let event = self.instance.enter(status, reason);
+        self.events.push(Event {
+            properties: self.event_properties.clone(),
+            ..event
+        });
+    }
+
+    pub(super) fn fail(&mut self, status: ResourceStatus, failure: Failure) {
+        self.enter(status, Some(&reason(failure)));
+    }
+
+    pub(super) fn rows(&self) -> Group {
+        Group::instances(&self.phase.stack.id)
+    }
+
+    pub(super) async fn save(&mut self) -> Result<(), Failure> {
+        self.commit(self.rows().put(&self.instance.token, &self.instance))
+            .await
+    }
+
+    /// Removes the instance from the stack.
+    pub(super) async fn forget(&mut self) -> Result<(), Failure> {
+        self.commit(self.rows().delete(&self.instance.token)).await
+    }
+
+    async fn commit(&mut self, row: StackWrite) -> Result<(), Failure> {
+        self.writes.push(row);
+        let (writes, events) = (
+            std::mem::take(&mut self.writes),
+            std::mem::take(&mut self.events),
+        );
+        self.phase.journal.append(writes, events).await.map(drop)
+    }
+
+    /// Looks the resource up in its service, disregarding the instance's baseline version.
+    #[boxed]
+    pub(super) async fn find(&self, handler: &dyn Handler) -> Result<Option<Physical>, Failure> {
+        let phase = self.phase;
+        phase.host.broker().catch_up_catalog().await?;
+        let session = StackSession::new(phase.host, &phase.stack.id, &phase.inspector);
+        let cx = StackContext {
+            session: &session,
+            ..self.context()
+        };
+        let found = handler.find(&cx).await.optional()?.flatten();
+        Ok(found.filter(|physical| Some(&physical.id) != self.instance.baseline.as_ref()))
+    }
+
+    /// Locks a name that the template specifies, and returns the write that releases it. Without the lock, two stacks could
+    /// both find the name unused and then both own the resource, because actions such as `CreateQueue` are idempotent.
+    ///
+    /// A lock is valid while its operation's lease exists. A conflict is a retryable error.
+    #[boxed]
+    pub(super) async fn lock_name(&self) -> Result<Option<StackWrite>, Failure> {
+        let (phase, properties) = (self.phase, &self.instance.definition.properties);
+        let schema = phase.registry.schema(&self.instance.type_name);
+        let name = schema.name_property.and_then(|name| properties.get(name));
+        if name.is_none() && !schema.is_versioned {
+            return Ok(None);
+        }
+        // Some names are unique only within a parent, such as a subscription's endpoint within its topic.
+        let parents = schema
+            .replacing
+            .iter()
+            .filter_map(|name| properties.get(name)?.as_str());
+        let parents: Vec<_> = parents.filter(|value| value.starts_with("arn:")).collect();
+        let key = digest(&json!([schema.name, name, parents]).to_string());
+        let (locks, holder) = (
+            Group::locks(phase.stack.id.account),
+            (phase.lease_key(), self.instance.logical_id.clone()),
+        );
+        let stored = phase.store.get(&locks, &key).await?;
+        let other: Option<(String, String)> = stored.as_deref().map(decode).transpose()?;
+        let is_free = match other.filter(|other| *other != holder) {
+            Some((lease, _)) => phase.store.get(&Group::leases(), &lease).await?.is_none(),
+            None => true,
+        };
+        if is_free
+            && phase
+                .store
+                .commit(&[locks.write(&key, Some(encode(&holder)), unchanged(stored))])
+                .await?
+        {
+            return Ok(Some(locks.delete(&key)));
+        }
+        Err(RouteError::Overloaded.into())
+    }
+
+    /// Releases the name lock with the next save.
+    pub(super) fn release_name(&mut self) {
+        self.writes.extend(self.unlock.take());
+    }
+}

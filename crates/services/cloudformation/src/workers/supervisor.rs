@@ -1,0 +1,119 @@
+//! Runs the operations that this node accepted, and takes over those whose owner has stopped renewing its lease.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use levada_service::{Failure, Host};
+use levada_wire::AwsError;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::journal::{self, LEASE_TIME};
+use super::{notifications, phases};
+use crate::errors::reason;
+use crate::state::State;
+use crate::store::stacks::{Lease, lease_key};
+use crate::store::table::{Group, Store, decode};
+
+const SCAN_INTERVAL: Duration = Duration::from_secs(2);
+/// Exceeds the 10 s for which the router retries a write, even after its caller has gone.
+const WRITE_DRAIN_TIME: Duration = Duration::from_secs(11);
+/// Operations that one node runs at a time. Further ones wait, or move to another node.
+const OPERATIONS_MAX: usize = 64;
+/// The share of one account, whose custom resources can wait for an hour.
+const ACCOUNT_OPERATIONS_MAX: usize = 16;
+
+pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallible {
+    let store = Store::of(host);
+    let mut tasks = JoinSet::new();
+    let mut running: BTreeMap<String, (levada_types::AccountId, AbortHandle)> = BTreeMap::new();
+    // When each version of a lease was first read. Expiry thus depends on no other node's clock.
+    let mut first_seen: BTreeMap<Bytes, Instant> = BTreeMap::new();
+    loop {
+        running.retain(|_, (_, task)| !task.is_finished());
+        let scanned = Instant::now();
+        if store.0.exists()
+            && let Ok(rows) = store.all(&Group::leases()).await
+        {
+            let earlier = std::mem::take(&mut first_seen);
+            for (key, bytes) in rows {
+                let since = earlier.get(&bytes).copied().unwrap_or_else(Instant::now);
+                first_seen.insert(bytes.clone(), since);
+                let Ok(lease) = decode::<Lease>(&bytes) else {
+                    continue;
+                };
+                let is_available = lease.node == store.0.node().0
+                    || scanned >= since + LEASE_TIME + WRITE_DRAIN_TIME;
+                let account = lease.stack.account;
+                let of_account = running
+                    .values()
+                    .filter(|(owner, _)| *owner == account)
+                    .count();
+                if is_available
+                    && running.len() < OPERATIONS_MAX
+                    && of_account < ACCOUNT_OPERATIONS_MAX
+                {
+                    running.entry(key).or_insert_with(|| {
+                        (
+                            account,
+                            tasks.spawn(run(host.clone(), state.clone(), lease, bytes)),
+                        )
+                    });
+                }
+            }
+        }
+        state
+            .metrics
+            .running
+            .store(running.len() as u64, Ordering::Relaxed);
+        tokio::select! {
+            biased;
+            Some(_) = tasks.join_next() => {}
+            () = state.operation_started.notified() => {}
+            () = sleep(SCAN_INTERVAL) => {}
+        }
+    }
+}
+
+async fn run(host: Arc<Host>, state: Arc<State>, lease: Lease, stored: Bytes) {
+    let result = AssertUnwindSafe(execute(&host, &state, &lease, stored).boxed())
+        .catch_unwind()
+        .await;
+    if let Err(failure) = result.unwrap_or_else(|_| Err(AwsError::internal_failure().into())) {
+        let (stack, error) = (lease.stack.arn(), reason(failure));
+        warn!(
+            stack,
+            error, "a stack operation was interrupted and will be resumed"
+        );
+        sleep(WRITE_DRAIN_TIME).await;
+    }
+}
+
+async fn execute(host: &Host, state: &State, lease: &Lease, stored: Bytes) -> Result<(), Failure> {
+    let (store, key) = (Store::of(host), lease_key(&lease.stack, lease.operation));
+    let Some((journal, writer)) = journal::acquire(host, lease, stored).await? else {
+        return Ok(());
+    };
+    let work = async {
+        let (finished, is_finished) = tokio::sync::watch::channel(false);
+        let phases = async {
+            phases::run(host, state, &journal, lease).await?;
+            finished.send_replace(true);
+            Ok::<_, Failure>(())
+        };
+        futures::future::try_join(phases, notifications::publish(host, lease, is_finished)).await?;
+        store.clear(&Group::responses(&key)).await
+    };
+    writer.run(work.boxed()).await?;
+    store
+        .commit(&[Group::leases().delete(&key)])
+        .await
+        .map(drop)
+}

@@ -1,0 +1,90 @@
+//! Updates one resource in place. A rollback is an update to the previous definition.
+
+use levada_service::Failure;
+use levada_service::stacks::{Physical, invalid};
+use levada_types::boxed;
+use serde_json::Value;
+
+use super::step::{Step, new_token};
+use crate::errors::retry;
+use crate::model::{Definition, Instance};
+use crate::registry::is_custom;
+use crate::shapes::ResourceStatus as Status;
+
+/// Applies a definition to the step's instance, whose status records the outcome. The caller saves the instance.
+#[boxed]
+pub(super) async fn run(step: &mut Step<'_>, definition: Definition) {
+    let instance = &step.instance;
+    let is_settled = matches!(
+        instance.status,
+        Status::CreateComplete | Status::UpdateComplete
+    ) && instance.attempted.is_none();
+    if is_settled && instance.definition == definition {
+        return;
+    }
+    step.enter(Status::UpdateInProgress, None);
+    match attempt(step, &definition).await {
+        Ok(()) => {
+            (step.instance.definition, step.instance.attempted) = (definition, None);
+            step.enter(Status::UpdateComplete, None);
+        }
+        Err(failure) => step.fail(Status::UpdateFailed, failure),
+    }
+}
+
+async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Failure> {
+    let (old, new) = (
+        step.instance.definition.properties.clone(),
+        &definition.properties,
+    );
+    let is_custom = is_custom(&step.instance.type_name);
+    if is_custom && old.get("ServiceToken") != new.get("ServiceToken") {
+        return Err(invalid("Modifying service token is not allowed."));
+    }
+    if let Some(partial) = step
+        .instance
+        .attempted
+        .clone()
+        .filter(|attempted| attempted != new)
+    {
+        step.instance.physical = Some(configure(step, &partial, &old).await?);
+        step.instance.attempted = None;
+    }
+    if old == *new {
+        return Ok(());
+    }
+    // Invalid properties must not be stored, because a rollback has to parse them.
+    step.handler(new)?;
+    let is_resumed = step.instance.attempted.replace(new.clone()).is_some();
+    step.save().await?;
+    let result = configure(step, &old, new).await;
+    if !is_resumed && !step.session.has_written() {
+        step.instance.attempted = None;
+    }
+    let physical = result?;
+    if is_custom
+        && step.phase.is_forward()
+        && step.instance.physical_id().as_ref() != Some(&physical.id)
+    {
+        // The provider has replaced the resource. Cleanup deletes the old one; a rollback deletes the new one.
+        let mut replaced = Instance {
+            is_replaced: true,
+            attempted: None,
+            status: Status::UpdateComplete,
+            ..step.instance.clone()
+        };
+        replaced.definition.replace_policy = definition.replace_policy;
+        step.writes
+            .push(step.rows().put(&replaced.token, &replaced));
+        (step.instance.token, step.instance.operation) =
+            (new_token(), step.phase.stack.operation.number);
+    }
+    step.instance.physical = Some(physical);
+    Ok(())
+}
+
+async fn configure(step: &Step<'_>, old: &Value, new: &Value) -> Result<Physical, Failure> {
+    let (handler, cx) = (step.handler(new)?, step.context());
+    let physical = step.instance.physical.clone().unwrap_or_default();
+    retry(&|| handler.configure(&cx, physical.clone(), Some(old))).await
+}

@@ -24,6 +24,7 @@ mod recover;
 mod s3;
 mod serve;
 mod sql;
+mod stacks;
 mod tiering;
 mod video;
 mod view;
@@ -114,6 +115,9 @@ enum Command {
     /// Inspect the shard leases and lag of Kinesis Client Library (KCL) applications.
     #[command(subcommand)]
     Lease(lease::Command),
+    /// Check CloudFormation and SAM templates.
+    #[command(subcommand)]
+    Stacks(stacks::Command),
     /// Run SQL queries over streams with Apache Flink, locally or on a Flink cluster.
     #[command(after_help = sql::EXAMPLES)]
     Sql(sql::Options),
@@ -172,6 +176,7 @@ fn main() -> ExitCode {
         Command::Alarms(command) => run(view::alarms::run(command)),
         Command::Outbox(command) => run(view::outbox::run(command)),
         Command::Lease(command) => run(lease::run(command)),
+        Command::Stacks(command) => return stacks::run(command).unwrap_or_else(failed),
         Command::Sql(options) => return sql::run(options).map_or_else(failed, done),
         Command::Doctor(options) => return run(doctor::run(options)).unwrap_or_else(failed),
         Command::Import(options) => return run(import::run(options)).unwrap_or_else(failed),

@@ -62,6 +62,9 @@ pub(crate) struct Options {
     /// Serve requests, but run no deliveries, event source mappings, alarms or stream applications. Use it to delete a resource that crashes the node.
     #[arg(long)]
     pause_workers: bool,
+    /// Deploy this CloudFormation or SAM template before reporting ready. The stack is named after the file.
+    #[arg(long, value_name = "FILE")]
+    template: Option<String>,
     /// Run uploaded Lambda functions on this machine, by starting `levada functions host` for the default account. Functions are not sandboxed.
     #[arg(long)]
     run_functions: bool,
@@ -81,6 +84,7 @@ impl Options {
                 "LEVADA_CONSOLE_CHANGES",
                 &console_changes,
             ),
+            ("--template", "LEVADA_TEMPLATE", &self.template),
             ("--run-functions", "LEVADA_RUN_FUNCTIONS", &run_functions),
             ("--pause-workers", "LEVADA_PAUSE_WORKERS", &paused),
             ("--listen", "LEVADA_HTTP_LISTEN", &self.listen),

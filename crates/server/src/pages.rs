@@ -25,6 +25,7 @@ pub(crate) struct Pages {
     host: OnceLock<Arc<Host>>,
     /// Whether callers must prove who they are, once that is known. What the cluster was given since counts before it.
     settled: OnceLock<AuthMode>,
+    is_template_pending: AtomicBool,
     stopping: AtomicBool,
     requests: Arc<RequestMetrics>,
     /// Of callers whose access key is no account.
@@ -46,6 +47,7 @@ impl Pages {
             start_phase: RwLock::new(StartPhase::Loading),
             host: OnceLock::new(),
             settled: OnceLock::new(),
+            is_template_pending: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             requests,
             account,
@@ -108,6 +110,24 @@ impl Pages {
         let given = self.with_node(|node| auth::mode_of_cluster(node.broker()));
         let settled = || self.settled.get().copied();
         given.flatten().or_else(settled).unwrap_or_default()
+    }
+
+    pub(crate) fn set_template_pending(&self, is_pending: bool) {
+        self.is_template_pending.store(is_pending, Ordering::SeqCst);
+    }
+
+    /// Readiness, regardless of the startup template.
+    pub(crate) fn can_serve(&self) -> Result<(), String> {
+        if self.stopping.load(Ordering::SeqCst) {
+            return Err("stopping".to_owned());
+        }
+        self.with_node(Node::ready)
+            .unwrap_or_else(|| Err(self.start_phase().to_string()))?;
+        if self.settled.get().is_some() {
+            Ok(())
+        } else {
+            Err("loading the auth mode from the cluster".to_owned())
+        }
     }
 
     fn readiness(&self) -> Readiness {
@@ -174,16 +194,11 @@ impl Admin for Pages {
     }
 
     fn ready(&self) -> Result<(), String> {
-        if self.stopping.load(Ordering::SeqCst) {
-            return Err("stopping".to_owned());
+        self.can_serve()?;
+        if self.is_template_pending.load(Ordering::SeqCst) {
+            return Err("deploying the startup template".to_owned());
         }
-        self.with_node(Node::ready)
-            .unwrap_or_else(|| Err(self.start_phase().to_string()))?;
-        if self.settled.get().is_some() {
-            Ok(())
-        } else {
-            Err("loading the auth mode from the cluster".to_owned())
-        }
+        Ok(())
     }
 
     fn metrics(&self) -> String {

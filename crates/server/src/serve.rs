@@ -11,6 +11,7 @@ use futures::FutureExt as _;
 use bytes::Bytes;
 use futures::future::join_all;
 use levada_broker::tier::TierOptions;
+use levada_cloudformation::CloudFormation;
 use levada_cluster::master::MasterKeys;
 use levada_gateway::{Admin as _, Gateway, GatewayOptions, Listening, ModeSetting, RequestMetrics};
 use levada_identity::Identity;
@@ -26,10 +27,11 @@ use crate::config::Config;
 use crate::console::Console;
 use crate::pages::Pages;
 use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
+use crate::resource_types::resource_types;
 use crate::tls::{self, TlsStartError};
 use crate::transports::{Transports, TransportsError};
 use crate::workers::supervise;
-use crate::{auth, doctor, function_host, greeting, process, services};
+use crate::{auth, doctor, function_host, greeting, process, services, templates};
 
 /// Time for requests under way, once the process was told to stop.
 const DRAIN_MAX: Duration = Duration::from_secs(4);
@@ -66,6 +68,9 @@ pub enum ServeError {
     /// `run_functions` is set on a node that must not run code.
     #[error("cannot use --run-functions. {0}")]
     RunFunctions(String),
+    /// The startup template was not deployed.
+    #[error("{0}")]
+    Template(String),
     /// There is no key for signatures.
     #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_delivery::SigningError),
@@ -250,10 +255,13 @@ async fn run(
         config.root_key.clone(),
         config.account,
     );
+    let stacks = Arc::new(CloudFormation::new(&resource_types()));
+    pages.set_template_pending(config.template.is_some());
     let services = services::build(services::Setup {
         config,
         broker: broker.clone(),
         signer,
+        stacks: stacks.clone(),
         exit: ways.exit_settings(),
         audit_records,
     });
@@ -285,6 +293,7 @@ async fn run(
     tokio::select! {
         farewell = removed => ServeError::Removed(farewell),
         reason = function_host::run(&host, config, http) => ServeError::RunFunctions(reason),
+        Err(reason) = templates::deploy(&stacks, &host, pages, config, http) => ServeError::Template(reason),
         (.., never) = serving => match never {},
     }
 }

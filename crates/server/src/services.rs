@@ -26,6 +26,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) config: &'a Config,
     pub(crate) broker: Broker,
     pub(crate) signer: NodeSigner,
+    pub(crate) stacks: Arc<levada_cloudformation::CloudFormation>,
     pub(crate) exit: ExitSettings,
     pub(crate) audit_records: Option<mpsc::Receiver<Bytes>>,
 }
@@ -52,6 +53,7 @@ static SERVICES: &[(&Api, Constructor)] = &[
     (&levada_video::API, |setup| Arc::new(levada_video::Video::new(setup.broker.clone()))),
     (&levada_events::API, |_| Arc::new(levada_events::EventBridge::default())),
     (&levada_ssm::API, |_| Arc::new(levada_ssm::Ssm)),
+    (&levada_cloudformation::API, |setup| setup.stacks.clone()),
     (&levada_tagging::API, |_| Arc::new(levada_tagging::Tagging)),
     (&levada_s3::API, s3),
 ];

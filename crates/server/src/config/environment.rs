@@ -76,6 +76,7 @@ pub(super) fn overlay(
 ) -> Result<(), ConfigError> {
     let of = Variables(variable);
     of.set("LEVADA_DATA_DIR", &mut file.data_dir, values::path)?;
+    of.set("LEVADA_TEMPLATE", &mut file.template, values::path)?;
     of.set("LEVADA_ACCOUNT", &mut file.account, values::account)?;
     of.set("LEVADA_REGION", &mut file.region, values::region)?;
     of.set("LEVADA_PUBLIC_URL", &mut file.public_url, values::base_url)?;

@@ -30,6 +30,7 @@ pub(super) struct File {
     #[serde(deserialize_with = "auth")]
     pub(super) auth: Option<AuthMode>,
     pub(super) pause_workers: Option<bool>,
+    pub(super) template: Option<PathBuf>,
     pub(super) run_functions: Option<bool>,
     pub(super) download_sdks: Option<bool>,
     pub(super) root: Root,

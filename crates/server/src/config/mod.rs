@@ -110,6 +110,8 @@ pub struct Config {
     pub audit_stream: Option<String>,
     /// Service workers do not run, so that an operator can remove a resource that makes them fail.
     pub pause_workers: bool,
+    /// A CloudFormation template to deploy before the node reports ready.
+    pub template: Option<PathBuf>,
     /// Whether to start a function host beside the node.
     pub run_functions: bool,
     /// Whether that host downloads an AWS SDK that the machine lacks.
@@ -317,6 +319,7 @@ fn complete(
         store_token: token("admin.store_token", file.admin.store_token)?,
         audit_file: file.audit.file,
         audit_stream: file.audit.stream,
+        template: file.template,
         run_functions: file.run_functions.unwrap_or(false),
         download_sdks: file.download_sdks.unwrap_or(true),
         pause_workers: file.pause_workers.unwrap_or(false),

@@ -5,6 +5,7 @@ use levada_media::matroska::{Header, Piece, Splitter, frames};
 use levada_media::mp4::{Clip, Codecs, init_segment, media_segment};
 use levada_wire::kinesis::aggregated;
 use levada_wire::lambda::exchange::{Given, Reader, Said};
+use levada_wire::lambda::package;
 use levada_wire::protocol::event_stream;
 use md5::{Digest as _, Md5};
 
@@ -50,13 +51,21 @@ fn convert_to_mp4(pieces: Vec<Piece>) -> Option<Bytes> {
     Some(clip.head())
 }
 
-/// The content of a KPL aggregate, frames of a function's exchange, a function's response, or an object store's event.
+/// The content of a KPL aggregate, frames of a function's exchange, a function's response, a path in its package, or an object store's event.
 pub fn events(data: &[u8]) -> bool {
     // Levada only writes event streams.
     drop(event_stream::frame(
         &[(":event-type", &String::from_utf8_lossy(data))],
         data,
     ));
+    let name = String::from_utf8_lossy(data);
+    if let Some(path) = package::entry_path(&name) {
+        assert!(path.iter().all(|part| *part != ".." && !part.contains('/')));
+        assert!(!package::is_contained_link(
+            &path,
+            &"../".repeat(path.len())
+        ));
+    }
     // A fuzzer cannot guess the checksum.
     let aggregate = [&KPL_MAGIC[..], data, &Md5::digest(data)[..]].concat();
     let [mut from_function, mut from_node] = [(); 2].map(|()| Reader::default());

@@ -5,11 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use levada_runner::{HostConfig, SESSION_USE_SECS_MAX};
+use levada_runner::{HostConfig, RunError, SESSION_USE_SECS_MAX};
 use tokio::sync::oneshot;
 
-use super::Error;
-use super::run::{launcher, parse_concurrency};
+use super::processes::{launcher, parse_concurrency};
 use crate::connection::{ProfileArgs, variable};
 
 pub(super) const EXAMPLES: &str = "\
@@ -55,7 +54,7 @@ pub(crate) struct Options {
     exit_with_stdin: bool,
 }
 
-pub(super) fn run(options: Options) -> Result<(), Error> {
+pub(super) fn run(options: Options, shutdown_max: Duration) -> Result<(), RunError> {
     let config = HostConfig {
         clients: options
             .aws
@@ -78,8 +77,8 @@ pub(super) fn run(options: Options) -> Result<(), Error> {
             () = stdin_closed(), if options.exit_with_stdin => Ok(()),
         }
     });
-    runtime.shutdown_timeout(crate::RUNTIME_SHUTDOWN_MAX);
-    Ok(result?)
+    runtime.shutdown_timeout(shutdown_max);
+    result
 }
 
 fn default_cache() -> PathBuf {

@@ -1,6 +1,7 @@
 //! `levada functions`: functions written for AWS Lambda, and what invokes them.
 
 mod host;
+mod processes;
 mod run;
 mod view;
 
@@ -10,7 +11,7 @@ use clap::Subcommand;
 use levada_runner::{RunError, SourceError};
 use thiserror::Error;
 
-pub(crate) use self::run::launcher;
+pub(crate) use self::processes::launcher;
 
 /// What is to be done.
 #[derive(Subcommand)]
@@ -49,7 +50,7 @@ pub(crate) enum Error {
 /// Runs a command.
 pub(crate) fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Host(options) => host::run(options),
+        Command::Host(options) => Ok(host::run(options, crate::RUNTIME_SHUTDOWN_MAX)?),
         Command::Run(options) => run::run(options),
         Command::View(command) => Ok(crate::run(view::run(command))?),
         Command::Child(options) => Err(run::become_child(&options)),

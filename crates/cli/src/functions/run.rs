@@ -8,6 +8,7 @@ use clap::Args;
 use levada_runner::{CONCURRENCY_MAX, Config, Source};
 
 use super::Error;
+use super::processes::{launcher, parse_concurrency};
 use crate::connection::ProfileArgs;
 
 pub(super) const EXAMPLES: &str = "\
@@ -72,12 +73,6 @@ pub(crate) struct ChildOptions {
     command: Vec<OsString>,
 }
 
-pub(super) fn parse_concurrency(text: &str) -> Result<usize, String> {
-    let number = text.parse().ok();
-    let number = number.filter(|number| (1..=CONCURRENCY_MAX).contains(number));
-    number.ok_or_else(|| format!("expected a number from 1 to {CONCURRENCY_MAX}"))
-}
-
 /// Runs a function.
 pub(super) fn run(options: Options) -> Result<(), Error> {
     let sources = options.on.iter().map(|arn| Source::parse(arn));
@@ -104,24 +99,6 @@ pub(super) fn run(options: Options) -> Result<(), Error> {
     let ended = runtime.block_on(levada_runner::run(config));
     runtime.shutdown_timeout(crate::RUNTIME_SHUTDOWN_MAX);
     Ok(ended?)
-}
-
-/// Words before a command by which it ends with this process. They are this program itself, though its file may have been replaced
-/// meanwhile.
-pub(crate) fn launcher() -> Vec<OsString> {
-    if !cfg!(target_os = "linux") {
-        return Vec::new();
-    }
-    let parent = std::process::id().to_string();
-    let words = [
-        "/proc/self/exe",
-        "functions",
-        "child",
-        "--of",
-        &parent,
-        "--",
-    ];
-    words.map(OsString::from).to_vec()
 }
 
 /// Becomes the command of a function. Returns only if it can't.

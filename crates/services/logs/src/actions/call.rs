@@ -9,8 +9,9 @@ use levada_service::encryption::{KeyOperation, KeyUse};
 use levada_service::limits::CHANGE_ATTEMPTS_MAX;
 use levada_service::tags::Tags;
 use levada_service::{Caller, Failure, Host};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::limits::PAGE_DEFAULT;
+use crate::limits::{PAGE_DEFAULT, SEARCH_WAIT_MAX, SEARCHES_MAX};
 use crate::model::{Group, Settings, name_in_arn};
 use crate::shapes::{Action, ErrorKind};
 
@@ -150,6 +151,16 @@ impl<'a> Call<'a> {
             .check_key(self.caller, &key_use)
             .map_err(|refusal| ErrorKind::AccessDenied.error(refusal.message).into())
     }
+}
+
+/// Waits until another search may run.
+pub(super) async fn reserve_search() -> Result<SemaphorePermit<'static>, RouteError> {
+    static SEARCHES: Semaphore = Semaphore::const_new(SEARCHES_MAX);
+    let permit = tokio::time::timeout(SEARCH_WAIT_MAX, SEARCHES.acquire()).await;
+    permit
+        .ok()
+        .and_then(Result::ok)
+        .ok_or(RouteError::Overloaded)
 }
 
 /// Requires exactly one of `logGroupName` and `logGroupIdentifier`.

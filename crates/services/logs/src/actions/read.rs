@@ -2,11 +2,9 @@
 
 use std::ops::Range;
 
-use levada_broker::RouteError;
 use levada_service::Failure;
-use levada_service::web::memory::reserve_shard_read;
 
-use super::call::{Call, identifier, invalid, invalid_token};
+use super::call::{Call, identifier, invalid, invalid_token, reserve_search};
 use super::streams;
 use crate::limits::BATCH_EVENTS_MAX;
 use crate::model::Group;
@@ -65,9 +63,7 @@ fn token(is_forward: bool, at: EventId) -> String {
 
 async fn run(call: Call<'_>, group: &Group, query: Query) -> Result<Page, Failure> {
     call.check_key(&group.name, group.settings.kms_key.as_deref(), &[])?;
-    let _permit = reserve_shard_read()
-        .await
-        .map_err(|_| RouteError::Overloaded)?;
+    let _permit = reserve_search().await?;
     Ok(search(call.broker, group, query).await?)
 }
 

@@ -1,10 +1,11 @@
 //! Creates, lists and deletes log streams.
 
-use levada_broker::{RouteError, ShelfPut};
+use levada_broker::ShelfPut;
 use levada_service::Failure;
-use levada_service::web::memory::reserve_shard_read;
 
-use super::call::{Call, Paging, already_exists, identifier, invalid, limit_exceeded, not_found};
+use super::call::{
+    Call, Paging, already_exists, identifier, invalid, limit_exceeded, not_found, reserve_search,
+};
 use crate::limits::{STREAM_NAME_BYTES_MAX, STREAMS_MAX};
 use crate::model::Group;
 use crate::shapes::{
@@ -78,9 +79,7 @@ pub(super) async fn describe(
         ));
     }
     let paging = Paging::new(input.next_token.as_deref(), input.limit)?;
-    let _permit = reserve_shard_read()
-        .await
-        .map_err(|_| RouteError::Overloaded)?;
+    let _permit = reserve_search().await?;
     let mut streams = streams::list(
         call.broker,
         &group,

@@ -66,10 +66,9 @@ impl<'a> Call<'a> {
             };
             self.host.access.check(self.caller, None, request)
         };
-        let refusal = match (
-            check(&stream_arn),
-            stream.is_none().then(|| check(&group_arn)),
-        ) {
+        // In report mode, the second check would report a request that the first allows.
+        let checks_both = stream.is_none() && !self.caller.is_reported();
+        let refusal = match (check(&stream_arn), checks_both.then(|| check(&group_arn))) {
             (Err(refusal), _) | (_, Some(Err(refusal))) if refusal.is_explicit => refusal,
             (Ok(()), _) | (_, Some(Ok(()))) => return Ok(()),
             (Err(refusal), _) => refusal,

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use levada_broker::Broker;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
+use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::Ports;
 use levada_service::tags::Taggable;
 use levada_service::topology::Topology;
@@ -19,6 +20,8 @@ use crate::actions::call::Call;
 use crate::actions::tags::FunctionTags;
 use crate::api::API;
 use crate::dispatch::dispatcher::Dispatcher;
+use crate::model::function::Function;
+use crate::model::name::FunctionRef;
 use crate::packages::collector;
 use crate::shapes::{Action, Request};
 use crate::workers::reconciler;
@@ -87,6 +90,17 @@ impl Service for Lambda {
         request: EndpointRequest<'a>,
     ) -> BoxFuture<'a, HttpResponse> {
         Box::pin(function_urls::serve(host, &self.dispatcher, request))
+    }
+
+    fn resource<'a>(&'a self, host: &'a Host, arn: &'a Arn<'a>) -> Pending<'a, Option<Resource>> {
+        let resource = FunctionRef::from_arn(arn.text).and_then(|target| {
+            let function = Function::find(host.broker(), &target.key)?;
+            Some(Resource {
+                policy: function.policy(target.scope()).document(),
+                tags: function.tags,
+            })
+        });
+        Box::pin(std::future::ready(Ok(resource)))
     }
 
     fn topology(&self) -> Option<&dyn Topology> {

@@ -13,6 +13,11 @@ use levada_wire::AwsError;
 use crate::error::Result;
 use crate::storage::bucket::{Bucket, attribute};
 
+/// The same caller, for a request that crosses no network and therefore satisfies `aws:SecureTransport`.
+pub(crate) fn secure(caller: &Caller) -> Caller {
+    caller.clone().sent_with(&http::HeaderMap::new(), true)
+}
+
 /// Authorizes an action on an object or, without a key, on the bucket.
 pub(crate) fn permit(
     host: &Host,
@@ -30,6 +35,9 @@ pub(crate) fn permit(
     );
     match actor {
         BucketActor::Caller(caller) => {
+            // A caller without an address is inside the node, such as a stack.
+            let internal = caller.address().is_none().then(|| secure(caller));
+            let caller = internal.as_ref().unwrap_or(caller);
             // As on AWS, a policy can neither lock out the owner's root nor let another account change the policy.
             let is_root = caller
                 .principal()

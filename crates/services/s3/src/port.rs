@@ -8,7 +8,7 @@ use levada_service::buckets::{BucketActor, Buckets, NewObject, ObjectLocation};
 use levada_service::{Caller, Host, Pending};
 use levada_wire::AwsError;
 
-use crate::access::permit;
+use crate::access::{self, secure};
 use crate::error::{Code, Result, no_such_bucket, no_such_key, unavailable};
 use crate::model::event::{Event, EventKind};
 use crate::model::object::Object;
@@ -64,15 +64,8 @@ impl Buckets for S3 {
             }
             host.broker().catch_up_catalog().await?;
             if let Some(bucket) = Bucket::local(host.broker(), bucket) {
-                return permit(
-                    host,
-                    BucketActor::Caller(caller),
-                    &bucket,
-                    action,
-                    Some(key),
-                    &[],
-                )
-                .map_err(|error| error.failure);
+                return permit(host, BucketActor::Caller(caller), &bucket, action, key)
+                    .map_err(|error| error.failure);
             }
             let request = AccessRequest {
                 action,
@@ -84,6 +77,21 @@ impl Buckets for S3 {
             Ok(host.access.permit_too(caller, None, request)?)
         })
     }
+}
+
+fn permit(
+    host: &Host,
+    actor: BucketActor<'_>,
+    bucket: &Bucket,
+    action: &str,
+    key: &str,
+) -> Result<()> {
+    let caller = secure(&caller_of(host, actor));
+    let actor = match actor {
+        BucketActor::Caller(_) => BucketActor::Caller(&caller),
+        worker @ BucketActor::Worker { .. } => worker,
+    };
+    access::permit(host, actor, bucket, action, Some(key), &[])
 }
 
 fn caller_of(host: &Host, actor: BucketActor<'_>) -> Caller {
@@ -106,7 +114,7 @@ async fn put(
     }
     check_key(object.key)?;
     let bucket = Bucket::find(host.broker(), object.bucket).await?;
-    permit(host, actor, &bucket, "s3:PutObject", Some(object.key), &[])?;
+    permit(host, actor, &bucket, "s3:PutObject", object.key)?;
     let caller = caller_of(host, actor);
     let size = object.body.len() as u64;
     let admission = Admission {
@@ -164,14 +172,7 @@ async fn get(
     }
     check_version(location.version)?;
     let bucket = Bucket::find(host.broker(), location.bucket).await?;
-    permit(
-        host,
-        actor,
-        &bucket,
-        "s3:GetObject",
-        Some(location.key),
-        &[],
-    )?;
+    permit(host, actor, &bucket, "s3:GetObject", location.key)?;
     let select = |object: &Object| match object.blob.size() {
         size if size <= bytes_max as u64 => Ok(0..size),
         size => Err(Code::EntityTooLarge.error(format!(

@@ -21,6 +21,7 @@ pub(crate) fn resource_types() -> Vec<Provider> {
         levada_dynamodb::RESOURCE_TYPES,
         levada_cloudwatch::RESOURCE_TYPES,
         levada_lambda::RESOURCE_TYPES,
+        levada_s3::RESOURCE_TYPES,
     ]
     .concat()
 }

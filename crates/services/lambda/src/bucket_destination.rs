@@ -1,6 +1,6 @@
 //! Built-in buckets as on-failure destinations. Each invocation record is one object, with the key that AWS documents.
 
-use levada_service::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_service::buckets::{BucketActor, NewObject};
 use levada_service::{Caller, Failure, Host, random};
 
 use crate::destination::message_of;
@@ -32,33 +32,12 @@ pub(crate) async fn check(host: &Host, caller: &Caller, bucket: &str) -> Result<
     buckets
         .authorize(host, caller, "s3:PutObject", bucket, key)
         .await?;
-    let actor = BucketActor::Worker {
-        account: caller.account,
-        role: None,
-    };
-    match buckets
-        .get(
-            host,
-            actor,
-            ObjectLocation {
-                bucket,
-                key,
-                version: None,
-            },
-            0,
-        )
-        .await
-    {
-        Err(Failure::Aws(error))
-            if matches!(error.query_code, "NoSuchBucket" | "InvalidBucketName") =>
-        {
-            Err(rejected(
-                "the destination does not exist; create it or specify another one",
-            ))
-        }
-        Ok(_) | Err(Failure::Aws(_)) => Ok(()),
-        Err(failure) => Err(failure),
+    if !buckets.exists(host, bucket) {
+        return Err(rejected(
+            "the destination does not exist; create it or specify another one",
+        ));
     }
+    Ok(())
 }
 
 /// Stores a record as `aws/lambda/SOURCE/YYYY/MM/DD/YYYY-MM-DDTHH.MM.SS-UUID`.

@@ -64,6 +64,7 @@ LIST_ROUTES = [
     "topics/list",
     "topology/checks",
     "topology/graph",
+    "topology/queues",
     "topology/regions",
     "topology/search",
     "video/list",

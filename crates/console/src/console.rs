@@ -9,7 +9,7 @@ use maud::html;
 use tokio::sync::Semaphore;
 
 use crate::documents::{Documents, Refusal};
-use crate::inventory::Inventories;
+use crate::inventory;
 use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
 use crate::pages::{self, find};
@@ -33,7 +33,6 @@ pub struct Console {
     may_change: bool,
     turns: Semaphore,
     submissions: Semaphore,
-    inventories: Inventories,
     kept: Kept,
     /// What the first page found last, and for whom.
     bar: Mutex<Option<(Who, Bar)>>,
@@ -46,7 +45,6 @@ impl Console {
             may_change,
             turns: Semaphore::new(PAGES_MAX),
             submissions: Semaphore::new(SUBMISSIONS_MAX),
-            inventories: Inventories::default(),
             kept: Kept::default(),
             bar: Mutex::default(),
         }
@@ -87,7 +85,7 @@ impl Console {
         };
         let result = self.page(&view, &path).await;
         if request.form.is_some() && matches!(path[..], ["queues" | "dead-letters", ..]) {
-            self.inventories.invalidate(&view);
+            inventory::refresh(&view).await;
         }
         match result {
             Ok(Made::Page(page)) => layout::framed(&view, 200, page, self.bar(&view)),
@@ -119,7 +117,6 @@ impl Console {
                 Err(error) => Box::pin(self.form_with_error(view, path, error)).await,
             };
         }
-        let inventories = &self.inventories;
         let page = match *path {
             // Who has signed in already.
             ["sign-in"] => return Ok(Made::Changed(view.link(&[], &[]))),
@@ -129,10 +126,10 @@ impl Console {
                 *last = Some((view.request.who.clone(), bar));
                 page
             }
-            ["queues"] => pages::queues::page(view, inventories).await?,
+            ["queues"] => pages::queues::page(view).await?,
             ["queues", name] => pages::queue::page(view, name).await?,
             ["queues", name, "messages", at] => pages::message::page(view, name, at, None).await?,
-            ["dead-letters"] => pages::dead_letters::all(view, inventories).await?,
+            ["dead-letters"] => pages::dead_letters::all(view).await?,
             ["dead-letters", name] => pages::dead_letters::page(view, name, None).await?,
             ["topics"] => pages::topics::all(view).await?,
             ["topics", name] => pages::topics::one(view, name).await?,

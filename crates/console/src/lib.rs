@@ -30,4 +30,5 @@ pub mod words;
 
 pub use console::Console;
 pub use documents::{Answering, ApiRequest, Documents, Refusal, Scope, Sending};
+pub use inventory::{QueuePage, QueueRow};
 pub use request::{Answer, Request, Who};

@@ -32,11 +32,7 @@ impl Fixed {
             ),
             ("topology/checks", json!({})),
             ("report", json!({ "members": [] })),
-            ("queues/list", json!({ "queues": [], "after": null })),
-            ("topics/failing", json!({ "subscriptions": [] })),
             ("functions/list", json!({ "functions": [], "after": null })),
-            ("alarms/list", json!({ "alarms": [], "after": null })),
-            ("firehose/list", json!({ "streams": [], "after": null })),
         ] {
             fixed.put(view, document);
         }
@@ -129,13 +125,6 @@ fn assert_in_order(page: &str, said: &[&str]) {
     }
 }
 
-fn queue(name: &str, waiting: u64, oldest_age_ms: u64) -> Value {
-    json!({
-        "name": name, "fifo": false, "waiting": waiting, "in_flight": 0, "delayed": 0, "taken": waiting,
-        "oldest_age_ms": oldest_age_ms, "dead_letters": null,
-    })
-}
-
 #[tokio::test]
 async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
     let (console, documents) = (Console::new(false), Fixed::new());
@@ -206,8 +195,8 @@ async fn what_strangers_have_sent_is_text() {
     let shown = json!({ "name": SCRIPT, "tags": { SCRIPT: SCRIPT }, "dead_letters_of": [SCRIPT], "partitions": [{ "leader": SCRIPT }], "waiting": 1, "in_flight": 0, "delayed": 0 });
     documents.put("queues/show", shown);
     documents.put(
-        "queues/list",
-        json!({ "queues": [queue(SCRIPT, 1, 9_999_999)], "after": null }),
+        "topology/queues",
+        json!({ "matched": 1, "rows": [{ "queue": { "name": SCRIPT } }] }),
     );
     documents.refuse("topics/list", 500, SCRIPT);
     let addresses = [
@@ -280,7 +269,9 @@ async fn a_form_does_nothing_where_changes_are_off() {
         (answer.status, answer.location.as_deref()),
         (303, Some("/console/queues/orders?notice=purged"))
     );
-    let asked = documents.asked.lock().unwrap().pop().unwrap();
+    let mut requests = documents.asked.lock().unwrap().clone();
+    assert_eq!(requests.pop().unwrap().0, "topology/checks");
+    let asked = requests.pop().unwrap();
     let url = "http://127.0.0.1:4566/000000000000/orders";
     assert_eq!(
         asked,
@@ -318,8 +309,8 @@ async fn a_stranger_gets_the_form_to_sign_in_and_nothing_else() {
 async fn links_keep_to_the_region_that_is_looked_at() {
     let (console, documents) = (Console::new(false), Fixed::new());
     documents.put(
-        "queues/list",
-        json!({ "queues": [queue("orders", 1, 1)], "after": null }),
+        "topology/queues",
+        json!({ "matched": 1, "rows": [{ "queue": { "name": "orders" } }] }),
     );
     let (_, page) = page(&console, &documents, "/queues?region=eu-west-1").await;
     assert!(

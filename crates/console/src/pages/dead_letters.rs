@@ -10,40 +10,32 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::find;
-use super::parts::{age, figure, pager, refused};
+use super::parts::{age, figure, freshness, pager, refused};
 use super::queue::{place, times};
 use super::queues::growth;
 use crate::documents::Refusal;
-use crate::inventory::{Inventories, Line};
+use crate::inventory;
 use crate::layout::{Page, copied, empty, token};
 use crate::reason::{self, Reason};
 use crate::redrive::{self, Submission};
+use crate::topology::links;
 use crate::view::{View, parse};
 use crate::words;
 
 /// Messages that are put into groups; the broker shows no more at a time.
 const LOOKED_AT: u64 = 100;
-/// Queues on one page of the list.
-const QUEUES_PER_PAGE: usize = 100;
 /// Messages of a group that are shown at first.
 const OF_GROUP: usize = 5;
 /// Characters of a body in the list.
 const BODY_CHARS_MAX: usize = 160;
 
 /// All dead-letter queues, the fullest first.
-pub(crate) async fn all(view: &View<'_>, inventories: &Inventories) -> Result<Page, Refusal> {
-    let inventory = inventories.of(view).await?;
-    let mut found: Vec<&Line> = inventory
-        .lines
-        .iter()
-        .filter(|line| !line.sources.is_empty())
-        .collect();
-    found.sort_by_key(|line| (line.waiting.is_some(), Reverse(line.messages())));
-    let pages = found.len().div_ceil(QUEUES_PER_PAGE).max(1);
-    let page = (view.query.number("page").unwrap_or(1) as usize).clamp(1, pages);
+pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
+    let list = inventory::load(view, "waiting", true).await?;
     let body = html! {
         h1 { "Dead-letter queues" }
-        @if found.is_empty() {
+        (freshness(view, list.at_ms, list.is_incomplete))
+        @if list.rows.is_empty() {
             (empty("No queue has a dead-letter queue, so failed messages are retried until they expire. To configure one, set a redrive policy:", &[
                 view.aws(&["sqs", "set-queue-attributes", "--queue-url", &view.queue_url("orders"), "--attributes", &json!({
                     "RedrivePolicy": json!({ "deadLetterTargetArn": view.queue_arn("orders-dead"), "maxReceiveCount": 5 }).to_string()
@@ -51,18 +43,22 @@ pub(crate) async fn all(view: &View<'_>, inventories: &Inventories) -> Result<Pa
             ]))
         } @else {
             div.table { table {
-                thead { tr { th { "Queue" } th { "Source queues" } th.number { "Dead letters" } th.number { "Growth rate" } th.number { "Oldest message" } } }
-                tbody { @for line in found.into_iter().skip((page - 1) * QUEUES_PER_PAGE).take(QUEUES_PER_PAGE) {
+                thead { tr { th { "Queue" } th { "Sources" } th.number { "Dead letters" } th.number { "Growth rate" } th.number { "Oldest message" } } }
+                tbody { @for row in &list.rows {
+                    @let queue = &row.queue;
                     tr data-row {
-                        td.name { a href=(view.link(&["dead-letters", &line.name], &[])) { (line.name) } }
-                        td data-label="Source queues" { (names(view, &line.sources)) }
-                        td.number data-label="Dead letters" { @let some = line.messages() != Some(0); span class=[some.then_some("dead")] { (figure(line.messages())) } }
-                        td.number data-label="Growth rate" { (growth(line, &inventory)) }
-                        td.number data-label="Oldest message" { (age(line.oldest_age_ms)) }
+                        td.name { a href=(view.link(&["dead-letters", &queue.name], &[])) { (queue.name) } }
+                        td.wrap data-label="Sources" {
+                            @for (n, source) in row.sources.iter().enumerate() { @if n > 0 { ", " } a href=(links::resource(view, source)) { (source.name) } }
+                            @if row.source_count > row.sources.len() { " and " (row.source_count - row.sources.len()) " more" }
+                        }
+                        td.number data-label="Dead letters" { span.dead[queue.stored() > 0] { (figure(queue.backlog.map(|_| queue.stored()))) } }
+                        td.number data-label="Growth rate" { (growth(queue)) }
+                        td.number data-label="Oldest message" { (age(queue.oldest_age_ms)) }
                     }
                 } }
             } }
-            (pager(view, &["dead-letters"], &[], (page, pages)))
+            (pager(view, &["dead-letters"], &[], list.position))
         }
     };
     Ok(Page {
@@ -135,6 +131,7 @@ pub(crate) async fn page(
     let running = tasks.results.first();
     let body = html! {
         (redrive::confirmation(view))
+        nav.breadcrumbs aria-label="Breadcrumbs" { a href=(view.link(&["dead-letters"], &[])) { "Dead letters" } }
         div.head {
             h1 { (name) " " small { (figure(count)) " dead letters" @if !sources.is_empty() { " from " (names(view, sources)) } } }
             a href=(view.link(&["queues", name], &[])) { "View queue details" }

@@ -76,6 +76,7 @@ pub(crate) async fn page(view: &View<'_>) -> (Page, Bar) {
             ol.troubles { @for trouble in &wrong { (one(trouble)) } }
         }
         dl.tiles { (figures(view, checks.as_ref().ok().map(|checks| &checks.queues), status.as_ref().ok())) }
+        @if let Ok(checks) = &checks { (super::parts::freshness(view, checks.at_ms, false)) }
         @if !notes.is_empty() {
             section.notes aria-labelledby="notes" {
                 h2 id="notes" { "Notes" }

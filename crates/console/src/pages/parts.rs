@@ -63,3 +63,14 @@ pub(crate) fn sorted_by(name: &str, link: &str, is_it: bool) -> Markup {
         }
     }
 }
+
+/// Reports that data from the server's topology cache is old or incomplete.
+pub(crate) fn freshness(view: &View<'_>, at_ms: u64, is_incomplete: bool) -> Markup {
+    let age_ms = view.now_ms.saturating_sub(at_ms);
+    html! {
+        div {
+            @if is_incomplete { p.stale { "This page may be incomplete: a partition is unavailable, or a service has too many resources." } }
+            @if age_ms > 5_000 { p.soft { "Updated " (words::age(age_ms)) " ago." } }
+        }
+    }
+}

@@ -20,7 +20,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
         .await?;
     let body = html! {
         h1 { "Search results for “" bdi { (text) } "”" }
-        @if found.is_incomplete { p.stale { "The results may be incomplete: a partition is unavailable, or a service has too many resources." } }
+        (super::parts::freshness(view, found.at_ms, found.is_incomplete))
         @if found.graph.nodes.is_empty() {
             (empty("No matching resources in any region of this account.", &[]))
         } @else {

@@ -14,6 +14,7 @@ use self::drawing::Connection;
 use crate::chart::resource::add_rates;
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};
+use crate::pages::parts::freshness;
 use crate::view::View;
 use crate::words;
 
@@ -41,8 +42,8 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
             button { "Show" }
             @if !focus.is_empty() { a.button href=(view.link(&["topology"], &[])) { "Clear" } }
         }
+        (freshness(view, response.at_ms, response.is_incomplete))
         div {
-            @if response.is_incomplete { p.stale { "The graph is incomplete: a partition is unavailable, or a service has too many resources." } }
             @if response.omitted > 0 {
                 p.soft {
                     (words::of(response.omitted as u64, "more resource is", "more resources are"))

@@ -17,19 +17,19 @@ use super::snapshot::Snapshot;
 const ACCOUNTS_MAX: usize = 8;
 /// From this number of resources, a snapshot is reused for one millisecond per resource.
 const LARGE_NODES: usize = 500;
-/// The age up to which a large snapshot is served while its successor is collected.
+/// The age up to which a snapshot is served while its successor is collected.
 const STALE_MS_MAX: u64 = 60_000;
-/// A service that takes longer is reported as unavailable.
-const SERVICE_TIMEOUT: Duration = Duration::from_secs(8);
-/// How long a request for names waits before it uses the previous snapshot.
-const NAMES_TIMEOUT: Duration = Duration::from_millis(500);
+/// A service that takes longer is reported as unavailable. It exceeds the timeout of a request to a partition.
+const SERVICE_TIMEOUT: Duration = Duration::from_secs(12);
+/// How long a request that accepts the previous snapshot waits for a new one.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How recent a snapshot must be.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Freshness {
     /// Collected after the request arrived.
     Current,
-    /// The same, except in a large account.
+    /// The same, except in a large account, or if a service responds slowly.
     Recent,
     /// Counts can have any age.
     Names,
@@ -66,17 +66,18 @@ impl Cache {
             latest.vertices.len(),
             host.now_ms().saturating_sub(latest.at_ms),
         );
-        if size >= LARGE_NODES && (is_names || age_ms < STALE_MS_MAX) {
+        if !is_names && age_ms >= STALE_MS_MAX {
+            return entry.refresh(host, account).await;
+        }
+        if size >= LARGE_NODES {
             if age_ms > size as u64 && entry.collecting.try_lock().is_ok() {
                 tokio::spawn(entry.refresh(host, account));
             }
             return Ok(latest);
         }
-        if is_names {
-            let refreshed = timeout(NAMES_TIMEOUT, entry.refresh(host, account)).await;
-            return Ok(refreshed.ok().and_then(Result::ok).unwrap_or(latest));
-        }
-        entry.refresh(host, account).await
+        timeout(REFRESH_TIMEOUT, entry.refresh(host, account))
+            .await
+            .unwrap_or(Ok(latest))
     }
 
     fn entry(&self, account: AccountId) -> Arc<Entry> {

@@ -209,7 +209,7 @@ fn not_running(function: &Node, backlog: &str) -> Finding {
         label(function)
     );
     let detail = format!(
-        "Start it with `levada functions run {} -- COMMAND`, or start a function host.",
+        "Start it with `levada functions run {} -- COMMAND`, or run uploaded code with `levada functions host`.",
         function.name
     );
     Finding::new(true, summary, &detail)

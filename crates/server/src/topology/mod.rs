@@ -1,9 +1,10 @@
 //! The topology of an account, and the health checks that `levada doctor` and the console derive from it.
 //!
-//! These admin operations need no permission of their own. A response contains only resources that the caller may list.
+//! A response contains only resources that the caller may list.
 
 mod cache;
 mod checks;
+mod queues;
 mod selection;
 mod snapshot;
 
@@ -24,6 +25,7 @@ static API: Api = Api::new("levada-topology", &[]);
 const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("topology/checks").requiring(None),
     AdminOperation::view("topology/graph").requiring(None),
+    AdminOperation::view("topology/queues").requiring(Some("queues/list")),
     AdminOperation::view("topology/regions").requiring(None),
     AdminOperation::view("topology/search").requiring(None),
 ];
@@ -37,6 +39,8 @@ struct Request {
     focus: String,
     /// Whether a large account's response may be up to a minute old.
     allow_stale: bool,
+    #[serde(flatten)]
+    listing: queues::Listing,
 }
 
 #[derive(Default)]
@@ -77,6 +81,12 @@ impl Service for TopologyAdmin {
                     &visible,
                     &request.region,
                     request.focus.trim()
+                )),
+                "topology/queues" => json!(queues::page(
+                    &visible,
+                    &request.region,
+                    request.focus.trim(),
+                    &request.listing
                 )),
                 "topology/search" => json!(selection::search(&visible, request.focus.trim())),
                 _ => json!({ "regions": BTreeSet::from_iter(visible.regions()) }),

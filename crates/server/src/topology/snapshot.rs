@@ -39,7 +39,7 @@ pub(super) struct Link {
 struct Sample {
     at_ms: u64,
     /// Accepted and stored messages by ARN, without idle resources.
-    counts: HashMap<String, (u64, u64)>,
+    counts: HashMap<String, (Option<u64>, u64)>,
 }
 
 /// All resources of an account at one time.
@@ -157,9 +157,9 @@ impl Snapshot {
         {
             let seconds = age_ms(base) as f64 / 1_000.0;
             for Vertex { node, .. } in &mut self.vertices {
-                let (accepted, stored) = base.counts.get(&node.id).copied().unwrap_or_default();
+                let (accepted, stored) = base.counts.get(&node.id).copied().unwrap_or((Some(0), 0));
                 // A counter restarts when its resource is recreated.
-                if let Some(added) = node.accepted.and_then(|now| now.checked_sub(accepted)) {
+                if let Some(added) = node.accepted.and_then(|now| now.checked_sub(accepted?)) {
                     node.rate = Some(added as f64 / seconds);
                     node.growth = Some((node.stored() as f64 - stored as f64) / seconds);
                 }
@@ -172,8 +172,8 @@ impl Snapshot {
                 .is_none_or(|sample| age_ms(sample) >= SAMPLE_MS)
         {
             let counts = self.vertices.iter().filter_map(|Vertex { node, .. }| {
-                let counts = (node.accepted?, node.stored());
-                (counts != (0, 0)).then(|| (node.id.clone(), counts))
+                let counts = (node.accepted, node.stored());
+                (counts != (Some(0), 0)).then(|| (node.id.clone(), counts))
             });
             self.samples.push(Arc::new(Sample {
                 at_ms,

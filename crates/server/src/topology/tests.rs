@@ -4,6 +4,7 @@ use levada_admin_model::topology::{Edge, Graph, Kind, Node, Severity};
 use levada_types::AccountId;
 
 use super::checks;
+use super::queues::{Listing, page};
 use super::selection::{SELECTED_MAX, select};
 use super::snapshot::{Snapshot, Visible};
 
@@ -90,4 +91,32 @@ fn a_large_fan_out_shows_the_focus_and_the_unhealthy_queue() {
         (None, Some(Severity::Warning))
     );
     assert_eq!(find("news").hidden_neighbors, 1_001 - nodes.len());
+}
+
+#[test]
+fn queues_are_filtered_and_sorted_with_unavailable_ones_first() {
+    let unavailable = Node {
+        backlog: None,
+        ..queue(2, 0)
+    };
+    let snapshot = fan_out(0, Some(vec![queue(1, 5), unavailable, queue(0, 0)]), 0);
+    let names = |filter: &str, sort: &str| {
+        let listing = Listing {
+            sort: sort.to_owned(),
+            page: 9,
+            only_dead_letter_queues: false,
+        };
+        let rows = page(
+            &Visible::new(&snapshot, &|_| true),
+            REGION,
+            filter,
+            &listing,
+        )
+        .rows;
+        Vec::from_iter(rows.into_iter().map(|row| row.queue.name))
+    };
+    assert_eq!(names("", "age"), ["q2", "q1", "q0"]);
+    assert_eq!(names("", "waiting"), ["q1", "q0", "q2"]);
+    assert_eq!(names("", "name"), ["q0", "q1", "q2"]);
+    assert_eq!(names("Q1", "name"), ["q1"]);
 }

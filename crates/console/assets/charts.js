@@ -89,7 +89,7 @@ class Figure {
       legend: { show: false },
       cursor: { y: false },
       scales: { y: { range } },
-      axes: [{ ...axis, grid: { show: false }, size: 24, space: 70, values: timeLabels }, { ...axis, size: 46, values: valueLabels }],
+      axes: [{ ...axis, grid: { show: false }, size: 24, space: 55, values: timeLabels }, { ...axis, size: 46, values: valueLabels }],
       series: [{}, ...lines, { stroke: color("problem"), width: 1.5, dash: [6, 4], points: { show: false } }],
       hooks: { setCursor: [(/** @type {{ cursor: { idx: number | null } }} */ plot) => this.showValues(plot.cursor.idx)] },
     };

@@ -89,7 +89,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                             @for command in &commands { (copied(command)) }
                         }
                     }
-                    p.about {
+                    div.about {
                         span { "As of " (time(view.now_ms)) }
                         @if is_live { button type="button" data-pause hidden { "Pause" } }
                         span { "account " (view.scope.account) ", " (view.scope.region) }

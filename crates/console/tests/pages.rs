@@ -146,7 +146,7 @@ async fn what_is_wrong_is_said_worst_first_with_the_next_step() {
         &[
             "<h1>2 problems, 2 warnings</h1>",
             "n2 is not responding",
-            "Topic news cannot deliver",
+            "Topic <b><bdi>news</bdi></b> cannot deliver",
             "HTTP 503: busy",
             "href=\"/console/topics/news\"",
             "2 dead letters from orders",

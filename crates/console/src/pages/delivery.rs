@@ -60,6 +60,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let at = words::bytes(stream.buffer_bytes);
     let charts = chart::resource::section(view, Kind::DeliveryStream, name).await;
     let body = html! {
+        nav.breadcrumbs aria-label="Breadcrumbs" { a href=(view.link(&["delivery"], &[])) { "Delivery streams" } }
         h1 { (name) " " small { "delivers to " bdi { (stream.destination) } } }
         @if let Some(error) = &stream.last_error {
             div.reason {

@@ -30,7 +30,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let body = html! {
         h1 { "Functions" }
         @if functions.functions.is_empty() {
-            (empty("There are no functions in this account and region.", &[view.command(&["functions", "run", "hello", "--", "python3", "hello.py"])]))
+            (empty("There are no functions in this account and region.", &[view.command(&["functions", "run", "--region", view.scope.region.as_str(), "hello"]) + " -- python3 hello.py"]))
         } @else {
             div.table { table {
                 thead { tr { th { "Function" } th.number { "Processes" } th.number { "Backlog" } th.number { "Invocations" } th.number { "Errors" } th { "State" } } }
@@ -94,7 +94,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             (tile("Errors", &figure(function.errors), &html! { "since this node started" }))
         }
         @if function.processes() == Some(0) {
-            p { "No process is running this function. To start one, run:" } (copied(&view.command(&["functions", "run", name, "--", "COMMAND"])))
+            p { "No process is running this function. To start one, run:" } (copied(&(view.command(&["functions", "run", "--region", view.scope.region.as_str(), name]) + " -- COMMAND")))
         }
         (charts)
         section aria-labelledby="sources" {

@@ -72,7 +72,7 @@ async fn list(view: &View<'_>) -> Result<Markup, Refusal> {
                 view.aws(&["cloudwatch", "put-metric-data", "--namespace", "Shop", "--metric-name", "Orders", "--value", "1"]),
             ]))
         } @else {
-            div.table { table {
+            div.table.metrics { table {
                 thead { tr { th { "Metric" } th { "Dimensions" } th { "Namespace" } th { "Unit" } } }
                 tbody { @for metric in &list.metrics { (row(view, metric)) } }
             } }

@@ -1,5 +1,6 @@
 //! The rules of an event bus, and the targets of a rule.
 
+use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
 use serde::Deserialize;
 use serde_json::json;
@@ -90,6 +91,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let rule = rule::describe(view, name).await?;
+    let charts = crate::chart::resource::section(view, Kind::Rule, name).await;
     let path = ["rules", name];
     let targets = rule::targets(view, name).await.map(|targets| {
         let rows = targets.iter().map(|target| {
@@ -114,6 +116,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             @if let Some(pattern) = &rule.event_pattern { dt { "Event pattern" } dd { (document(pattern)) } }
         }
         (section("Targets", &button(view, &path, "add-target", "Add target"), targets))
+        (charts)
     };
     Ok(Page::new(
         name,

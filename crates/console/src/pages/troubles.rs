@@ -90,7 +90,11 @@ pub(crate) fn said_with_code(said: &str) -> Markup {
 
 /// A failed check of a resource in any region.
 pub(crate) fn of_resource(view: &View<'_>, check: &Check) -> Trouble {
-    let resource = &check.resource;
+    let (resource, summary) = (&check.resource, words::capital(&check.summary));
+    let summary = match summary.split_once(&format!(" {} ", resource.name)) {
+        Some((before, after)) => html! { (before) " " b { bdi { (resource.name) } } " " (after) },
+        None => html! { (summary) },
+    };
     let action = if resource.is_dead_letter_queue {
         "Inspect and redrive".to_owned()
     } else {
@@ -103,7 +107,7 @@ pub(crate) fn of_resource(view: &View<'_>, check: &Check) -> Trouble {
         },
         // The server has already sorted the findings.
         weight: 1,
-        what: html! { bdi { (words::capital(&check.summary)) } " " span.badge { (resource.region) } },
+        what: html! { bdi { (summary) } " " span.badge { (resource.region) } },
         why: check.detail.clone(),
         next: (action, links::resource(view, resource)),
     }

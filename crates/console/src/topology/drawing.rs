@@ -13,7 +13,7 @@ const HEIGHT: usize = 76;
 const GAP: usize = 64;
 const MARGIN: usize = 16;
 /// Up to this many columns, a graph shrinks to the page width instead of scrolling.
-const FITTED_COLUMNS_MAX: usize = 5;
+const FITTED_COLUMNS_MAX: usize = 6;
 const NAME_CHARS_MAX: usize = 19;
 
 /// An edge with its ends.
@@ -122,7 +122,7 @@ fn vertex(view: &View<'_>, node: &Node, x: usize, y: usize) -> Markup {
         node.severity == Some(Severity::Problem) || node.is_missing,
     );
     let kind = if node.is_dead_letter_queue {
-        "dead-letter queue"
+        "Dead-letter queue"
     } else {
         node.kind.noun()
     };

@@ -6,6 +6,7 @@ use levada_admin_model::queues::Message;
 use levada_client::{profile, xml};
 use levada_cloudwatch::Point;
 use levada_cloudwatch::query::{self, DataQuery};
+use levada_events::{JsonPath, Schedule, Template};
 use levada_policy::filter::{FilterAttribute, FilterIndex, FilterPolicy, FilterScope};
 use levada_policy::iam;
 use levada_policy::pattern::Pattern;
@@ -95,6 +96,7 @@ pub fn policies(data: &[u8]) -> bool {
             .is_ok()
         | filter(policy, value, FilterScope::MessageAttributes)
         | filter(policy, value, FilterScope::MessageBody)
+        | rule_setting(policy, value)
         | access_policy(policy, value)
 }
 
@@ -119,6 +121,27 @@ fn filter(policy: &str, value: &str, scope: FilterScope) -> bool {
         "the index disagrees with its policy"
     );
     index.remove(&0)
+}
+
+/// A schedule expression, an input path or an input template.
+fn rule_setting(text: &str, event: &str) -> bool {
+    const NOW_MS: u64 = 1_735_689_630_000;
+    if let Some(schedule) = Schedule::parse(text) {
+        assert!(
+            schedule
+                .next(0, NOW_MS)
+                .is_none_or(|next_ms| next_ms > NOW_MS)
+        );
+        return true;
+    }
+    if let (Some(path), Ok(event)) = (JsonPath::parse(text), json::compact(event)) {
+        assert!(
+            path.select(&event)
+                .is_none_or(|value| json::compact(&value).is_ok())
+        );
+        return true;
+    }
+    text.contains("<aws.") && Template::parse(text, &BTreeMap::new()).is_ok()
 }
 
 fn access_policy(text: &str, value: &str) -> bool {

@@ -26,10 +26,11 @@ pub(super) enum Flow {
     AsyncInvocation,
     TopicPush,
     LogSubscription,
+    EventRule,
 }
 
 impl Flow {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::DirectToBucket,
         Self::StreamToBucket,
         Self::DirectToEndpoint,
@@ -38,6 +39,7 @@ impl Flow {
         Self::AsyncInvocation,
         Self::TopicPush,
         Self::LogSubscription,
+        Self::EventRule,
     ];
 
     /// The name of the flow's resources.
@@ -62,11 +64,11 @@ impl Flow {
         self.name() + "-new"
     }
 
-    /// Whether the targets are queues for failed records. Otherwise they are the primary destination.
+    /// Whether the targets are queues: for failed records, or for a rule's events.
     pub(super) fn has_failure_queue(self) -> bool {
         matches!(
             self,
-            Self::StreamMapping | Self::AsyncInvocation | Self::TopicPush
+            Self::StreamMapping | Self::AsyncInvocation | Self::TopicPush | Self::EventRule
         )
     }
 

@@ -1,7 +1,8 @@
-//! The services workload: Firehose, Lambda, Logs and SNS workers run on every node, and are driven through AWS's APIs.
+//! The services workload: EventBridge, Firehose, Lambda, Logs and SNS workers run on every node, and are driven through AWS's APIs.
 
 mod client;
 pub(crate) mod destinations;
+mod events;
 mod ledger;
 mod logs;
 pub(crate) mod node;

@@ -44,6 +44,7 @@ impl Services {
             Arc::new(levada_sqs::Sqs::new(Vec::new())),
             Arc::new(levada_kinesis::Kinesis),
             Arc::new(levada_lambda::Lambda::new(broker.clone())),
+            Arc::new(levada_events::EventBridge::default()),
             Arc::new(levada_logs::Logs::default()),
             Arc::new(Firehose::new(broker.clone(), stores)),
             Arc::new(Sns::new(SnsOptions {

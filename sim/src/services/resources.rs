@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::client::{Client, Request, firehose, kinesis, lambda, sns, sqs, text};
 use super::destinations::{Destinations, URL};
 use super::ledger::{Flow, RECORD_PREFIX};
-use super::logs;
+use super::{events, logs};
 
 const FUNCTIONS: &str = "/2015-03-31/functions";
 const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
@@ -48,6 +48,7 @@ pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Request {
             text.into(),
         ),
         Flow::LogSubscription => logs::put(&name, record, &text, now_ms),
+        Flow::EventRule => events::put(&name, &text),
         Flow::TopicPush => sns(
             "Publish",
             &[("TopicArn", &arn("sns", &name)), ("Message", &text)],
@@ -120,6 +121,10 @@ impl Client {
                 self.create_log_group(&name).await;
                 String::new()
             }
+            Flow::EventRule => {
+                self.call(events::create_rule(&name)).await;
+                String::new()
+            }
             Flow::TopicPush => self.subscribe(&name, destinations).await,
         };
         self.update(flow, &id, &old).await;
@@ -166,6 +171,7 @@ impl Client {
             Flow::LogSubscription => {
                 logs::subscribe(&name, &arn("lambda", &format!("function:{target}")))
             }
+            Flow::EventRule => events::set_target(&name, &queue),
             Flow::TopicPush => set_attribute(
                 id,
                 "RedrivePolicy",

@@ -154,7 +154,7 @@ impl Scenario {
         let Some(response) = client.try_call(put(flow, record, now_ms)).await else {
             return false;
         };
-        if response.get("rejectedLogEventsInfo").is_some() {
+        if response.get("rejectedLogEventsInfo").is_some() || response["FailedEntryCount"] == 1 {
             return false;
         }
         let mut state = self.destinations.lock();

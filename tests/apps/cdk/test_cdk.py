@@ -1,0 +1,47 @@
+"""The CDK bootstraps a node and deploys an application with a bucket notification."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+from support.aws import receive_all
+from support.boto import client
+from support.deployment_tools import hosting_node, run_documented
+
+HERE = Path(__file__).parent
+
+
+@pytest.fixture
+def node():
+    with hosting_node() as node:
+        yield node
+
+
+def test_create_update_and_delete(node, sqs, tmp_path):
+    s3, stacks = client("s3", node.endpoint), client("cloudformation", node.endpoint)
+
+    def upload(key):
+        (stack,) = stacks.describe_stacks(StackName="Uploads")["Stacks"]
+        outputs = {output["OutputKey"]: output["OutputValue"] for output in stack["Outputs"]}
+        s3.put_object(Bucket=outputs["BucketName"], Key=key, Body=b"one two three")
+        messages = receive_all(sqs, outputs["QueueUrl"], 1, timeout_s=120)
+        s3.delete_object(Bucket=outputs["BucketName"], Key=key)
+        return [message["Body"] for message in messages]
+
+    app = shutil.copytree(HERE, tmp_path / "app", ignore=shutil.ignore_patterns("node_modules"))
+    (app / "node_modules").symlink_to(HERE / "node_modules")
+    run_documented("cdk bootstrap", node, app)
+    run_documented("cdk deploy", node, app)
+    assert upload("my notes.txt") == ['"3 words"']
+    for path, old, new in [
+        ("app.js", ".txt", ".md"),
+        ("app.js", "words", "bytes"),
+        ("counter/counter.py", ".split()", ""),
+    ]:
+        (app / path).write_text((app / path).read_text().replace(old, new))
+    run_documented("cdk deploy", node, app)
+    assert upload("notes.md") == ['"13 bytes"']
+    run_documented("cdk destroy", node, app)
+    assert [stack["StackName"] for stack in stacks.describe_stacks()["Stacks"]] == ["CDKToolkit"]
+    assert not sqs.list_queues().get("QueueUrls")
+    assert client("lambda", node.endpoint).list_functions()["Functions"] == []

@@ -1,0 +1,52 @@
+"""Runs the commands of the SAM and CDK guide against a node."""
+
+import json
+import os
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from support.backups import small_cluster
+from support.nodes import Node
+
+GUIDE = Path(__file__).resolve().parents[2] / "docs/guides/sam-and-cdk.md"
+TIMEOUT_S = 900
+OFFLINE = {
+    "AWS_EC2_METADATA_DISABLED": "true",
+    "CDK_DISABLE_CLI_TELEMETRY": "true",
+    "CDK_DISABLE_VERSION_CHECK": "true",
+    "SAM_CLI_TELEMETRY": "0",
+}
+
+
+@contextmanager
+def hosting_node() -> Iterator[Node]:
+    """A node that runs uploaded functions."""
+    with small_cluster(1, {"LEVADA_RUN_FUNCTIONS": "true", "LEVADA_DOWNLOAD_SDKS": "false"}) as cluster:
+        yield cluster.nodes[0]
+
+
+def run_documented(prefix: str, node: Node, directory: Path) -> None:
+    """Runs the guide's command that starts with `prefix`, with an empty home directory."""
+    setup, *commands = re.findall(r"^```sh\n(.*?)^```$", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
+    (command,) = (command for command in commands if command.startswith(prefix))
+    home = node.directory / "home"
+    (home / ".aws-sam").mkdir(parents=True, exist_ok=True)
+    # SAM has no setting that disables its check for a newer version.
+    (home / ".aws-sam/metadata.json").write_text(json.dumps({"lastVersionCheck": time.time()}))
+    environment = OFFLINE | {
+        "HOME": str(home),
+        "PATH": f"{directory}/node_modules/.bin:{os.environ['PATH']}",
+        "SAM_CLI_POLL_DELAY": "1",
+    }
+    # A request for any other host fails at the node instead of leaving the machine.
+    environment |= {"https_proxy": node.endpoint, "http_proxy": node.endpoint, "no_proxy": "127.0.0.1"}
+    script = setup.replace("http://127.0.0.1:4566", node.endpoint) + command
+    done = subprocess.run(
+        ["bash", "-euc", script], cwd=directory, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S
+    )
+    print(done.stdout, done.stderr)
+    assert done.returncode == 0, node.log_tail()

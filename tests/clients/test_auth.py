@@ -457,6 +457,8 @@ def things(nodes):
         },
         "dynamodb": {"TableName": "thing", "Key": {"k": {"S": "a"}}, "Item": {"k": {"S": "a"}}},
         "cloudwatch": {},
+        "events": {},
+        "ssm": {},
         "firehose": {"CurrentDeliveryStreamVersionId": "1"},
         "glue": {"ResourceArn": "arn:aws:glue:us-east-1:000000000000:database/thing"},
         "iam": {"VersionId": "v1", "UserName": "ada", "PolicyArn": "arn:aws:iam::aws:policy/IAMFullAccess"},
@@ -488,7 +490,7 @@ BETTER = {
 }
 
 
-@pytest.mark.parametrize("service", ["sqs", "sns", "kinesis", "dynamodb", "cloudwatch", "firehose", "glue", "iam"])
+@pytest.mark.parametrize("service", ["sqs", "sns", "kinesis", "dynamodb", "cloudwatch", "firehose", "events", "ssm", "glue", "iam"])
 def test_whoever_has_no_permission_can_do_nothing(nodes, ada, things, service):
     """Every action of a service that is here refuses a user without policies, and for that reason."""
     caller = client(nodes.nodes[0], service, ada[1])

@@ -20,8 +20,7 @@ This page lists every action in AWS's API models ({models}) for the services tha
 - **Unsupported**: the request fails with an error.
 
 A nested member is written as `Structure.Member`. The member lists give the reason for each entry, and the members that
-responses omit. The [service pages](../services) describe other differences from AWS, such as unsupported values.
-Levada provides no S3 actions; it only receives [events from your object store](../services/s3-events.md)."""
+responses omit. The [service pages](../services) describe other differences from AWS, such as unsupported values."""
 
 
 def render() -> str:

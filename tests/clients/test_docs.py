@@ -181,6 +181,13 @@ def test_the_cloudwatch_alarm_and_metric_math_examples_run(tmp_path):
         assert expected in output
 
 
+@pytest.mark.slow
+def test_the_bucket_example_runs(tmp_path):
+    (example,) = blocks(ROOT / "docs/services/s3.md", "sh")
+    output = run_example(f"{SHELL_SETUP}cd\n{example}", "sh", tmp_path)
+    assert "meow" in output and "remove_bucket: photos" in output and '"Messages"' in output
+
+
 def test_the_outbox_shell_example_runs(tmp_path):
     (example,) = blocks(ROOT / "docs/services/sns/outbox.md", "sh")
     # Delivery is asynchronous, so wait for each email before the command that displays it.

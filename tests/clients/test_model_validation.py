@@ -16,7 +16,8 @@ from support.models.service import Resources, load_service
 from support.models.transport import Transport
 from support.nodes import ROOT, Cluster
 
-SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml"))
+# The generic transport cannot send rest-xml. test_s3_access.py calls every S3 action.
+SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml") if path.parent.name != "s3")
 READS = ("Describe", "Get", "List", "Lookup")
 # Errors that say nothing about the validity of a member.
 UNRELATED = re.compile("NotFound|NoSuch|NotExist|Exists|InUse|Conflict|Concurrent|Denied|Throttl|UnknownOperation|InvalidAction")

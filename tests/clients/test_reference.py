@@ -16,7 +16,8 @@ from support.models.transport import Transport
 from support.nodes import ROOT, Cluster, binary
 from support.operate import levada
 
-SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml"))
+# The generic transport cannot send rest-xml. test_s3_access.py calls every S3 action.
+SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml") if path.parent.name != "s3")
 UNKNOWN_ACTION = re.compile("UnknownOperation|InvalidAction")
 # SNS validates these requests first, so each has a valid request and its error. A sandbox number can never exist.
 PHONE = {"PhoneNumber": "+12025550100"}

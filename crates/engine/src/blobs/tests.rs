@@ -69,7 +69,7 @@ fn keys(partition: &Partition) -> Vec<String> {
 fn any_write() -> impl Strategy<Value = BlobWrite> {
     const KEY: &str = "[ab]{0,2}|~[12]";
     let length = prop_oneof![Just(0), Just(9), Just(OWN_BLOCK_BYTES)];
-    (KEY, 0..4, vec(KEY, 0..3), length, any::<[bool; 2]>()).prop_map(
+    (KEY, 0..4_u8, vec(KEY, 0..3), length, any::<[bool; 2]>()).prop_map(
         |(key, kind, sources, length, [retire, is_prefix])| BlobWrite {
             key,
             value: (kind > 0).then(|| Bytes::from_static(b"value")),

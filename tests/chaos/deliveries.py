@@ -32,7 +32,8 @@ LOOK_EVERY_S = 2
 class Deliveries:
     """The bucket and who puts records. Use as a context; `count` judges at the end."""
 
-    def __init__(self, endpoints, address, directory, seed, slowdown=1):
+    def __init__(self, endpoints, address, directory, seed, slowdown=1, objects=None):
+        self.objects = objects  # set if Firehose writes to a built-in bucket
         self.think_s = THINK_S * slowdown
         self.endpoints, self.seed, self.address = list(endpoints), seed, address
         self.directory = Path(directory) / "bucket"
@@ -97,6 +98,8 @@ class Deliveries:
     def found(self):
         """How often each record is in the bucket."""
         bodies = (file.read_text() for file in self.directory.iterdir() if not file.name.endswith(".new"))
+        if self.objects:
+            bodies = self.objects.delivered()
         return Counter(json.loads(line)["n"] for body in bodies for line in body.splitlines())
 
     def count(self):

@@ -63,7 +63,8 @@ class Run:
             ) as load,
             Catalog(endpoints, "register", self.history, seed=self.seed, slowdown=slowdown) as catalog,
             Leases(endpoints, "lease", self.history, seed=self.seed, slowdown=slowdown) as leases,
-            Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed, slowdown) as deliveries,
+            self._objects(slowdown, load) as objects,
+            Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed, slowdown, objects) as deliveries,
             Functions(endpoints, self.world.directory, slowdown) as functions,
             Events(endpoints, slowdown) as events,
             TieredStream(self.world, load, slowdown) if self.world.s3 else nullcontext() as tiered,
@@ -93,6 +94,8 @@ class Run:
                     self._handle(functions)
                 if not self.wrong:
                     self._verify_events(events)
+                if not self.wrong and objects:
+                    self._verify_objects(objects)
                 if not self.wrong and tiered:
                     self._verify_tiering(tiered)
             except (AssertionError, OSError) as error:  # a node that did not come back, a command that failed
@@ -133,6 +136,19 @@ class Run:
         self.wrong, expected, found = events.count()
         self.history.mark("events", kept=expected, found=found, wrong=self.wrong)
         self.say(f"rules and log filters: {expected} deliveries expected, {found} found, {len(self.wrong)} wrong")
+
+    def _objects(self, slowdown, load):
+        if not self.world.has_buckets:
+            return nullcontext()
+        from chaos.objects import Objects  # only this option needs boto3
+
+        return Objects(self.world.endpoints, self.seed, slowdown, load.crashed)
+
+    def _verify_objects(self, objects):
+        self.say("reading the objects and their notifications")
+        result = objects.verify()
+        self.wrong = result["wrong"]
+        self.history.mark("objects", **result)
 
     def _verify_tiering(self, tiered):
         self.say("replaying the tiered streams")

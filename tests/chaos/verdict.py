@@ -12,7 +12,7 @@ STALL_S = 0.3
 # Of the many clients one always ends a call within this, be it in vain: else nothing ran here at all.
 SILENCE_S = 5.0
 # What is counted once, at the end.
-COUNTED = ("cellar", "deliveries", "events", "functions", "tiering")
+COUNTED = ("cellar", "deliveries", "events", "functions", "objects", "tiering")
 
 
 class Verdict:
@@ -116,6 +116,8 @@ class Verdict:
             lines.append(f"function: {handled['kept']} records acknowledged, {handled['found']} handled")
         if routed := self.counted.get("events"):
             lines.append("rules and log filters: {kept} deliveries expected, {found} found".format_map(routed))
+        if objects := self.counted.get("objects"):
+            lines.append("objects: {kept} writes acknowledged, {found} notified".format_map(objects))
         if tiered := self.counted.get("tiering"):
             lines.append("tiering: {kept} records acknowledged, {found} replayed; {objects} objects".format_map(tiered))
         failed = sum(self.errors.values())

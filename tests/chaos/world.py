@@ -33,10 +33,12 @@ DIES_WITH_US = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv
 class World(Cluster):
     """A cluster to torment. Use as a context."""
 
-    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False, partitions=None):
+    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False, partitions=None, buckets=False):
         os.makedirs(directory, exist_ok=True)
         self.count = count
         self.settings = {"LEVADA_PARTITIONS": str(partitions)} if partitions else {}
+        self.has_buckets = buckets
+        self.settings |= {"LEVADA_S3_BUILT_IN": "true"} if buckets else {}
         self.lacking = {}
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at

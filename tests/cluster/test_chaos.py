@@ -226,3 +226,9 @@ def test_a_shifted_clock_and_a_slow_sync_are_what_they_say(tmp_path):
     assert -3600 <= wall - true_wall < -3500
     assert took >= 0.5
     assert 0 <= monotonic - true_monotonic < 100
+
+
+@pytest.mark.slow
+def test_built_in_buckets_survive_faults(tmp_path):
+    output = chaos(tmp_path, "--loopback", "--buckets", "--partitions", "4", "--think-ms", "250", "--faults", "2", "--seed", "1", "--only", "kill")
+    assert "writes acknowledged" in output

@@ -90,7 +90,7 @@ struct Args {
 
 fn main() -> ExitCode {
     let args = Args::parse();
-    if args.tiering && args.workload == run::Workload::Services {
+    if args.tiering && args.workload.has_services() {
         eprintln!("--tiering requires the core or repair workload");
         return ExitCode::FAILURE;
     }

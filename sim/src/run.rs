@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::changes::Changes;
 use crate::nemesis::{Canary, Kind, Nemesis};
 use crate::services::scenario::Scenario;
+use crate::services::stacks;
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
@@ -31,6 +32,14 @@ pub(crate) enum Workload {
     Services,
     /// The core workload on five nodes, two of which die in sequence and are repaired.
     Repair,
+    /// Stack operations whose node is killed or paused at a random step.
+    Stacks,
+}
+
+impl Workload {
+    pub(crate) fn has_services(self) -> bool {
+        matches!(self, Self::Services | Self::Stacks)
+    }
 }
 
 /// What a run is to be.
@@ -66,7 +75,8 @@ pub(crate) struct Report {
 
 /// Runs a seed in an empty directory. Only once in a process: what is static would be another the second time.
 pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
-    let has_services = options.workload == Workload::Services;
+    let has_services = options.workload.has_services();
+    let has_stacks = options.workload == Workload::Stacks;
     if has_services {
         // Tokio would catch a worker's panic, and a restart could hide it.
         std::panic::set_hook(Box::new(|panic| {
@@ -92,6 +102,9 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
     }
     let mut nemesis = match options.canary {
         Some(canary) if options.faults.is_empty() => Nemesis::of_canary(options.seed, canary),
+        None if has_stacks && options.faults.is_empty() => {
+            Nemesis::new(options.seed, &stacks::FAULTS)
+        }
         None if has_services && options.faults.is_empty() => {
             Nemesis::new(options.seed, &[]).with(Kind::CatalogFirst)
         }
@@ -115,7 +128,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         tiering::scenario::enable(&mut world, options.canary);
     }
     let mut changes = Changes::new(options.seed);
-    if options.canary.is_some() || repairs {
+    if options.canary.is_some() || repairs || has_stacks {
         changes.end();
     }
     let ran = live(&mut world, &mut nemesis, &mut changes, options);
@@ -149,6 +162,9 @@ fn live(
     }
     until_ready(world, nemesis, changes)?;
     event!(world.trace, "the cluster is ready");
+    if options.workload == Workload::Stacks {
+        return stacks::run(world, nemesis, fault_ms);
+    }
     let destinations = world.destinations.clone();
     let scenario = destinations.map(|destinations| Scenario::start(world, destinations, fault_ms));
     match &scenario {

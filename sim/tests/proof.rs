@@ -147,6 +147,12 @@ fn a_cluster_without_repair_is_detected() {
     assert!(ran.said.contains(violation), "{}", ran.said);
 }
 
+#[test]
+fn stack_operations_survive_the_loss_of_their_node() {
+    let ran = simulate(&["--workload", "stacks", "--seeds", "2", "--fault-secs", "5"]);
+    assert!(ran.succeeded, "{}", ran.said);
+}
+
 /// Seed 8 has an outage, in which records and closed shards expire.
 #[test]
 fn the_services_workload_is_deterministic() {

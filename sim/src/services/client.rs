@@ -31,6 +31,10 @@ pub(super) fn sqs(action: &str, input: Value) -> Request {
     json_rpc(&format!("AmazonSQS.{action}"), "1.0", &input)
 }
 
+pub(super) fn cloudformation(action: &str, input: Value) -> Request {
+    json_rpc(&format!("CloudFormation.{action}"), "1.1", &input)
+}
+
 pub(super) fn kinesis(action: &str, input: Value) -> Request {
     json_rpc(&format!("Kinesis_20131202.{action}"), "1.1", &input)
 }

@@ -8,3 +8,4 @@ mod logs;
 pub(crate) mod node;
 mod resources;
 pub(crate) mod scenario;
+pub(crate) mod stacks;

@@ -40,12 +40,20 @@ impl Services {
             };
             Stores::new(Box::new(variable)).with_connector(connector.clone())
         };
+        let resource_types = [
+            levada_sqs::RESOURCE_TYPES,
+            levada_sns::RESOURCE_TYPES,
+            levada_kinesis::RESOURCE_TYPES,
+        ];
         let services: Vec<Arc<dyn Service>> = vec![
             Arc::new(levada_sqs::Sqs::new(Vec::new())),
             Arc::new(levada_kinesis::Kinesis),
             Arc::new(levada_lambda::Lambda::new(broker.clone())),
             Arc::new(levada_events::EventBridge::default()),
             Arc::new(levada_logs::Logs::default()),
+            Arc::new(levada_cloudformation::CloudFormation::new(
+                &resource_types.concat(),
+            )),
             Arc::new(Firehose::new(broker.clone(), stores)),
             Arc::new(Sns::new(SnsOptions {
                 signer: Arc::new(NoSigner),

@@ -26,6 +26,7 @@ mod seaweedfs;
 mod security;
 mod server;
 mod slow_disk;
+mod stacks;
 pub(crate) mod streams;
 mod table;
 mod throughput;
@@ -158,6 +159,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "function-host",
         "one node: cold starts and warm invocations of uploaded Python functions",
+    ),
+    (
+        "stacks",
+        "one node: creating stacks of 20 and 500 resources",
     ),
     (
         "metrics",
@@ -419,6 +424,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "delivery-outage" => outage::outage(bench).await,
         "function-host" => function_host::function_host(bench).await,
         "functions" => functions::functions(bench).await,
+        "stacks" => stacks::stacks(bench).await,
         "metrics" => metrics::metrics(bench).await,
         "console-scale" => console_scale::run(bench).await,
         "console" => console::console(bench).await,

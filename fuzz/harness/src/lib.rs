@@ -8,11 +8,13 @@ mod http_requests;
 mod private;
 mod records;
 mod stored;
+mod templates;
 
 pub use documents::{metric_math, policies, sql, text};
 pub use http_requests::{dynamodb, requests, signatures};
 pub use records::{agent, events, firehose, media};
 pub use stored::{backup_delta, tiered_object};
+pub use templates::templates;
 
 // The paths under which the included modules import each other.
 use private as dispatch;

@@ -94,6 +94,7 @@ targets!(
     firehose,
     media,
     metric_math,
+    templates,
     policies,
     requests,
     signatures,

@@ -12,6 +12,18 @@ CAPABILITIES = ["CAPABILITY_AUTO_EXPAND", "CAPABILITY_IAM", "CAPABILITY_NAMED_IA
 TIMEOUT_SECS = 180
 
 
+def template(**resources: dict[str, Any]) -> dict[str, Any]:
+    return {"Resources": resources}
+
+
+def resource(type_name: str, **properties: Any) -> dict[str, Any]:
+    return {"Type": type_name, "Properties": properties}
+
+
+def queue(**properties: Any) -> dict[str, Any]:
+    return resource("AWS::SQS::Queue", **properties)
+
+
 def wait(client: Any, name: str) -> Stack:
     """Returns the stack once its operation has finished."""
     deadline = time.monotonic() + TIMEOUT_SECS

@@ -876,7 +876,7 @@ mod schema {
         Member { name: "ResourcesToImport", shape: &shape_any_list, presence: Rejected { reason: "Stacks cannot import existing resources.", allow_empty: true }, location: Body },
         Member { name: "IncludeNestedStacks", shape: &shape_IncludeNestedStacks, presence: Optional, location: Body },
         Member { name: "OnStackFailure", shape: &shape_OnStackFailure, presence: Optional, location: Body },
-        Member { name: "ImportExistingResources", shape: &shape_any_boolean, presence: Rejected { reason: "Stacks cannot import existing resources.", allow_empty: true }, location: Body },
+        Member { name: "ImportExistingResources", shape: &shape_ImportExistingResources, presence: Optional, location: Body },
         Member { name: "DeploymentMode", shape: &shape_any_string, presence: Rejected { reason: "Levada does not detect drift.", allow_empty: false }, location: Body },
         Member { name: "DeploymentConfig", shape: &shape_DeploymentConfig, presence: Optional, location: Body },
         Member { name: "DisableValidation", shape: &shape_DisableValidation, presence: Optional, location: Body },
@@ -972,6 +972,7 @@ mod schema {
         Member { name: "CallAs", shape: &shape_CallAs, presence: Optional, location: Body },
         Member { name: "TemplateSummaryConfig", shape: &shape_TemplateSummaryConfig, presence: Optional, location: Body },
     ]) };
+    static shape_ImportExistingResources: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Boolean };
     static shape_IncludeNestedStacks: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Boolean };
     static shape_IncludePropertyValues: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Boolean };
     static shape_ListChangeSetsInput: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[

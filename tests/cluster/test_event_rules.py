@@ -47,8 +47,14 @@ def test_rules_and_undelivered_events_survive_a_crash_and_a_restore(nodes, tmp_p
     ]:
         with denied(action):
             rule.set_targets({"Arn": arn} | settings)
-    rule.events = client(first, "events")
-    rule.set_targets(arn, LATE)
+    iam = client(first, "iam")
+    trust = {"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {"Service": "events.amazonaws.com"}}
+    iam.create_role(RoleName="app", AssumeRolePolicyDocument=policy(trust))
+    iam.put_role_policy(RoleName="app", PolicyName="send", PolicyDocument=policy(may("sqs:SendMessage", on=LATE)))
+    rule.events = User(first, may("events:*", "iam:PassRole"))("events")
+    with denied("sqs:SendMessage"):
+        rule.set_targets({"Arn": LATE + "r", "RoleArn": ROLE})
+    rule.set_targets(arn, {"Arn": LATE, "RoleArn": ROLE})
     client(first, "ssm").put_parameter(Name="rule", Type="String", Value=rule.arn)
     sent = {rule.put({}) for _ in range(5)}
     first.kill()

@@ -3,6 +3,7 @@
 //! The caller of `PutTargets` is checked once. The destination's policy is also checked at delivery: in the rule's account it
 //! must not deny EventBridge, and in another account it must allow the rule's account or role.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use levada_policy::iam::{self, Outcome};
@@ -42,7 +43,7 @@ async fn find(host: &Host, arn: &str) -> Result<Target, Failure> {
     })
 }
 
-/// Checks that the caller may add a target: either the caller may write to each destination, or its policy admits the rule.
+/// Checks that the caller may add a target: either the caller or the passed role may write to each destination, or its policy admits the rule.
 pub(crate) async fn check_caller(
     host: &Host,
     caller: &Caller,
@@ -51,6 +52,7 @@ pub(crate) async fn check_caller(
     let (settings, on_behalf) = (&target.row.settings, host.on_behalf_of(caller));
     let role = settings.role_arn.as_deref();
     on_behalf.pass_role(role.unwrap_or_default(), PRINCIPAL)?;
+    let role = role.and_then(|arn| as_role(host, caller, arn));
     let writer = Writer {
         service: PRINCIPAL,
         source: &target.rule_arn,
@@ -62,16 +64,6 @@ pub(crate) async fn check_caller(
     {
         let found = find(host, arn).await?;
         let policy = found.resource.policy.as_deref();
-        let names_role = policy
-            .zip(role)
-            .is_some_and(|(policy, role)| policy.contains(&format!("\"{role}\"")));
-        if on_behalf.lets_in(&found, writer)
-            || (names_role
-                && outcome_for_account(host, target, &found, &target.row.requester)
-                    == Outcome::Allow)
-        {
-            continue;
-        }
         let request = AccessRequest {
             action: found.action,
             resource: &found.arn,
@@ -79,9 +71,25 @@ pub(crate) async fn check_caller(
             keys: &[],
             tags: Some(&found.resource.tags),
         };
-        host.access.permit_too(caller, policy, request)?;
+        let role_may_write = role
+            .as_ref()
+            .is_some_and(|role| host.access.check(role, policy, request).is_ok());
+        if !role_may_write && !on_behalf.lets_in(&found, writer) {
+            host.access.permit_too(caller, policy, request)?;
+        }
     }
     Ok(())
+}
+
+/// The caller with the permissions of one of its account's roles.
+fn as_role(host: &Host, caller: &Caller, arn: &str) -> Option<Caller> {
+    let name = format!("role/{}", arn.split_once(":role/")?.1);
+    let role = host
+        .identity()
+        .read_here(caller.account, host.now_ms(), |account| {
+            account.bearer(&name).ok()
+        })?;
+    Some(caller.clone().proved(Arc::new(role.principal), false))
 }
 
 /// [`check_destination`] for the target itself. Within an account, a success is cached for up to a second while the catalog is unchanged.

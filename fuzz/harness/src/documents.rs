@@ -10,6 +10,7 @@ use levada_events::{JsonPath, Schedule, Template};
 use levada_policy::filter::{FilterAttribute, FilterIndex, FilterPolicy, FilterScope};
 use levada_policy::iam;
 use levada_policy::pattern::Pattern;
+use levada_service::search::Matcher;
 use levada_types::calendar::BasicTime;
 use levada_types::{Number, QueueArn, json, text_of};
 use levada_wire::{kinesis, sns, sqs};
@@ -43,6 +44,18 @@ pub fn text(data: &[u8]) -> bool {
         | xml::Element::parse(&text).is_some()
         | profile::parse(&text, profile::FileKind::Config, &mut sections).is_ok()
         | identifier(&text)
+        | message_search(&text)
+}
+
+/// A search text, a JSON field and a message body, separated by `|`.
+fn message_search(input: &str) -> bool {
+    let [text, field, body] = input.splitn(3, '|').collect::<Vec<_>>()[..] else {
+        return false;
+    };
+    Matcher::new(text, field).is_ok_and(|matcher| {
+        matcher.excerpt(body.as_bytes());
+        matcher.matches_body(body.as_bytes())
+    })
 }
 
 fn attributes(text: &str) {

@@ -19,8 +19,10 @@ def create(firehose, name, *records, **settings):
 
 def iterator(kinesis, name, after=None):
     start = {"ShardIteratorType": "AFTER_SEQUENCE_NUMBER", "StartingSequenceNumber": after} if after else {"ShardIteratorType": "TRIM_HORIZON"}
+    arn = kinesis.describe_stream_summary(StreamName=f"levada.firehose.{name}")["StreamDescriptionSummary"]["StreamARN"]
+    assert kinesis.describe_stream(StreamARN=arn)["StreamDescription"]["StreamARN"] == arn
     (shard,) = kinesis.list_shards(StreamName=f"levada.firehose.{name}")["Shards"]
-    return kinesis.get_shard_iterator(StreamName=f"levada.firehose.{name}", ShardId=shard["ShardId"], **start)["ShardIterator"]
+    return kinesis.get_shard_iterator(StreamARN=arn, ShardId=shard["ShardId"], **start)["ShardIterator"]
 
 
 def read(kinesis, name, after=None):

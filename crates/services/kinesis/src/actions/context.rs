@@ -128,7 +128,11 @@ impl Context<'_> {
         });
         let is_read = matches!(
             self.action,
-            Action::ListShards | Action::GetShardIterator | Action::GetRecords
+            Action::DescribeStream
+                | Action::DescribeStreamSummary
+                | Action::ListShards
+                | Action::GetShardIterator
+                | Action::GetRecords
         );
         (is_own && is_read).then_some(name)
     }

@@ -5,11 +5,11 @@ use levada_engine::proto::StreamRow;
 use levada_wire::kinesis::{
     DescribeStreamRequest, DescribeStreamResponse, DescribeStreamSummaryRequest,
     DescribeStreamSummaryResponse, EncryptionType, EnhancedMetrics, MetricsName,
-    RecordDistributionStrategy, StreamDescription, StreamDescriptionSummary, StreamMode,
+    RecordDistributionStrategy, StreamArn, StreamDescription, StreamDescriptionSummary, StreamMode,
     StreamModeDetails, Values as _, WarmThroughput,
 };
 
-use super::context::{Context, arn_of, reference_of};
+use super::context::{Context, reference_of};
 use super::status::status_of;
 use super::{channels, pages, shards};
 use levada_service::Failure;
@@ -21,7 +21,8 @@ pub(super) async fn stream(
     cx: &Context<'_>,
     request: DescribeStreamRequest,
 ) -> Result<DescribeStreamResponse, Failure> {
-    let stream = cx.current(&reference_of(&request)?).await?;
+    let reference = reference_of(&request)?;
+    let stream = cx.current(&reference).await?;
     let after = pages::shard_after(request.exclusive_start_shard_id.as_deref(), &stream)?;
     let rows = stream
         .shards()
@@ -30,8 +31,8 @@ pub(super) async fn stream(
     let (rows, has_more_shards) = pages::cut(rows, max);
     let row = &stream.row;
     let description = StreamDescription {
-        stream_name: row.name.clone(),
-        stream_arn: arn_of(&stream).to_string(),
+        stream_name: reference.name.to_owned(),
+        stream_arn: arn(cx, &stream, reference.name),
         stream_status: status_of(row),
         stream_mode_details: Some(mode_of(row)),
         shards: rows.into_iter().map(shards::describe).collect(),
@@ -51,21 +52,32 @@ pub(super) async fn summary(
     cx: &Context<'_>,
     request: DescribeStreamSummaryRequest,
 ) -> Result<DescribeStreamSummaryResponse, Failure> {
-    let stream = cx.current(&reference_of(&request)?).await?;
+    let reference = reference_of(&request)?;
+    let stream = cx.current(&reference).await?;
     Ok(DescribeStreamSummaryResponse {
         stream_description_summary: StreamDescriptionSummary {
             channel_count: channels::count_on(cx, &stream),
-            ..summarize(cx, &stream)
+            ..summarize(cx, &stream, reference.name)
         },
     })
 }
 
-fn summarize(cx: &Context<'_>, stream: &Stream) -> StreamDescriptionSummary {
+/// Uses the request's name and region, because the view of a delivery stream is stored under different ones.
+fn arn(cx: &Context<'_>, stream: &Stream, name: &str) -> String {
+    StreamArn {
+        region: cx.caller.region.clone(),
+        account: stream.account,
+        name: name.into(),
+    }
+    .to_string()
+}
+
+fn summarize(cx: &Context<'_>, stream: &Stream, name: &str) -> StreamDescriptionSummary {
     let row = &stream.row;
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     StreamDescriptionSummary {
-        stream_name: row.name.clone(),
-        stream_arn: arn_of(stream).to_string(),
+        stream_name: name.to_owned(),
+        stream_arn: arn(cx, stream, name),
         stream_status: status_of(row),
         stream_mode_details: Some(mode_of(row)),
         retention_period_hours: row.retention_hours,

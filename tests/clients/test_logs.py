@@ -383,3 +383,27 @@ def test_the_documented_commands(endpoint, tmp_path):
         ["bash", "-euc", script], env=environment, cwd=tmp_path, text=True
     )
     assert "ERROR payment declined" in output
+
+
+def test_other_services_cannot_read_the_internal_stream(endpoint, logs, functions):
+    name = ":" + LogGroup(logs, fresh()).name
+    arn = f"arn:aws:kinesis:us-east-1-logs:{ACCOUNT}:stream/{name}"
+    kinesis = boto.client("kinesis", endpoint, region="us-east-1-logs")
+    for reference in ({"StreamName": name}, {"StreamARN": arn}):
+        with pytest.raises(kinesis.exceptions.ClientError):
+            kinesis.list_shards(**reference)
+    function = functions.create_function(**wanted(fresh()))["FunctionArn"]
+    with refused("InvalidParameterValueException"):
+        functions.create_event_source_mapping(
+            FunctionName=function, EventSourceArn=arn, StartingPosition="LATEST"
+        )
+    with refused("ValidationException", "kinesisStreamARN"):
+        boto.client("firehose", endpoint).create_delivery_stream(
+            DeliveryStreamName=fresh(),
+            DeliveryStreamType="KinesisStreamAsSource",
+            KinesisStreamSourceConfiguration={"KinesisStreamARN": arn, "RoleARN": ROLE},
+            S3DestinationConfiguration={
+                "RoleARN": ROLE,
+                "BucketARN": "arn:aws:s3:::logs",
+            },
+        )

@@ -79,7 +79,11 @@ impl S3 {
                 return Err(AwsError::request_entity_too_large(BUFFERED_BYTES_MAX).into());
             }
         }
+        let headers = ["content-range", "content-type", "etag", "last-modified"]
+            .into_iter()
+            .filter_map(|name| Some((name, head.headers.get(name)?.to_str().ok()?.to_owned())));
         Ok(Response::Encoded(Encoded {
+            headers: headers.collect(),
             status: head.status.as_u16(),
             ..Encoded::ok(cx.protocol, data)
         }))

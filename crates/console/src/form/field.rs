@@ -188,6 +188,19 @@ pub(super) fn normalize(text: &str) -> String {
         .collect()
 }
 
+/// Removes thousands separators from a number that is formatted as the console displays it. Other text is unchanged.
+pub(super) fn without_separators(text: &str) -> String {
+    let digits = text.replace(',', "");
+    if digits
+        .parse::<u64>()
+        .is_ok_and(|number| words::count(number) == text)
+    {
+        digits
+    } else {
+        text.to_owned()
+    }
+}
+
 pub(crate) fn encode_rows(rows: &[Row]) -> String {
     serde_json::to_string(rows).unwrap_or_default()
 }
@@ -213,6 +226,14 @@ fn validate_rows(rows: &[Row], noun: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_decimal_comma_is_not_a_thousands_separator() {
+        assert_eq!(
+            ["1,209,600", "1,5", "30"].map(without_separators),
+            ["1209600", "1,5", "30"]
+        );
+    }
 
     #[test]
     fn numbers_must_be_whole_and_in_range() {

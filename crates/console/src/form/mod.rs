@@ -314,6 +314,7 @@ fn read(input: &Members, field: &Field) -> (String, Option<String>) {
     let text = text_of(input, field.name);
     let value = match field.kind {
         Kind::Multiline => text,
+        Kind::Number { .. } => field::without_separators(text.trim()),
         Kind::Checkbox => (text == "true").to_string(),
         Kind::Rows { .. } => return read_rows(input, field.name),
         _ => text.trim().to_owned(),

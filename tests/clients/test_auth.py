@@ -10,6 +10,7 @@ from botocore.auth import SigV4Auth, SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
+from support import boto
 from support.aws import receive_one, refused
 from support.keys import ROOT, allow, client, new_user
 from support.nodes import Cluster
@@ -493,7 +494,7 @@ BETTER = {
 @pytest.mark.parametrize("service", ["sqs", "sns", "kinesis", "dynamodb", "cloudwatch", "firehose", "events", "ssm", "glue", "iam"])
 def test_whoever_has_no_permission_can_do_nothing(nodes, ada, things, service):
     """Every action of a service that is here refuses a user without policies, and for that reason."""
-    caller = client(nodes.nodes[0], service, ada[1])
+    caller = boto.client(service, nodes.nodes[0].endpoint, *ada[1], parameter_validation=False)
     model = caller.meta.service_model
     otherwise, refused_count = [], 0
     for method, operation in caller.meta.method_to_api_mapping.items():

@@ -9,6 +9,7 @@ from support.boto import client
 from support.events import Rule
 from support.guarded import ROLE, fresh, may, may_not, policy
 from support.kinesis import iterator
+from support.stacks import delete, deploy
 
 OTHER = "444455556666"
 SERVICE = {"Service": "events.amazonaws.com"}
@@ -260,3 +261,34 @@ def test_buses_and_rules_are_listed_in_pages_and_tagged(endpoint):
         events.delete_rule(Name=rule.name, EventBusName="shop")
     events.delete_event_bus(Name="shop")
     assert tagging.get_resources(ResourceTypeFilters=["events"])["ResourceTagMappingList"] == []
+
+
+def test_a_stack_updates_rules_and_bus_policies(events, sqs, make_queue, endpoint):
+    stacks, name = client("cloudformation", endpoint), fresh()
+    on_bus = {"EventBusName": {"Ref": "Bus"}}
+    for number in range(2):
+        url = make_queue()
+        rule = {"EventPattern": {"source": [name]}, "Targets": [{"Id": f"t{number}", "Arn": arn_of(sqs, url)}]}
+        grant = {"StatementId": f"s{number}", "Statement": may("events:PutEvents", Principal={"AWS": OTHER})}
+        schedule = {
+            "Type": "ScheduleV2",
+            "Properties": {"Name": name, "ScheduleExpression": f"rate({number + 1} days)"},
+        }
+        function = {"InlineCode": "pass", "Runtime": "python3.12", "Handler": "index.f", "Events": {"Tick": schedule}}
+        resources = {
+            "Bus": {"Type": "AWS::Events::EventBus", "Properties": {"Name": name, "Description": str(number)}},
+            "Rule": {"Type": "AWS::Events::Rule", "Properties": on_bus | rule},
+            "Grant": {"Type": "AWS::Events::EventBusPolicy", "Properties": on_bus | grant},
+            "Job": {"Type": "AWS::Serverless::Function", "Properties": function},
+            "Url": {"Type": "AWS::SSM::Parameter", "Properties": {"Name": name, "Type": "String", "Value": url}},
+        }
+        deploy(stacks, name, {"Transform": "AWS::Serverless-2016-10-31", "Resources": resources})
+        bus = events.describe_event_bus(Name=name)
+        assert [statement["Sid"] for statement in json.loads(bus["Policy"])["Statement"]] == [f"s{number}"]
+        entry = {"EventBusName": bus["Arn"], "Source": name, "DetailType": "test", "Detail": "{}"}
+        (sent,) = client("events", endpoint, OTHER).put_events(Entries=[entry])["Entries"]
+        assert event_id(sqs, url) == sent["EventId"]
+        assert client("ssm", endpoint).get_parameter(Name=name)["Parameter"]["Value"] == url
+    assert events.describe_rule(Name=name)["ScheduleExpression"] == "rate(2 days)"
+    delete(stacks, name)
+    assert events.list_event_buses(NamePrefix=name)["EventBuses"] == events.list_rules(NamePrefix=name)["Rules"] == []

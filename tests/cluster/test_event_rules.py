@@ -62,9 +62,11 @@ def test_rules_and_undelivered_events_survive_a_crash_and_a_restore(nodes, tmp_p
     sent |= {rule.put({}) for _ in range(5)}
     assert {event["id"] for event in received(third, url, 10)} == sent
     back_up(second, tmp_path / "backup", environment=KEYS)
-    with restored(tmp_path / "backup", environment=ENFORCED) as copy:
+    with restored(tmp_path / "backup", environment=ENFORCED | second.clock.environment()) as copy:
         assert client(copy, "ssm").get_parameter(Name="rule")["Parameter"]["Value"] == rule.arn
         urls = {node: client(node, "sqs").create_queue(QueueName="late")["QueueUrl"] for node in (third, copy)}
+        # Skips the visibility timeout of the retries that the killed node had in flight.
+        advance([second, third], 60)
         for node, late in urls.items():
             assert {event["id"] for event in received(node, late, 10)} == sent
 

@@ -140,6 +140,9 @@ impl Builder {
     fn accept(&mut self, event: Event<'_>) -> Result<(), String> {
         match event {
             Event::Scalar(text, style, anchor, tag) => {
+                if style == ScalarStyle::Plain && has_misplaced_nbsp(&text) {
+                    return Err("Replace the non-breaking space (U+00A0) with a space.".into());
+                }
                 let is_typed = match &tag {
                     Some(tag) => tag.is_yaml_core_schema() && tag.suffix != "str",
                     None => style == ScalarStyle::Plain,
@@ -223,6 +226,14 @@ impl Builder {
         }
         Ok(())
     }
+}
+
+/// Text copied from a web page can have a non-breaking space as indentation or after a key. YAML treats it as content.
+fn has_misplaced_nbsp(text: &str) -> bool {
+    text.starts_with('\u{a0}')
+        || text
+            .trim_start_matches(char::is_alphanumeric)
+            .starts_with(":\u{a0}")
 }
 
 /// The long name of a short tag.
@@ -311,6 +322,11 @@ mod tests {
             let yaml = format!("- &a0 x\n{}", (1..100).map(level).collect::<String>());
             assert!(parse(&yaml).unwrap_err().contains(expected));
         }
+    }
+
+    #[test]
+    fn a_non_breaking_space_after_a_key_is_reported() {
+        assert!(parse("a:\n  b:\u{a0}c").unwrap_err().contains("U+00A0"));
     }
 
     fn any_tree() -> impl Strategy<Value = Value> {

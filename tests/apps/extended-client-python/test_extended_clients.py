@@ -2,20 +2,18 @@
 
 import boto3
 import pytest
-from support.nodes import free_ports
 
 LARGE = "a large report\n" * 200_000
 
 
 @pytest.fixture
-def bucket(start):
-    """An empty one, in a store of its own."""
-    port = free_ports(1)[0]
-    server = start("moto_server", "--host", "127.0.0.1", "--port", str(port))
-    server.says("Running on")
+def bucket(node):
+    """An empty built-in bucket."""
     keys = {"aws_access_key_id": "any", "aws_secret_access_key": "any"}
-    store = boto3.resource("s3", endpoint_url=f"http://127.0.0.1:{port}", region_name="us-east-1", **keys)
-    return store.create_bucket(Bucket="reports")
+    store = boto3.resource("s3", endpoint_url=node.endpoint, region_name="us-east-1", **keys)
+    bucket = store.create_bucket(Bucket="reports")
+    bucket.objects.delete()
+    return bucket
 
 
 @pytest.fixture

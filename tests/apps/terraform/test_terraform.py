@@ -30,8 +30,9 @@ def test_what_an_application_needs(node: Node, tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not IS_THERE, reason="there is no micromamba that would bring Terraform")
-def test_keys_and_identities(node: Node, tmp_path: Path) -> None:
-    configuration = (HERE / "identities/main.tf").read_text().replace("http://127.0.0.1:4566", node.endpoint)
+@pytest.mark.parametrize("module", ["buckets", "identities"])
+def test_a_module_is_applied_changed_and_destroyed(node: Node, tmp_path: Path, module: str) -> None:
+    configuration = (HERE / module / "main.tf").read_text().replace("http://127.0.0.1:4566", node.endpoint)
     (tmp_path / "main.tf").write_text(configuration)
     terraform = Terraform(tmp_path)
     terraform.does("init")

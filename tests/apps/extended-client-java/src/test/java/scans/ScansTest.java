@@ -5,21 +5,17 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import java.net.URI;
 import java.util.ArrayList;
 import java.util.List;
-import org.gaul.s3proxy.junit.S3ProxyExtension;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.extension.RegisterExtension;
 import software.amazon.awssdk.auth.credentials.AwsBasicCredentials;
 import software.amazon.awssdk.auth.credentials.StaticCredentialsProvider;
 import software.amazon.awssdk.regions.Region;
 import software.amazon.awssdk.services.s3.S3Client;
 
-/** The bucket is S3Proxy's, in this process. */
+/** Large payloads are stored in a built-in bucket. */
 class ScansTest {
   /** Three times what a message may hold. */
   private static final String LARGE = "page ".repeat(3 * 1024 * 1024 / 5);
-
-  @RegisterExtension final S3ProxyExtension proxy = S3ProxyExtension.builder().withCredentials("any", "any").build();
 
   private S3Client store;
   private Scans scans;
@@ -28,12 +24,15 @@ class ScansTest {
   void connect() {
     store =
         S3Client.builder()
-            .endpointOverride(proxy.getUri())
+            .endpointOverride(URI.create(System.getenv("LEVADA_ENDPOINT")))
             .region(Region.US_EAST_1)
             .credentialsProvider(StaticCredentialsProvider.create(AwsBasicCredentials.create("any", "any")))
             .forcePathStyle(true)
             .build();
     store.createBucket(bucket -> bucket.bucket("scans"));
+    for (var object : store.listObjectsV2(objects -> objects.bucket("scans")).contents()) {
+      store.deleteObject(request -> request.bucket("scans").key(object.key()));
+    }
     scans = new Scans(URI.create(System.getenv("LEVADA_ENDPOINT")), store);
   }
 

@@ -1,48 +1,9 @@
-//! The port through which services read and write S3 objects.
+//! The arguments of the [`Buckets`](crate::ports::Buckets) port.
 
 use bytes::Bytes;
 use levada_types::AccountId;
 
 use crate::auth::caller::Caller;
-use crate::host::Host;
-use crate::service::Pending;
-
-/// S3. An error is retryable if it is a [`Failure::Route`](crate::Failure::Route) or has a status of 500 or above.
-pub trait Buckets: Send + Sync {
-    /// Whether this node serves built-in buckets. Otherwise it uses an external object store.
-    fn is_built_in(&self) -> bool;
-
-    /// Whether the local catalog has a built-in bucket with this name, in any account.
-    fn exists(&self, host: &Host, bucket: &str) -> bool;
-
-    /// Stores an object in a built-in bucket, together with its event notifications.
-    fn put<'a>(
-        &'a self,
-        host: &'a Host,
-        actor: BucketActor<'a>,
-        object: NewObject<'a>,
-    ) -> Pending<'a, ()>;
-
-    /// Reads an object from a built-in bucket or from the external store. An object larger than `bytes_max` is an error.
-    fn get<'a>(
-        &'a self,
-        host: &'a Host,
-        actor: BucketActor<'a>,
-        location: ObjectLocation<'a>,
-        bytes_max: usize,
-    ) -> Pending<'a, Bytes>;
-
-    /// Checks that a caller who configures a worker is allowed `action`, such as `s3:PutObject`, on a key or key prefix.
-    /// The bucket need not exist yet. With an external store, only the setting `s3.buckets` applies.
-    fn authorize<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        action: &'a str,
-        bucket: &'a str,
-        key: &'a str,
-    ) -> Pending<'a, ()>;
-}
 
 /// The principal as which an object is accessed.
 #[derive(Clone, Copy, Debug)]

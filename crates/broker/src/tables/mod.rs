@@ -4,6 +4,7 @@
 //! any of them is one command. Reads are answered by the leader, which makes sure that it still leads: every read is
 //! consistent.
 
+mod blob_rpc;
 pub(crate) mod blobs;
 pub(crate) mod own;
 mod read;
@@ -32,7 +33,7 @@ pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
         method::MEASURE_BLOBS,
     ] {
         duties.answer(method, state, |router, _, request| async move {
-            blobs::respond(&router, request).await
+            blob_rpc::respond(&router, request).await
         });
     }
     for method in [method::READ_ITEMS, method::QUERY_TABLE, method::TABLE_SIZE] {

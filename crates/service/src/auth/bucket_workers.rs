@@ -5,9 +5,9 @@ use std::sync::Arc;
 use levada_types::boxed;
 
 use crate::auth::caller::Caller;
-use crate::buckets::Buckets;
 use crate::failure::Failure;
 use crate::host::Host;
+use crate::ports::Buckets;
 
 /// The access to a bucket that a worker needs.
 #[derive(Clone, Copy, Debug)]

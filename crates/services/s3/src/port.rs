@@ -4,7 +4,8 @@ use bytes::Bytes;
 use futures::{TryFutureExt as _, TryStreamExt as _};
 use levada_service::auth::access::AccessRequest;
 use levada_service::auth::buckets::is_bucket_name;
-use levada_service::buckets::{BucketActor, Buckets, NewObject, ObjectLocation};
+use levada_service::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_service::ports::Buckets;
 use levada_service::{Caller, Host, Pending};
 use levada_wire::AwsError;
 

@@ -75,6 +75,7 @@ fn next_job(index: &mut MutexGuard<'_, Index>, shared: &Shared) -> Option<Job> {
     }
     let empty = index.take_empty();
     if !empty.is_empty() {
+        index.publish(&shared.stats);
         return Some(Job::Delete(empty));
     }
     if index.over_budget(&shared.options) {

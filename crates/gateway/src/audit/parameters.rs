@@ -70,6 +70,7 @@ const SCALARS: &[&str] = &[
     "ResourceARN",
     "ResourceArn",
     "Role",
+    "RoleARN",
     "RoleArn",
     "RoleName",
     "RoleSessionName",

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::request::Parts;
 use hyper::body::Incoming;
 use levada_service::quotas::QuotaExceeded;
+use levada_service::topology::is_internal;
 use levada_service::web::body::{self, BodyError};
 use levada_service::web::is_read_only;
 use levada_service::web::memory::{Full, Room, Share};
@@ -300,13 +301,20 @@ impl<'a> Call<'a> {
         response
     }
 
-    /// Rejects a change while the audit log cannot be written.
+    /// Rejects a call in a reserved region, and a change while the audit log cannot be written.
     async fn admit(&mut self, mut caller: Result<Caller, AwsError>) -> Result<Caller, AwsError> {
         if let Some(audit) = &mut self.audit {
             caller = Box::pin(audit.admit(caller)).await;
         }
         self.is_admitted = caller.is_ok();
-        caller
+        let caller = caller?;
+        let region = &caller.region;
+        if *region != self.gateway.options.shared.default_region && is_internal(region) {
+            return Err(AwsError::validation_exception(format!(
+                "The region {region} is reserved for internal resources. Use another region."
+            )));
+        }
+        Ok(caller)
     }
 
     fn service<'c>(

@@ -155,4 +155,5 @@ def test_permissions_are_those_of_the_api(shop, sqs, visit):
     def audited(*words):
         return any(all(word in line for word in words) for line in (shop.directory / "audit").read_text().splitlines())
 
-    eventually(lambda: audited("queues/delete-messages", user.name) and audited("queues/redrive-messages", "AccessDenied"))
+    eventually(lambda: audited("queues/delete-messages", user.name, "AccessDenied"))
+    eventually(lambda: audited("queues/redrive-messages", user.name, "AccessDenied"))

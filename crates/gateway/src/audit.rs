@@ -213,14 +213,14 @@ impl Audit {
         }
     }
 
-    /// Writes down an operation before it is carried out, or that it is refused. `operator` is the user who asks for it, if it is one.
+    /// Records an operation before it runs (`Ok`), or its denial (`Err`). Either variant of `operator` holds the caller, if known.
     pub(crate) async fn operated(
         self: &Arc<Self>,
         name: &str,
         of_service: Option<&AdminOperation>,
         (head, body): (&Parts, &[u8]),
         peer: IpAddr,
-        operator: Result<Option<&Caller>, ()>,
+        operator: Result<Option<&Caller>, Option<&Caller>>,
     ) {
         let request_id = random::uuid().text();
         let is_change = of_service.is_some_and(|operation| operation.is_change)
@@ -231,7 +231,7 @@ impl Audit {
             ..Call::new(called, is_change, head, body, None)
         };
         let end = End {
-            caller: operator.ok().flatten(),
+            caller: operator.unwrap_or_else(|denied| denied),
             error: operator.is_err().then_some(("AccessDenied", "")),
             request_id: request_id.as_str(),
         };

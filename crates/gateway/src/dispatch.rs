@@ -137,7 +137,10 @@ async fn operate(
     let operator = admin_access::operator(gateway, source, head, &body.bytes, name).await;
     if let Some(audit) = &gateway.audit {
         let request = (head, &*body.bytes);
-        let operator = operator.as_ref().map(|ok| ok.caller.as_ref()).map_err(drop);
+        let operator = operator
+            .as_ref()
+            .map(|ok| ok.caller.as_ref())
+            .map_err(|_| None);
         audit
             .operated(
                 name,
@@ -155,7 +158,8 @@ async fn operate(
             // The service denied an operation that the gateway had authorized.
             if let (403, Some(audit)) = (response.status, &gateway.audit) {
                 let operation = gateway.admin_operation(name);
-                Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), Err(())))
+                let denied = Err(caller.as_ref());
+                Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), denied))
                     .await;
             }
             admin_access::answered(response)

@@ -169,7 +169,10 @@ impl<'a> Desk<'a> {
             .as_ref()
             .filter(|_| is_change || permitted.is_err())
         {
-            let operator = permitted.as_ref().map(|_| Some(&caller)).map_err(drop);
+            let operator = permitted
+                .as_ref()
+                .map(|_| Some(&caller))
+                .map_err(|_| Some(&caller));
             Box::pin(audit.operated(
                 view,
                 operation,
@@ -190,7 +193,8 @@ impl<'a> Desk<'a> {
             .await;
         // The service denied an operation that the gateway had authorized.
         if let (403, Some(audit)) = (answer.status, &self.gateway.audit) {
-            Box::pin(audit.operated(view, operation, (self.head, &body), self.peer.ip(), Err(())))
+            let denied = Err(Some(&caller));
+            Box::pin(audit.operated(view, operation, (self.head, &body), self.peer.ip(), denied))
                 .await;
         }
         read(answer.status, &answer.body, "error")

@@ -344,7 +344,7 @@ async fn sign_in(
     });
     if let Some(audit) = &gateway.audit {
         // The form has the secret, and is not shown to the log.
-        let operator = caller.as_ref().map(Some).ok_or(());
+        let operator = caller.as_ref().map(Some).ok_or(None);
         let operated = audit.operated("console/sign-in", None, (head, &[]), peer.ip(), operator);
         Box::pin(operated).await;
     }

@@ -61,7 +61,8 @@ def test_the_overview_and_doctor_report_the_same_findings_in_all_regions(shop, v
     visitor.go()
     for text in (str(reported), visitor.text()):
         assert [finding for finding in FINDINGS if finding not in text.lower()] == [], text
-    assert doctor.returncode == 1
+    assert doctor.returncode in (0, 3), doctor.stdout
+    assert levada("doctor", "--fail-on-resources", endpoint=shop.endpoint, environment=KEYS, check=False).returncode == 1
     assert "dead letter" not in levada("doctor", "--cluster-only", endpoint=shop.endpoint, environment=KEYS, check=False).stdout
     visitor.page.locator(".troubles li", has_text="refunds").get_by_role("link").click()
     visitor.page.wait_for_url("**/dead-letters/dead-refunds?region=eu-west-1")

@@ -26,6 +26,8 @@ use crate::words::print;
 
 /// The exit code when there are warnings and no problems. 1 is for problems, 2 for a wrong command line.
 const WARNINGS: u8 = 3;
+/// The area of resource findings, which is listed last.
+const RESOURCES: &str = "resources";
 /// For how long a cluster may be unsettled before that is a problem, and how often it is looked at meanwhile. A healthy cluster
 /// moves leaders too, and each has no successor for a moment.
 const UNSETTLED_MAX: Duration = Duration::from_secs(3);
@@ -39,7 +41,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
   levada doctor --data ./levada-data              # check a data directory
   levada doctor --endpoint http://10.0.0.2:4566   # check a cluster; run this on one of its nodes
 
-Exit code: 0 if all checks pass, 3 if there are only warnings, 1 if there are problems.")]
+Exit code: 0 if all checks pass, 3 if there are only warnings, 1 if there are problems.
+Resource findings affect the exit code only with --fail-on-resources.")]
 pub(crate) struct Options {
     /// Configuration file to check, along with its data directory.
     #[arg(long, value_name = "FILE")]
@@ -52,6 +55,9 @@ pub(crate) struct Options {
     /// Skip the checks of queues, topics, functions and other resources.
     #[arg(long)]
     cluster_only: bool,
+    /// Include resource findings, such as dead letters, in the exit code and the overall severity.
+    #[arg(long, conflicts_with = "cluster_only")]
+    fail_on_resources: bool,
     /// Print the output as JSON.
     #[arg(long)]
     json: bool,
@@ -91,16 +97,23 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
         if !options.cluster_only
             && let Some(findings) = resources::check(&options.node).await
         {
-            areas.push(("resources", findings));
+            areas.push((RESOURCES, findings));
         }
     }
+    // Scripts wait for a healthy cluster; an application's dead letter must not block them.
+    let counted = match areas.split_last() {
+        Some((last, others)) if last.0 == RESOURCES && !options.fail_on_resources => others,
+        _ => areas.as_slice(),
+    };
     let text = if options.json {
-        format!("{:#}\n", json!(document(&areas)))
+        let mut diagnosis = document(&areas);
+        diagnosis.severity = document(counted).severity;
+        format!("{:#}\n", json!(diagnosis))
     } else {
         words(&areas)
     };
     print(&text)?;
-    Ok(match worst(&areas) {
+    Ok(match worst(counted) {
         Severity::Fine | Severity::Note => ExitCode::SUCCESS,
         Severity::Warning => ExitCode::from(WARNINGS),
         Severity::Problem => ExitCode::FAILURE,

@@ -283,6 +283,19 @@ async fn a_form_does_nothing_where_changes_are_off() {
 }
 
 #[tokio::test]
+async fn sending_redirects_unless_submitted_from_the_form_page() {
+    let (console, documents) = (Console::new(true), Fixed::new());
+    documents.put("AmazonSQS.SendMessage", json!({ "MessageId": "1" }));
+    for (url, form, status) in [
+        ("/queues/orders", "do=send&body=a", 303),
+        ("/queues/orders?do=send", "body=a", 200),
+    ] {
+        let response = console.answer(&request(url, Some(form)), &documents).await;
+        assert_eq!(response.status, status, "{url}");
+    }
+}
+
+#[tokio::test]
 async fn a_stranger_gets_the_form_to_sign_in_and_nothing_else() {
     let documents = Fixed::new();
     let stranger = Request {

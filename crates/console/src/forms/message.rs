@@ -105,6 +105,10 @@ pub(super) async fn send(form: &mut Form<'_>, queue: &str) -> FormResult {
         "DelaySeconds": delay,
     });
     let sent: Sent = SQS.call(view, "SendMessage", input).await?;
+    // A POST to the queue's own URL, with `do=send` in the body, has no form page to return to.
+    if view.query.get("do").is_none() {
+        return Ok(Outcome::Redirect(view.link(&["queues", queue], &[])));
+    }
     Ok(Outcome::Repeatable(html! {
         p.done role="status" { "Message sent with ID " code { (sent.message_id) } ". " a href=(view.link(&["queues", queue], &[])) { "View the queue" } }
     }))

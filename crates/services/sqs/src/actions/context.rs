@@ -12,6 +12,7 @@ use levada_service::Caller;
 use levada_service::Failure;
 use levada_service::Host;
 use levada_service::auth::access::AccessRequest;
+use levada_service::topology::is_internal;
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {
@@ -37,6 +38,9 @@ impl Context<'_> {
             name,
         } = queue_url::parse(url)?;
         let region = region.as_ref().unwrap_or(&self.caller.region);
+        if *region != self.host.options.default_region && is_internal(region) {
+            return Err(SqsError::queue_does_not_exist().into());
+        }
         let found = self.broker.find_queue(account, region, &name).await?;
         let queue = found.ok_or_else(SqsError::queue_does_not_exist)?;
         self.authorized(queue).await

@@ -132,7 +132,11 @@ fn settings_without_a_documented_default_are_unset() {
         audit_stream: None,
         encryption: None,
         tiering: None,
-        s3: S3::default(),
+        template: None,
+        s3: S3 {
+            max_bytes: config.s3.max_bytes,
+            ..S3::default()
+        },
         flink: Flink::default(),
         queues: Vec::new(),
         ..config.clone()

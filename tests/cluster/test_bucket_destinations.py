@@ -158,6 +158,28 @@ def test_lambda_failure_destination(endpoint, s3, bucket, tmp_path):
     assert base64.b64decode(record["kinesis"]["data"]) == b"poison"
 
 
+def test_a_placeholder_backup_bucket_needs_no_permission_and_is_never_written():
+    with small_cluster(1, ENFORCE) as cluster:
+        [node] = cluster.nodes
+        firehose, s3 = User(node, may("firehose:*", "iam:PassRole"))("firehose"), keys.client(node, "s3")
+        settings = {
+            "EndpointConfiguration": {"Url": node.endpoint},
+            "BufferingHints": {"SizeInMBs": 1, "IntervalInSeconds": 0},
+            "S3Configuration": {"RoleARN": ROLE, "BucketARN": "arn:aws:s3:::unused"},
+        }
+        firehose.create_delivery_stream(DeliveryStreamName="web", HttpEndpointDestinationConfiguration=settings)
+        s3.create_bucket(Bucket="unused")
+        with denied("s3:PutObject"):
+            firehose.create_delivery_stream(DeliveryStreamName="late", HttpEndpointDestinationConfiguration=settings)
+        stream = {"DeliveryStreamName": "web", "CurrentDeliveryStreamVersionId": "1", "DestinationId": "destinationId-000000000001"}
+        with denied("s3:PutObject"):
+            firehose.update_destination(**stream, HttpEndpointDestinationUpdate={"S3Update": {"BucketARN": "arn:aws:s3:::other"}})
+        firehose.update_destination(**stream, HttpEndpointDestinationUpdate={"S3BackupMode": "AllData"})
+        put(firehose, "web", "a")
+        eventually(lambda: "without s3:PutObject" in levada("firehose", "show", "web", "--json", endpoint=node.endpoint, environment=KEYS).stdout, WAIT_S)
+        assert not objects(s3, "unused")
+
+
 def test_delivery_under_enforce_survives_a_crash_and_a_restore(tmp_path):
     def is_delivered(node, count):
         lines = b"".join(objects(keys.client(node, "s3"), "logs").values()).split()

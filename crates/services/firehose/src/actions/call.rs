@@ -8,11 +8,18 @@ use levada_service::auth::bucket_workers::BucketAccess;
 use levada_service::{Caller, Context, Failure, Host};
 use levada_wire::AwsError;
 
+use crate::model::bucket_use::BucketUse;
+use crate::model::destination::Kind;
 use crate::model::{ChangeError, DeliveryStream, StreamHeader, StreamKey};
 use crate::shapes::{Action, DestinationSettings, ErrorKind, ProcessorParameterName};
 use crate::store::key_pattern;
 
 const SERVICE_PRINCIPAL: &str = "firehose.amazonaws.com";
+
+/// Whether a destination writes more than backups and errors to its bucket.
+const fn needs_bucket(kind: Kind) -> bool {
+    matches!(kind, Kind::S3 | Kind::Redshift | Kind::Channel)
+}
 
 pub(super) struct Call<'a> {
     pub(super) host: &'a Host,
@@ -116,27 +123,65 @@ impl<'a> Call<'a> {
         key_check.map_err(|error| invalid(error.message))
     }
 
-    /// Checks that the caller or the configured role can write under each prefix in a built-in bucket.
-    pub(super) async fn authorize_prefixes(
+    /// Authorizes the built-in buckets of a new delivery stream, and returns those that it must never write to.
+    ///
+    /// The API requires a backup bucket, so callers who need none specify a placeholder that does not exist.
+    pub(super) async fn authorize_new_buckets(
         &self,
+        kind: Kind,
         settings: &DestinationSettings,
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<String>, Failure> {
+        let mut denied_buckets = Vec::new();
         for bucket in settings.buckets() {
-            for prefix in [bucket.prefix, bucket.error_prefix.unwrap_or(bucket.prefix)] {
-                let access = BucketAccess {
-                    action: "s3:PutObject",
-                    bucket_arn: bucket.arn,
-                    key: &key_pattern(prefix),
-                    role_arn: bucket.role.unwrap_or_default(),
-                    service: SERVICE_PRINCIPAL,
-                };
-                match access.authorize(self.host, self.caller).await {
-                    Err(Failure::Aws(error)) if error.status == 403 => return Err(denied(error)),
-                    other => other?,
-                }
+            let Some(error) = self.prefix_denial(&bucket).await? else {
+                continue;
+            };
+            let exists = self
+                .host
+                .built_in_buckets()
+                .is_some_and(|port| port.exists(self.host, bucket.name()));
+            if exists || needs_bucket(kind) {
+                return Err(denied(error));
+            }
+            denied_buckets.push(bucket.name().to_owned());
+        }
+        Ok(denied_buckets)
+    }
+
+    /// Authorizes the built-in buckets of an updated delivery stream, except for an unchanged backup bucket.
+    pub(super) async fn authorize_updated_buckets(
+        &self,
+        kind: Kind,
+        current: &DestinationSettings,
+        updated: &DestinationSettings,
+    ) -> Result<(), Failure> {
+        let current = current.buckets();
+        for bucket in updated.buckets() {
+            if (needs_bucket(kind) || !current.contains(&bucket))
+                && let Some(error) = self.prefix_denial(&bucket).await?
+            {
+                return Err(denied(error));
             }
         }
         Ok(())
+    }
+
+    /// None if the caller or the configured role can write under both prefixes.
+    async fn prefix_denial(&self, bucket: &BucketUse<'_>) -> Result<Option<AwsError>, Failure> {
+        for prefix in [bucket.prefix, bucket.error_prefix.unwrap_or(bucket.prefix)] {
+            let access = BucketAccess {
+                action: "s3:PutObject",
+                bucket_arn: bucket.arn,
+                key: &key_pattern(prefix),
+                role_arn: bucket.role.unwrap_or_default(),
+                service: SERVICE_PRINCIPAL,
+            };
+            match access.authorize(self.host, self.caller).await {
+                Err(Failure::Aws(error)) if error.status == 403 => return Ok(Some(error)),
+                other => other?,
+            }
+        }
+        Ok(None)
     }
 
     /// Checks that the caller may use every bucket, role and function in `settings`, including those of disabled features.

@@ -36,7 +36,7 @@ pub(super) async fn create(
     settings::fill_defaults(kind, &mut settings);
     Destination::validate(kind, &settings).map_err(invalid)?;
     call.authorize_destination(&settings).await?;
-    call.authorize_prefixes(&settings).await?;
+    let denied_buckets = call.authorize_new_buckets(kind, &settings).await?;
     let stream_type = input
         .delivery_stream_type
         .unwrap_or(DeliveryStreamType::DirectPut);
@@ -76,6 +76,7 @@ pub(super) async fn create(
         throughput_hint_mbs: direct_put.map(|source| source.throughput_hint_in_mbs),
         source,
         requester: has_processors.then(|| requester(call.caller)),
+        denied_buckets,
         ..DeliveryStream::default()
     };
     if StreamKey::list(call.broker, *account, region, None).len() >= STREAMS_MAX {
@@ -140,7 +141,8 @@ pub(super) async fn update_destination(
         ..
     } = call.load().await?;
     if let Some(current) = destination.settings() {
-        call.authorize_prefixes(&settings::apply_update(current, update.clone()))
+        let updated = settings::apply_update(current, update.clone());
+        call.authorize_updated_buckets(kind, current, &updated)
             .await?;
     }
     // Redirecting a stream's records amounts to reading them.

@@ -3,11 +3,18 @@
 use crate::shapes::DestinationSettings;
 
 /// A bucket that receives records, backups or errors.
+#[derive(PartialEq, Eq)]
 pub(crate) struct BucketUse<'a> {
     pub(crate) arn: &'a str,
     pub(crate) role: Option<&'a str>,
     pub(crate) prefix: &'a str,
     pub(crate) error_prefix: Option<&'a str>,
+}
+
+impl BucketUse<'_> {
+    pub(crate) fn name(&self) -> &str {
+        self.arn.rsplit(':').next().unwrap_or_default()
+    }
 }
 
 impl DestinationSettings {

@@ -129,6 +129,9 @@ pub(crate) struct StreamRow<D> {
     pub(crate) source: Option<KinesisSource>,
     /// The principal who configured the processors. A function's policy is evaluated for it before each invocation.
     pub(crate) requester: Option<Requester>,
+    /// Backup buckets that did not exist at creation, and that the creator was not allowed to write to. Workers never do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) denied_buckets: Vec<String>,
 }
 
 /// The Kinesis stream that a delivery stream or a channel reads.

@@ -32,6 +32,14 @@ impl Objects<'_> {
                 .put(bucket, key, body, content_encoding)
                 .await;
         };
+        if self.row.denied_buckets.iter().any(|name| name == bucket) {
+            return Err(WriteError {
+                kind: WriteErrorKind::Denied,
+                message: format!(
+                    "the delivery stream was created without s3:PutObject on bucket {bucket}; update it to use another bucket"
+                ),
+            });
+        }
         let object = NewObject {
             bucket,
             key,
@@ -83,7 +91,7 @@ impl Objects<'_> {
         let role = match self.row.destination.settings() {
             Some(settings) => {
                 let mut uses = settings.buckets().into_iter();
-                uses.find(|used| used.arn.rsplit(':').next() == Some(bucket))
+                uses.find(|used| used.name() == bucket)
                     .and_then(|used| used.role)
             }
             // A channel has one role.

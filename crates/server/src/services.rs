@@ -101,9 +101,11 @@ fn s3(setup: &mut Setup<'_>) -> Arc<dyn Service> {
         .map(|tls| tls.listen)
         .chain([config.http_listen])
         .collect();
+    let members = config.peers.as_ref().map(|peers| peers.members.as_slice());
     let source = config.s3.external_source(
         &|name| std::env::var(name).ok(),
         &listeners,
+        members.unwrap_or_default(),
         config.public_url.as_deref(),
     );
     let external = source.map(|source| -> Box<dyn ExternalStore> {

@@ -47,8 +47,8 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
     })
 }
 
-/// Whether a URL addresses one of this node's listeners.
-fn is_own_url(url: &str, listeners: &[SocketAddr]) -> bool {
+/// Whether a URL addresses one of this node's listeners, or the same port on another member of the cluster.
+fn is_own_url(url: &str, listeners: &[SocketAddr], members: &[String]) -> bool {
     let address = url.split_once("://").map_or(url, |(_, address)| address);
     let default_port = if url.starts_with("https") { 443 } else { 80 };
     let port = address
@@ -59,9 +59,11 @@ fn is_own_url(url: &str, listeners: &[SocketAddr]) -> bool {
     let ip = host.parse::<IpAddr>().ok();
     let is_local = host.split('.').any(|label| label == "localhost")
         || ip.is_some_and(|ip| ip.is_loopback() || ip.is_unspecified());
+    let is_member = !is_local && members.iter().any(|member| host_of(member) == host);
     listeners.iter().any(|listener| {
         let accepts_local = listener.ip().is_loopback() || listener.ip().is_unspecified();
-        listener.port() == port && (ip == Some(listener.ip()) || (is_local && accepts_local))
+        listener.port() == port
+            && (is_member || ip == Some(listener.ip()) || (is_local && accepts_local))
     })
 }
 
@@ -73,6 +75,7 @@ impl S3 {
         &self,
         variable: &dyn Fn(&str) -> Option<String>,
         listeners: &[SocketAddr],
+        members: &[String],
         public_url: Option<&str>,
     ) -> Option<&'static str> {
         if let Some(built_in) = self.built_in {
@@ -86,7 +89,8 @@ impl S3 {
             .or(named("AWS_ENDPOINT_URL"))
         {
             let url = url.trim_end_matches('/');
-            return (Some(url) != public_url && !is_own_url(url, listeners)).then_some(source);
+            return (Some(url) != public_url && !is_own_url(url, listeners, members))
+                .then_some(source);
         }
         if self.keys.is_some() {
             return Some("s3.access_key");
@@ -129,6 +133,8 @@ mod tests {
             ("AKIA2", "http://localhost:4566/", None),
             ("test", "http://[::1]:4566", None),
             ("test", "https://mq.example.com", None),
+            ("test", "http://n1:4566", None),
+            ("test", "http://n1:9000", Some("AWS_ENDPOINT_URL")),
             ("AKIA2", "", Some("AWS_ACCESS_KEY_ID")),
             ("test", "http://localhost:9000", Some("AWS_ENDPOINT_URL")),
             ("test", "http://store:4566", Some("AWS_ENDPOINT_URL")),
@@ -146,6 +152,7 @@ mod tests {
                 settings.external_source(
                     &variable,
                     &[([0, 0, 0, 0], 4566).into()],
+                    &["n1:7100".to_owned()],
                     Some("https://mq.example.com"),
                 )
             };

@@ -1,13 +1,25 @@
 """Built-in buckets on three nodes with authentication: failover, a replaced disk, and backups."""
 
 import random
+import socket
 
+import pytest
+from chaos import shim
 from support import boto
 from support.backups import RETRIES, back_up, restored, small_cluster
-from support.buckets import MIB, allow_bucket, keys, new_bucket, notify_queue, read, records
+from support.buckets import (
+    MIB,
+    allow_bucket,
+    keys,
+    metric,
+    new_bucket,
+    notify_queue,
+    read,
+    records,
+)
 from support.guarded import ACCOUNT, KEYS
 from support.keys import ROOT
-from support.operate import levada
+from support.operate import eventually, levada
 
 ENVIRONMENT = {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
 
@@ -48,3 +60,22 @@ def test_objects_and_pending_notifications_survive_failures_and_restores(tmp_pat
     for kind in ("full", "incremental"):
         with restored(tmp_path / kind, environment=ENVIRONMENT) as node:
             verify(node)
+
+
+@pytest.mark.slow
+def test_the_partial_upload_of_a_crashed_node_is_collected(tmp_path):
+    clock = shim.Shim(shim.build(tmp_path), tmp_path / "clock")
+    with small_cluster(1, clock.environment()) as cluster:
+        [node] = cluster.nodes
+        s3 = boto.client("s3", node.endpoint, retries=RETRIES)
+        bucket = new_bucket(s3)
+        s3.put_object(Bucket=bucket, Key="k", Body=b"old")
+        with socket.create_connection((node.host, node.http_port)) as upload:
+            upload.sendall(f"PUT /{bucket}/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: {5 * MIB}\r\n\r\n".encode() + bytes(3 * MIB))
+            eventually(lambda: metric(node, "s3_stored_bytes") >= 3 * MIB, 60)
+            node.kill()
+        cluster.start()
+        eventually(lambda: metric(node, "s3_stored_bytes") > MIB, 60)
+        clock.set(clock_offset_s=600)
+        eventually(lambda: metric(node, "s3_stored_bytes") < MIB, 60)
+        assert read(s3, bucket, "k") == b"old"

@@ -7,6 +7,9 @@ use levada_types::calendar::utc;
 const MINUTE_MS: u64 = 60_000;
 /// The years that AWS allows. They also limit the search for a date that never occurs.
 const ALL_YEARS: &str = "1970-2199";
+const MONTHS: [&str; 12] = [
+    "JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC",
+];
 
 /// A parsed `ScheduleExpression`.
 #[derive(Debug)]
@@ -68,10 +71,10 @@ fn cron(fields: &[&str]) -> Option<Kind> {
     if (day == "?") == (weekday == "?") {
         return None;
     }
-    let (minute, hour) = (
-        expand_wrapping_ranges(minute, 60),
-        expand_wrapping_ranges(hour, 24),
-    );
+    let minute = expand_wrapping_ranges(minute, 0, 59, &[]);
+    let hour = expand_wrapping_ranges(hour, 0, 23, &[]);
+    let day = expand_wrapping_ranges(day, 1, 31, &[]);
+    let month = expand_wrapping_ranges(month, 1, 12, &MONTHS);
     let weekday = if weekday == "L" { "SAT" } else { weekday };
     let year = if year == "*" { ALL_YEARS } else { year };
     // AWS numbers Sunday as 1, and allows steps such as `0/5`.
@@ -84,14 +87,20 @@ fn cron(fields: &[&str]) -> Option<Kind> {
 }
 
 /// Rewrites ranges such as the hours `22-2` as lists. AWS accepts them, but the cron parser does not.
-fn expand_wrapping_ranges(field: &str, modulus: u8) -> String {
+fn expand_wrapping_ranges(field: &str, min: usize, max: usize, names: &[&str]) -> String {
+    let number = |text: &str| {
+        let index = names
+            .iter()
+            .position(|name| name.eq_ignore_ascii_case(text));
+        index.map(|index| min + index).or_else(|| text.parse().ok())
+    };
     let expand = |item: &str| {
         let (range, step) = item.split_once('/').unwrap_or((item, "1"));
         let (first, last) = range.split_once('-')?;
-        let (first, last, step): (u8, u8, usize) =
-            (first.parse().ok()?, last.parse().ok()?, step.parse().ok()?);
-        (last < first && first < modulus && step > 0).then(|| {
-            let values = (first..modulus).chain(0..=last).step_by(step);
+        let (first, last, step): (usize, usize, usize) =
+            (number(first)?, number(last)?, step.parse().ok()?);
+        ((min..first).contains(&last) && first <= max && step > 0).then(|| {
+            let values = (first..=max).chain(min..=last).step_by(step);
             values
                 .map(|value| value.to_string())
                 .collect::<Vec<_>>()
@@ -120,6 +129,8 @@ mod tests {
             ("rate(2 hours)", Some("2025-01-01T02:00:30Z")),
             ("cron(0/15 * * * ? *)", Some("2025-01-01T00:15:00Z")),
             ("cron(0 22-4/3 * * ? *)", Some("2025-01-01T01:00:00Z")),
+            ("cron(0 0 1 nov-FEB ? *)", Some("2025-02-01T00:00:00Z")),
+            ("cron(0 0 28-3 * ? *)", Some("2025-01-02T00:00:00Z")),
             ("cron(0 8 ? * 1 *)", Some("2025-01-05T08:00:00Z")),
             ("cron(0 2 ? * SAT#3 *)", Some("2025-01-18T02:00:00Z")),
             ("cron(15 10 ? * 6L *)", Some("2025-01-31T10:15:00Z")),

@@ -202,8 +202,17 @@ impl Target {
         if let Some(parsed) =
             Arn::parse(arn).filter(|arn| matches!(arn.service, "kinesis" | "logs"))
         {
+            // Another partition in the ARN must not bypass a policy that denies the resource.
+            let arn = format!(
+                "arn:{}:{}:{}:{}:{}",
+                parsed.region.partition(),
+                parsed.service,
+                parsed.region,
+                parsed.account,
+                parsed.resource
+            );
             let mut target = if parsed.service == "kinesis" {
-                missing("kinesis:PutRecord", arn.to_owned(), parsed.account)
+                missing("kinesis:PutRecord", arn, parsed.account)
             } else {
                 let streams = format!("{}:log-stream:*", arn.trim_end_matches(":*"));
                 missing("logs:PutLogEvents", streams, parsed.account)

@@ -187,9 +187,11 @@ impl Destination {
             }
             "firehose" => name("deliverystream/").map(|_| Self::DeliveryStream),
             "lambda" => name("function:").map(|_| Self::Function),
-            "logs" => name("log-group:").map(|name| Self::LogGroup {
-                name: name.trim_end_matches(":*").to_owned(),
-            }),
+            // Logs would resolve a name that is itself an ARN to a group that was not authorized.
+            "logs" => name("log-group:")
+                .map(|name| name.strip_suffix(":*").unwrap_or(name).to_owned())
+                .filter(|name| !name.is_empty() && !name.contains([':', '*']))
+                .map(|name| Self::LogGroup { name }),
             "events" => BusKey::from_arn(arn.text).map(Self::Bus),
             service => {
                 return Err(format!(
@@ -239,4 +241,21 @@ fn path(text: &str, member: &str, id: &str) -> Result<JsonPath, String> {
 
 fn invalid_arn(arn: &str) -> String {
     format!("Parameter {arn} is not valid. Reason: Provided Arn is not in correct format.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_target_must_identify_one_group() {
+        let prefix = "arn:aws:logs:us-east-1:000000000000:log-group:";
+        let is_valid = |name: &str| {
+            let arn = format!("{prefix}{name}");
+            Destination::parse(&Arn::parse(&arn).unwrap(), &Target::default()).is_ok()
+        };
+        assert!(is_valid("/app") && is_valid("/app:*"));
+        assert!(!is_valid("/app:log-stream:web"));
+        assert!(!is_valid(&format!("{prefix}/app")));
+    }
 }

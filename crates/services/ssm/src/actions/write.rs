@@ -146,7 +146,12 @@ fn add_version(
         )));
     }
     if let Some(pattern) = &row.allowed_pattern {
-        let regex = RegexBuilder::new(&format!("^(?:{pattern})$"))
+        // The Unicode version of `\w` is so large that `\w{1,64}` would exceed the memory limit.
+        let parts: Vec<_> = pattern
+            .split(r"\\")
+            .map(|part| part.replace(r"\w", "[[:word:]]"))
+            .collect();
+        let regex = RegexBuilder::new(&format!("^(?:{})$", parts.join(r"\\")))
             .size_limit(PATTERN_MEMORY_BYTES_MAX)
             .build();
         if !regex
@@ -198,4 +203,22 @@ pub(super) async fn delete_many(
         deleted_parameters: Some(found),
         invalid_parameters: Some(missing),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_allowed_pattern_can_repeat_a_word_class() {
+        for (value, is_allowed) in [("order-1", true), ("order 1", false)] {
+            let input = PutParameterRequest {
+                value: value.to_owned(),
+                allowed_pattern: Some(r"[\w-]{1,256}".to_owned()),
+                ..PutParameterRequest::default()
+            };
+            let result = add_version(&mut ParameterRow::default(), &input, 0);
+            assert_eq!(result.is_ok(), is_allowed, "{value}");
+        }
+    }
 }

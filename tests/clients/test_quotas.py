@@ -148,18 +148,9 @@ def async_invocations(tenant):
     )
 
 
-def layer_code(tenant):
-    functions = tenant("lambda")
-    return (
-        lambda: functions.publish_layer_version(LayerName="l", Content={"ZipFile": package(BODY)}),
-        lambda: [functions.delete_layer_version(LayerName="l", VersionNumber=number) for number in range(1, 7)],
-        "TooManyRequestsException",
-    )
-
-
 @pytest.mark.parametrize(
     "kind",
-    [queue_in_another_region, cross_account_send, fan_out, push_backlog, archive, records, delivery_stream, items, async_invocations, layer_code],
+    [queue_in_another_region, cross_account_send, fan_out, push_backlog, archive, records, delivery_stream, items, async_invocations],
 )
 def test_stored_data_counts_against_its_owner(tenant, kind):
     write, delete, code = kind(tenant)
@@ -247,6 +238,17 @@ def test_uploaded_code_counts(tenant):
     tenant.limit(stored_bytes="200kB")
     assert throttled(analytics.create_application, ApplicationName="b", **application)
     assert throttled(functions.update_function_code, FunctionName="f", ZipFile=package())
+
+
+def test_each_distinct_layer_package_counts_once(tenant):
+    publish = tenant("lambda").publish_layer_version
+    for suffix in "aab":
+        publish(LayerName="l", Content={"ZipFile": package(BODY + suffix)})
+    tenant.limit(stored_bytes="150kB")
+    eventually(lambda: 200_000 < tenant.stored() < 210_000, said=tenant.stored)
+    error = eventually(lambda: throttled(publish, LayerName="l", Content={"ZipFile": package()}))["Error"]
+    assert error["Code"] == "TooManyRequestsException"
+    assert f"{tenant.account} has reached its stored_bytes quota" in error["Message"]
 
 
 def test_a_full_account_can_write_checkpoints(tenant):

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use levada_service::Caller;
 use levada_service::auth::resource::Arn;
+use levada_service::topology::is_internal;
 use levada_types::QueueArn;
 use levada_types::json::compact;
 use levada_wire::sns::TopicArn;
@@ -77,6 +78,14 @@ impl CompiledTarget {
     pub(crate) fn new(rule: &RuleKey, row: TargetRow) -> Result<Self, String> {
         let (settings, id) = (&row.settings, &row.settings.id);
         let arn = Arn::parse(&settings.arn).ok_or_else(|| invalid_arn(&settings.arn))?;
+        let dead_letter_arn = settings.dead_letter_arn().and_then(Arn::parse);
+        for Arn { region, .. } in dead_letter_arn.iter().chain([&arn]) {
+            if *region != rule.bus.region && is_internal(region) {
+                return Err(format!(
+                    "The region {region} of target {id} is reserved for internal resources."
+                ));
+            }
+        }
         let (destination, input) = (Destination::parse(&arn, settings)?, Input::parse(settings)?);
         match (&destination, &input) {
             (Destination::Bus(bus), _) if *bus == rule.bus => {
@@ -257,5 +266,19 @@ mod tests {
         assert!(is_valid("/app") && is_valid("/app:*"));
         assert!(!is_valid("/app:log-stream:web"));
         assert!(!is_valid(&format!("{prefix}/app")));
+    }
+
+    #[test]
+    fn an_internal_queue_cannot_be_a_target() {
+        let rule = RuleKey::from_arn("arn:aws:events:us-east-1:000000000000:rule/r").unwrap();
+        let mut row = TargetRow::default();
+        row.settings
+            .arn
+            .push_str("arn:aws:sqs:us-east-1-functions:000000000000:f");
+        assert!(
+            CompiledTarget::new(&rule, row)
+                .unwrap_err()
+                .contains("reserved")
+        );
     }
 }

@@ -193,7 +193,7 @@ def test_a_missing_host_or_interpreter_is_explained(tenant, tmp_path):
         host.process.terminate()
         host.ends()
     assert not list((tmp_path / "cache/hosts").iterdir())
-    with refused("ResourceConflictException", "levada functions host", 409):
+    with refused("TooManyRequestsException", "no function host is running", 429):
         invoke(api, name)
 
 

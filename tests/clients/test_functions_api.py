@@ -240,7 +240,7 @@ def test_payloads_that_are_refused(functions, function):
 
 
 def test_nobody_runs_the_function(functions, function, endpoint, tmp_path):
-    with refused("ResourceConflictException", "levada functions host", 409):
+    with refused("TooManyRequestsException", "no function host is running", 429):
         invoke(functions, function, {})
     with Running(tmp_path, endpoint, function) as app:
         app.wait_registered()

@@ -9,7 +9,7 @@ use serde::de::IgnoredAny;
 
 use crate::actions::call::Call;
 use crate::dispatch::dispatcher::InvokeError;
-use crate::error::{conflict, function_not_found};
+use crate::error::function_not_found;
 use crate::limits::{ASYNC_PAYLOAD_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use crate::model::name::FunctionRef;
 use crate::model::version::{Resolved, Routing};
@@ -50,10 +50,10 @@ pub(super) async fn invoke(
     };
     let outcome = result.map_err(|error| match error {
         InvokeError::Route(error) => Failure::from(error),
-        // Unlike throttling, clients do not retry this error.
-        InvokeError::NoHost(_) => conflict(format!(
-            "The operation cannot be performed at this time: {error}."
-        )),
+        // Clients retry this error, so a script need not wait for the worker that it has just started.
+        InvokeError::NoHost(_) => ErrorKind::TooManyRequests
+            .error(format!("The function cannot run: {error}."))
+            .into(),
         throttled => ErrorKind::TooManyRequests
             .error(format!("Rate Exceeded: {throttled}."))
             .into(),

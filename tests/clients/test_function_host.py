@@ -275,10 +275,15 @@ def test_web_pages_cannot_use_buckets_to_deploy(server):
     assert caught.value.response["ResponseMetadata"]["HTTPStatusCode"] == 403
 
 
-@pytest.mark.parametrize("exposure", [{"LEVADA_PUBLIC_URL": "http://broker.example"}, {"LEVADA_HTTP_CORS_ORIGINS": "*"}])
-def test_an_exposed_open_node_runs_no_code(exposure, tmp_path):
-    with small_cluster(1, exposure) as cluster:
-        [node] = cluster.nodes
+@pytest.mark.parametrize(
+    ("setting", "value"),
+    [("LEVADA_HTTP_LISTEN", "0.0.0.0:{}"), ("LEVADA_PUBLIC_URL", "http://broker.example"), ("LEVADA_HTTP_CORS_ORIGINS", "*")],
+)
+def test_an_exposed_open_node_runs_no_code(setting, value, tmp_path):
+    cluster = small_cluster(1, {"LEVADA_AUTH": "open"})
+    [node] = cluster.nodes
+    node.environment[setting] = value.format(node.http_port)
+    with cluster:
         host = levada("functions", "host", "--cache", tmp_path, endpoint=node.endpoint, check=False)
         assert host.returncode == 1 and "Refusing to run uploaded code" in host.stderr
         node.kill()

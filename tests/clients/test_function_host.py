@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from botocore.exceptions import ClientError
-from support.aws import refused
+from support.aws import receive_one, refused
 from support.backups import small_cluster
 from support.boto import client
 from support.functions import Running
@@ -226,6 +226,26 @@ def test_a_supervisor_takes_precedence_and_stores_its_logs(server, api, tmp_path
         assert {invoke(api, name, "local") for _ in range(5)} == {"local"}
         logs = client("logs", server.endpoint)
         eventually(lambda: "said by the function\n" in log_messages(logs, f"/aws/lambda/{name}"))
+
+
+def test_results_reach_an_event_bus(server, api):
+    events, sqs = client("events", server.endpoint), client("sqs", server.endpoint)
+    name = deploy(api, returning("6 // event"))
+    bus = {"Destination": f"arn:aws:events:us-east-1:000000000000:event-bus/{name}"}
+    config = {"FunctionName": name, "MaximumRetryAttempts": 0, "DestinationConfig": {"OnSuccess": bus, "OnFailure": bus}}
+    with refused(INVALID, "does not exist"):
+        api.put_function_event_invoke_config(**config)
+    queue = sqs.create_queue(QueueName=name)["QueueUrl"]
+    events.create_event_bus(Name=name)
+    events.put_rule(Name=name, EventBusName=name, EventPattern='{"source": ["lambda"]}')
+    events.put_targets(Rule=name, EventBusName=name, Targets=[{"Id": "q", "Arn": f"arn:aws:sqs:us-east-1:000000000000:{name}"}])
+    api.put_function_event_invoke_config(**config)
+    for payload, result in [(2, "Success"), (0, "Failure")]:
+        api.invoke(FunctionName=name, InvocationType="Event", Payload=str(payload))
+        message = receive_one(sqs, queue, 20)
+        sqs.delete_message(QueueUrl=queue, ReceiptHandle=message["ReceiptHandle"])
+        event = json.loads(message["Body"])
+        assert (event["detail-type"], event["detail"]["requestPayload"]) == (f"Lambda Function Invocation Result - {result}", payload)
 
 
 def test_unsafe_packages_are_rejected(api):

@@ -11,6 +11,7 @@ use levada_wire::message::MessageAttributeValue;
 use levada_wire::sns::{PublishRequest, TopicArn};
 use levada_wire::sqs::SendMessageRequest;
 
+use crate::bus_destination;
 use crate::error::invalid;
 use crate::limits::FUNCTION_RECORD_BYTES_MAX;
 use crate::model::function::Function;
@@ -90,7 +91,7 @@ pub(crate) async fn check(
 ) -> Result<usize, Failure> {
     let invalid =
         |reason: &str| invalid(format!("The destination ARN {arn} is invalid: {reason}."));
-    if arn.ends_with(".fifo") {
+    if arn.ends_with(".fifo") && bus_destination::parse(arn).is_none() {
         return Err(invalid(
             "FIFO queues and topics are not supported; use a standard one",
         ));
@@ -106,6 +107,14 @@ pub(crate) async fn check(
     } else if let Some(target) = FunctionRef::from_arn(arn) {
         let found = Destination::function(broker, &target);
         (found, target.key.account, target.key.region, INVOKE_ACTION)
+    } else if let Some(bus) = bus_destination::parse(arn) {
+        let found = host.resource(&bus).await?.map(|resource| Destination {
+            arn: arn.to_owned(),
+            policy: resource.policy,
+            tags: resource.tags,
+            bytes_max: bus_destination::RECORD_BYTES_MAX,
+        });
+        (found, bus.account, bus.region, "events:PutEvents")
     } else if let Ok(arn) = TopicArn::parse(arn, "TopicArn") {
         (
             Destination::topic(host, &arn).await?,
@@ -115,7 +124,7 @@ pub(crate) async fn check(
         )
     } else {
         return Err(invalid(
-            "only queues, topics and, in an event invoke configuration, functions are supported",
+            "only queues, topics and, in an event invoke configuration, functions and event buses are supported",
         ));
     };
     if owner == account {

@@ -12,6 +12,7 @@ mod admin;
 mod api;
 mod bounded_json;
 mod bucket_destination;
+mod bus_destination;
 mod cross_account;
 mod destination;
 mod dispatch;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError};
 use levada_pipeline::{Settled, Worker};
+use levada_wire::lambda::LATEST;
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
@@ -18,7 +19,7 @@ use crate::model::version::Version;
 use crate::workers::context::WorkerContext;
 use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
 use crate::workers::invocation_record::{AGE_EXCEEDED, SUCCESS, ZERO_CONCURRENCY};
-use crate::{bucket_destination, destination};
+use crate::{bucket_destination, bus_destination, destination};
 
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
@@ -224,7 +225,16 @@ async fn send_record(
                 .await
                 .map_err(|error| format!("{arn}: {error}"))?;
         }
-        None => destination::send(&cx.host, key, arn, record, Vec::new()).await?,
+        None => match bus_destination::parse(arn) {
+            Some(bus) => {
+                let qualifier = event.qualifier.as_deref().unwrap_or(LATEST);
+                let is_success = event.condition == SUCCESS;
+                bus_destination::put(&cx.host, key, qualifier, bus, is_success, record)
+                    .await
+                    .map_err(|failure| format!("{arn}: {}", destination::message_of(failure)))?;
+            }
+            None => destination::send(&cx.host, key, arn, record, Vec::new()).await?,
+        },
     }
     event.is_record_sent = true;
     event.is_payload_sent |= has_request;

@@ -30,6 +30,18 @@ impl<'a> Submission<'a> {
         }
     }
 
+    /// Replaces plain message IDs, which earlier releases' forms submit, with the selectors of these messages.
+    pub(crate) fn resolve_ids(&mut self, messages: &[Message]) {
+        for id in &mut self.selected {
+            let found = messages
+                .iter()
+                .find(|message| message.message_id.as_deref() == Some(id.as_str()));
+            if let Some(message) = found {
+                *id = selector(message);
+            }
+        }
+    }
+
     /// The name of the destination queue. None selects each message's source queue.
     pub(crate) fn destination(&self) -> Option<&str> {
         self.form

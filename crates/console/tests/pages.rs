@@ -296,6 +296,30 @@ async fn sending_redirects_unless_submitted_from_the_form_page() {
 }
 
 #[tokio::test]
+async fn redrive_forms_accept_plain_message_ids() {
+    for url in ["/dead-letters/x", "/queues/x/messages/1:2"] {
+        let (console, documents) = (Console::new(true), Fixed::new());
+        let message =
+            json!({ "partition": 1, "position": 2, "message_id": "abc", "receive_count": 1 });
+        documents.put("queues/peek", json!({ "messages": [message] }));
+        documents.put(
+            "queues/redrive-messages",
+            json!({ "removed": 1, "missing": 0 }),
+        );
+        let response = console
+            .answer(&request(url, Some("do=some&id=abc")), &documents)
+            .await;
+        assert_eq!(response.status, 303, "{url}");
+        let requests = documents.asked.lock().unwrap();
+        assert!(
+            requests
+                .iter()
+                .any(|(_, body)| body["messages"] == json!(["1:2:abc"]))
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_stranger_gets_the_form_to_sign_in_and_nothing_else() {
     let documents = Fixed::new();
     let stranger = Request {

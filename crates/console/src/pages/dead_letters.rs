@@ -339,7 +339,12 @@ fn letters(view: &View<'_>, queue: &str, selected: &[String], messages: &[&Messa
 
 /// What becomes of a form of the page. The browser goes on where this says.
 pub(crate) async fn change(view: &View<'_>, name: &str) -> Result<String, Refusal> {
-    let input = Submission::new(view, None);
+    let mut input = Submission::new(view, None);
+    if input.selected.iter().any(|id| !id.contains(':')) {
+        let request = json!({ "name": name, "count": LOOKED_AT, "after": view.query.get("after") });
+        let page: Peek = view.ask("queues/peek", request).await?;
+        input.resolve_ids(&page.messages);
+    }
     let form = &input.form;
     match form.get("do") {
         Some("all") => redrive::all(view, name, input.destination(), form.number("rate")).await?,

@@ -146,7 +146,8 @@ fn actions(view: &View<'_>, message: &Message, input: &Submission<'_>) -> Markup
 
 /// Executes the form, and returns the URL of the next page.
 pub(crate) async fn change(view: &View<'_>, queue: &str, at: &str) -> Result<String, Refusal> {
-    let (input, message) = (Submission::new(view, None), find(view, queue, at).await?);
+    let (mut input, message) = (Submission::new(view, None), find(view, queue, at).await?);
+    input.resolve_ids(std::slice::from_ref(&message));
     let (section, original) = (
         section_of(&message),
         message.body.as_deref().unwrap_or_default(),

@@ -26,6 +26,14 @@ use fields::{Fields, is_intrinsic};
 
 /// Checked here because generated names and references repeat the ID.
 const LOGICAL_ID_LEN_MAX: usize = 255;
+/// AWS's transform ignores any other attribute, which usually results from wrong indentation.
+const ATTRIBUTES: [&str; 5] = [
+    "Condition",
+    "DeletionPolicy",
+    "DependsOn",
+    "Metadata",
+    "UpdateReplacePolicy",
+];
 
 type Expander = fn(&mut Expansion<'_>, &Source, Fields) -> Result<(), String>;
 
@@ -98,11 +106,18 @@ fn expand(
     }
     let mut properties = Value::from(defaults);
     merge(&mut properties, attributes.take("Properties"));
+    let supported = attributes.split_off(&ATTRIBUTES);
+    if !attributes.0.is_empty() {
+        let names: Vec<_> = attributes.0.keys().map(String::as_str).collect();
+        out.findings
+            .ignored
+            .push(format!("{id}: {}", names.join(", ")));
+    }
     expander(
         out,
         &Source {
             id: id.to_owned(),
-            attributes,
+            attributes: supported,
         },
         Fields::new(properties, "Properties")?,
     )

@@ -74,3 +74,13 @@ fn an_oversized_logical_id_is_rejected_before_it_is_copied() {
     let (_, findings) = run(json!({"Resources": {"F".repeat(256): function(&Value::Null)}}));
     assert!(findings.errors[0].ends_with("at most 255 characters"));
 }
+
+#[test]
+fn ignore_globals_is_applied_and_unknown_attributes_are_reported() {
+    let resource =
+        json!({"Type": "AWS::Serverless::Function", "IgnoreGlobals": "*", "Tracing": "Active"});
+    let (template, findings) =
+        run(json!({"Globals": {"Function": {"Timeout": 9}}, "Resources": {"F": resource}}));
+    assert!(template["Resources"]["F"]["Properties"]["Timeout"].is_null());
+    assert_eq!(findings.ignored, ["F: Tracing"]);
+}

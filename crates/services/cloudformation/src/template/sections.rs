@@ -173,6 +173,11 @@ fn prepare_resources(resources: Option<&mut Value>) -> Result<(), String> {
         }
         resource.remove("Description");
         resource.remove("Version");
+        let type_name = resource.get("Type").and_then(Value::as_str);
+        if type_name.is_some_and(|name| name.starts_with("AWS::Serverless::")) {
+            // The transform reads the other attributes from the original tree. A resource that it does not expand is rejected.
+            resource.retain(|name, _| name == "Type" || name == "Condition");
+        }
     }
     Ok(())
 }
@@ -200,4 +205,16 @@ fn section<T: DeserializeOwned>(
         section.insert(key, entry);
     }
     Ok(section)
+}
+
+#[test]
+fn only_sam_resources_can_have_unknown_attributes() {
+    for (type_name, is_valid) in [
+        ("AWS::Serverless::Function", true),
+        ("AWS::SQS::Queue", false),
+    ] {
+        let root =
+            serde_json::json!({"Resources": {"R": {"Type": type_name, "IgnoreGlobals": "*"}}});
+        assert_eq!(Template::read(root).is_ok(), is_valid);
+    }
 }

@@ -161,11 +161,18 @@ fn managed_policy_arn(name: &str) -> Value {
     if name.starts_with("arn:") || name.starts_with("{{") {
         return name.into();
     }
-    let is_service_role = name.ends_with("Role") || name == "AWSLambdaENIManagementAccess";
-    let path = if is_service_role && !name.contains('/') {
-        "service-role/"
-    } else {
-        ""
+    let path = match name {
+        "AWSCodeDeployRoleForLambda"
+        | "AWSCodeDeployRoleForLambdaLimited"
+        | "AWSLambdaBasicDurableExecutionRolePolicy"
+        | "AWSLambdaENIManagementAccess"
+        | "AmazonAPIGatewayPushToCloudWatchLogs"
+        | "AmazonECSTaskExecutionRolePolicy"
+        | "AmazonS3ObjectLambdaExecutionRolePolicy"
+        | "CloudWatchEventsInvocationAccess" => "service-role/",
+        "ViewOnlyAccess" => "job-function/",
+        _ if name.ends_with("Role") && !name.contains('/') => "service-role/",
+        _ => "",
     };
     format!("arn:aws:iam::aws:policy/{path}{name}").into()
 }

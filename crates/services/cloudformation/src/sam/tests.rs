@@ -84,3 +84,13 @@ fn ignore_globals_is_applied_and_unknown_attributes_are_reported() {
     assert!(template["Resources"]["F"]["Properties"]["Timeout"].is_null());
     assert_eq!(findings.ignored, ["F: Tracing"]);
 }
+
+#[test]
+fn a_managed_policy_name_gets_its_path() {
+    let properties = json!({"Policies": "CloudWatchEventsInvocationAccess"});
+    let (template, _) = run(json!({"Resources": {"F": function(&properties)}}));
+    assert_eq!(
+        template["Resources"]["FRole"]["Properties"]["ManagedPolicyArns"][1],
+        "arn:aws:iam::aws:policy/service-role/CloudWatchEventsInvocationAccess"
+    );
+}

@@ -39,7 +39,7 @@ enum Message {
     Finished(Result<(), Failure>),
 }
 
-/// The IDs of all queues and topics, by name.
+/// The IDs of all queues, streams and topics, by name.
 type Inventory = BTreeMap<String, u64>;
 
 pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Result<(), Failure> {
@@ -244,7 +244,7 @@ impl Deployer {
             .keys()
             .map(|name| name.split('-').nth(1).unwrap_or(name))
             .collect();
-        let expected = format!("{FOREIGN} Kept Only{version} Renamed{version} Topic");
+        let expected = format!("{FOREIGN} Kept Only{version} Renamed{version} Stream Topic");
         ensure(
             names.join(" ") == expected,
             "each resource of a stack exists exactly once",
@@ -287,5 +287,9 @@ async fn read_inventory(broker: Broker) -> Option<Inventory> {
         .topics(account, &region, None, 100)
         .into_iter()
         .map(|topic| (topic.row.name, topic.row.topic));
-    Some(queues.chain(topics).collect())
+    let streams = broker
+        .streams(account, &region, None, 100)
+        .into_iter()
+        .map(|stream| (stream.row.name, stream.row.stream));
+    Some(queues.chain(streams).chain(topics).collect())
 }

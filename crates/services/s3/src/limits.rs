@@ -35,6 +35,8 @@ pub(crate) const INDEX_BYTES_MAX: u64 = 256 * 1024 * 1024;
 pub(crate) const INDEX_BYTES_MAX_FOR_DELETES: u64 = INDEX_BYTES_MAX + 64 * 1024 * 1024;
 /// Concurrent large uploads and downloads on one node. Each holds about three chunks.
 pub(crate) const TRANSFERS_MAX: usize = 128;
+/// The same for the callers of one account.
+pub(crate) const ACCOUNT_TRANSFERS_MAX: usize = TRANSFERS_MAX / 2;
 /// The time in which a client must send or receive one chunk: about 70 kbit/s.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
 /// The data of an upload is deleted if no chunk was added for this long.

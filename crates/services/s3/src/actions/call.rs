@@ -104,14 +104,18 @@ impl Call<'_> {
             .unwrap_or_else(|| no_such_key(key))
     }
 
-    pub(super) async fn reserve_transfer(&self) -> Result<OwnedSemaphorePermit> {
-        match timeout(
-            ANSWER_ROOM_WAIT_MAX,
-            Arc::clone(&self.service.transfers).acquire_owned(),
-        )
-        .await
-        {
-            Ok(Ok(permit)) => Ok(permit),
+    pub(super) async fn reserve_transfer(&self) -> Result<[OwnedSemaphorePermit; 2]> {
+        let slots = self.service.transfers_of(self.cx.caller.account);
+        let acquire = async {
+            let account = slots.acquire_owned().await.ok()?;
+            let node = Arc::clone(&self.service.transfers)
+                .acquire_owned()
+                .await
+                .ok()?;
+            Some([account, node])
+        };
+        match timeout(ANSWER_ROOM_WAIT_MAX, acquire).await {
+            Ok(Some(permits)) => Ok(permits),
             _ => Err(AwsError::throttling().into()),
         }
     }

@@ -46,7 +46,7 @@ pub(super) async fn put(
             .quotas
             .admit_write(SERVICE, call.caller, key.account, size(entry))
             .await?;
-        puts.push(put_entry(call, dispatcher, key, bus, entry));
+        puts.push(put_entry(call, dispatcher, bus, entry));
     }
     let results = join_all(puts).await;
     let failed = results.iter().filter(|result| result.is_err()).count();
@@ -111,7 +111,6 @@ fn authorize(
 async fn put_entry(
     call: Call<'_>,
     dispatcher: &Dispatcher,
-    key: BusKey,
     bus: Option<Arc<CompiledBus>>,
     entry: &PutEventsRequestEntry,
 ) -> Result<String, EntryError> {
@@ -119,6 +118,8 @@ async fn put_entry(
     let id = event.id.clone();
     let Some(bus) = bus else {
         // AWS also accepts and discards events for a bus that does not exist.
+        // All names share one label, because a node has a limited number of labels.
+        let key = BusKey::new(call.caller.account, &call.caller.region, "*");
         call.broker()
             .count_dropped(SERVICE, &key.arn(), DropReason::Rejected, 1);
         return Ok(id);

@@ -78,6 +78,7 @@ impl Role {
         let statement = match kind.as_str() {
             Some("SQS") => allow("sqs", "SendMessage", arn),
             Some("SNS") => allow("sns", "Publish", arn),
+            Some("EventBridge") => allow("events", "PutEvents", arn),
             Some("Lambda") => allow("lambda", "InvokeFunction", arn),
             Some("S3" | "S3Bucket") => allow(
                 "s3",
@@ -86,7 +87,7 @@ impl Role {
             ),
             _ => {
                 return Err(format!(
-                    "a destination of Type {kind} is not supported; use SQS, SNS, Lambda or S3Bucket"
+                    "a destination of Type {kind} is not supported; use SQS, SNS, Lambda, EventBridge or S3Bucket"
                 ));
             }
         };

@@ -12,6 +12,8 @@ pub(crate) const TAGS_MAX: usize = 50;
 pub(crate) const POLICY_BYTES_MAX: usize = 10_240;
 /// The total size of the entries of a `PutEvents` request.
 pub(crate) const ENTRIES_BYTES_MAX: usize = 1 << 20;
+/// An event with its envelope. It must fit in an SQS message together with the attributes of a dead letter.
+pub(crate) const EVENT_BYTES_MAX: usize = 1_016 * 1_024;
 /// The size of an input transformer's output. Queues accept no larger message.
 pub(crate) const TRANSFORMED_BYTES_MAX: usize = 1 << 20;
 /// Retries of a delivery, unless the target's `RetryPolicy` specifies fewer.

@@ -13,7 +13,7 @@ use super::call::Call;
 use crate::delivery::authorization::PUT_EVENTS;
 use crate::delivery::dispatcher::Dispatcher;
 use crate::event::{Event, NewEvent};
-use crate::limits::ENTRIES_BYTES_MAX;
+use crate::limits::{ENTRIES_BYTES_MAX, EVENT_BYTES_MAX};
 use crate::model::{BusKey, SERVICE};
 use crate::rules::cache::CompiledBus;
 use crate::shapes::{
@@ -157,6 +157,12 @@ fn build(call: Call<'_>, entry: &PutEventsRequestEntry) -> Result<Event, EntryEr
     let mut event = new
         .build(random::uuid(), now_ms)
         .ok_or_else(|| ("MalformedDetail", "Detail is malformed.".to_owned()))?;
+    if event.json.len() > EVENT_BYTES_MAX {
+        return Err((
+            "InvalidArgument",
+            format!("The event with its envelope exceeds {EVENT_BYTES_MAX} bytes. Shorten Detail."),
+        ));
+    }
     let request_trace = str::from_utf8(call.caller.trace())
         .ok()
         .filter(|trace| !trace.is_empty());

@@ -52,7 +52,9 @@ pub(crate) async fn check_caller(
     let (settings, on_behalf) = (&target.row.settings, host.on_behalf_of(caller));
     let role = settings.role_arn.as_deref();
     on_behalf.pass_role(role.unwrap_or_default(), PRINCIPAL)?;
-    let role = role.and_then(|arn| as_role(host, caller, arn));
+    let role = role
+        .filter(|arn| trusts_rule(host, caller, arn, &target.rule_arn))
+        .and_then(|arn| as_role(host, caller, arn));
     let writer = Writer {
         service: PRINCIPAL,
         source: &target.rule_arn,
@@ -79,6 +81,31 @@ pub(crate) async fn check_caller(
         }
     }
     Ok(())
+}
+
+/// Whether the role's trust policy allows EventBridge to assume the role for a rule.
+fn trusts_rule(host: &Host, caller: &Caller, role_arn: &str, rule_arn: &str) -> bool {
+    let name = role_arn.rsplit('/').next().unwrap_or_default();
+    let role = host
+        .identity()
+        .read_here(caller.account, host.now_ms(), |account| {
+            account.role(name).ok()
+        });
+    let account = caller.account.to_string();
+    let context = iam::Context::of_service(
+        PRINCIPAL,
+        (&account, caller.region.as_str()),
+        (&account, rule_arn),
+        host.now_ms(),
+    );
+    let request = iam::Request {
+        caller: iam::Caller::Service(PRINCIPAL),
+        action: "sts:AssumeRole",
+        resource: role_arn,
+        context: &context,
+    };
+    role.and_then(|role| host.access.policies.parsed(&role.trust))
+        .is_some_and(|trust| trust.evaluate(&request).outcome == Outcome::Allow)
 }
 
 /// The caller with the permissions of one of its account's roles.

@@ -4,7 +4,15 @@
 exports.SUCCESS = "SUCCESS";
 exports.FAILED = "FAILED";
 
-// Uploads the response and completes the invocation. As on AWS, a failed upload is logged and not thrown.
+/**
+ * Uploads the response and completes the invocation. As on AWS, a failed upload is logged and not thrown.
+ * @param {{StackId: string, RequestId: string, LogicalResourceId: string, ResponseURL: string}} event
+ * @param {{logStreamName: string, done?: () => void}} context
+ * @param {string} status
+ * @param {object} [data]
+ * @param {string} [physicalResourceId]
+ * @param {boolean} [noEcho]
+ */
 exports.send = async (event, context, status, data, physicalResourceId, noEcho) => {
   const { StackId, RequestId, LogicalResourceId, ResponseURL } = event;
   const body = JSON.stringify({
@@ -22,7 +30,8 @@ exports.send = async (event, context, status, data, physicalResourceId, noEcho) 
     const text = await response.text();
     if (!response.ok) throw new Error(`status ${response.status}: ${text}`);
   } catch (error) {
-    console.error(`Failed to send the response to CloudFormation: ${error.cause ?? error}`);
+    const cause = error instanceof Error ? error.cause : undefined;
+    console.error(`Failed to send the response to CloudFormation: ${cause ?? error}`);
   }
   context.done?.();
 };

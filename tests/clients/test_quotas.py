@@ -164,7 +164,9 @@ def test_stored_data_counts_against_its_owner(tenant, kind):
     assert error["Code"] == code
     assert f"{tenant.account} has reached its stored_bytes quota" in error["Message"]
     delete()
-    eventually(lambda: tenant.stored() == 0, said=tenant.stored)
+    # A deleted function's package counts until it is collected, several minutes later.
+    remainder_max = 1_000 if kind is async_invocations else 0
+    eventually(lambda: tenant.stored() <= remainder_max, said=tenant.stored)
 
 
 def test_a_full_account_can_drain_its_queue(tenant, server):

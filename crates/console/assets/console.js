@@ -50,10 +50,12 @@ function renew(old, now) {
   }
   // What somebody writes is theirs.
   if (old.matches("input, textarea, select, [data-copy], [data-keep]")) return;
-  for (const { name, value } of now.attributes) {
+  // A form field named "attributes" shadows the form's property of that name.
+  for (const name of now.getAttributeNames()) {
+    const value = now.getAttribute(name);
     if (old.getAttribute(name) !== value && name !== "open") old.setAttribute(name, value);
   }
-  for (const { name } of [...old.attributes]) {
+  for (const name of old.getAttributeNames()) {
     if (!now.hasAttribute(name) && name !== "open") old.removeAttribute(name);
   }
   const [before, after] = [[...old.childNodes], [...now.childNodes]];

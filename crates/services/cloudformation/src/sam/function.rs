@@ -134,7 +134,9 @@ fn publish(
             return Ok(None);
         }
         _ => {
-            return Err("AutoPublishAlias must be an alias name or a Ref to a parameter".to_owned());
+            return Err(
+                "AutoPublishAlias must be an alias name or a Ref to a parameter".to_owned(),
+            );
         }
     };
     let prefix = format!("{id}Version");

@@ -115,8 +115,10 @@ impl Services {
         }
     }
 
-    pub(super) fn now_ms(&self) -> u64 {
-        self.host.now_ms()
+    /// Reads cluster time. The future must run on the node's runtime, because each runtime has its own monotonic clock.
+    pub(super) fn now_ms(&self) -> impl Future<Output = u64> + use<> {
+        let host = self.host.clone();
+        async move { host.now_ms() }
     }
 
     /// Copies the drop counters to the ledgers, as a metrics scraper would.

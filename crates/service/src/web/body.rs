@@ -9,7 +9,7 @@ use http::request::Parts;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Incoming};
 use levada_wire::Route;
-use tokio::sync::SemaphorePermit;
+use tokio::sync::{Mutex, SemaphorePermit};
 
 use crate::limits::{BODY_READ_MAX, BODY_RESERVE_BYTES_MAX, LINGER_MAX};
 use crate::web::memory::{Full, Room, Share, reserve_working};
@@ -89,7 +89,15 @@ pub async fn collect_call(
     longest: usize,
 ) -> Result<(Collected, Option<SemaphorePermit<'static>>), BodyError> {
     let body = collect(body, room, longest).await?;
-    let bytes = route.working_bytes(head, &body.bytes);
+    let bytes = if head.headers.contains_key(http::header::CONTENT_ENCODING) {
+        // A few kilobytes can expand to megabytes. Other tasks run between such bodies, so a burst cannot occupy every thread.
+        static DECOMPRESSING: Mutex<()> = Mutex::const_new(());
+        let _guard = DECOMPRESSING.lock().await;
+        tokio::task::yield_now().await;
+        route.working_bytes(head, &body.bytes)
+    } else {
+        route.working_bytes(head, &body.bytes)
+    };
     let reserved = reserve_working(bytes).await?;
     Ok((body, reserved))
 }

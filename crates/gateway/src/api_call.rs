@@ -11,7 +11,6 @@ use bytes::Bytes;
 use http::request::Parts;
 use hyper::body::Incoming;
 use levada_service::quotas::QuotaExceeded;
-use levada_service::topology::is_internal;
 use levada_service::web::body::{self, BodyError};
 use levada_service::web::is_read_only;
 use levada_service::web::memory::{Full, Room, Share};
@@ -308,12 +307,7 @@ impl<'a> Call<'a> {
         }
         self.is_admitted = caller.is_ok();
         let caller = caller?;
-        let region = &caller.region;
-        if *region != self.gateway.options.shared.default_region && is_internal(region) {
-            return Err(AwsError::validation_exception(format!(
-                "The region {region} is reserved for internal resources. Use another region."
-            )));
-        }
+        self.gateway.options.shared.check_region(&caller.region)?;
         Ok(caller)
     }
 

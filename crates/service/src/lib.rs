@@ -16,6 +16,7 @@ pub mod ports;
 pub mod prometheus;
 pub mod quotas;
 pub mod random;
+pub mod regions;
 pub mod seal;
 pub mod search;
 mod service;

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 pub use levada_admin_model::topology::{Edge, Graph, Kind, Node};
-use levada_types::{AccountId, Region};
+use levada_types::AccountId;
 
 use crate::admin::ViewError;
 use crate::host::Host;
@@ -12,25 +12,6 @@ pub const NODES_MAX: usize = 20_000;
 
 /// The number of resources whose status a service requests concurrently.
 pub const CONCURRENCY: usize = 32;
-
-/// Services store their internal queues and streams in pseudo-regions with these suffixes.
-const INTERNAL_SUFFIXES: &[&str] = &[
-    "channel",
-    "events",
-    "firehose",
-    "functions",
-    "logs",
-    "metrics",
-    "results",
-    "s3",
-    "video",
-];
-
-/// Whether a region holds a service's internal resources, as `us-east-1-firehose` does.
-pub fn is_internal(region: &Region) -> bool {
-    let suffix = region.as_str().rsplit_once('-');
-    suffix.is_some_and(|(_, suffix)| INTERNAL_SUFFIXES.contains(&suffix))
-}
 
 /// A service whose resources send or receive messages.
 pub trait Topology: Send + Sync {

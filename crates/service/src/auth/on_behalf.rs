@@ -83,6 +83,7 @@ impl OnBehalf<'_> {
 
     /// Refuses a caller who may not do each of these to a queue.
     pub fn use_queue(self, queue: &Queue, actions: &[&str]) -> Result<(), AwsError> {
+        self.host.options.check_region(&queue.region)?;
         let policy = queue.attributes.get(POLICY).map(String::as_str);
         actions.iter().try_for_each(|action| {
             let asked = AccessRequest {
@@ -99,6 +100,7 @@ impl OnBehalf<'_> {
     /// Refuses a caller who may not read a stream.
     pub fn read_stream(self, stream: &Stream) -> Result<(), AwsError> {
         let (region, owner, row) = (&stream.region, stream.account, &stream.row);
+        self.host.options.check_region(region)?;
         let partition = region.partition();
         let asked = AccessRequest {
             action: "kinesis:GetRecords",
@@ -116,6 +118,9 @@ impl OnBehalf<'_> {
 
     /// Refuses a caller who may not have a queue, a topic, a function, a stream, a delivery stream or a log group written to. Other ARNs lead nowhere.
     pub async fn write_to(self, arn: &str, writer: Option<Writer<'_>>) -> Result<(), Failure> {
+        if let Some(arn) = Arn::parse(arn) {
+            self.host.options.check_region(&arn.region)?;
+        }
         if arn.is_empty() || self.caller.principal().is_none() {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use levada_service::Caller;
 use levada_service::auth::resource::Arn;
-use levada_service::topology::is_internal;
+use levada_service::regions::is_internal;
 use levada_types::QueueArn;
 use levada_types::json::compact;
 use levada_wire::sns::TopicArn;

@@ -56,6 +56,7 @@ impl Source {
             Some(consumer) => consumer.stream.clone(),
             None => arn.parse().map_err(|_| invalid(UNRECOGNIZED_SOURCE))?,
         };
+        call.host.options.check_region(&arn.region)?;
         let stream = call.broker.find_stream(arn.account, &arn.region, &arn.name);
         let stream = stream
             .await?

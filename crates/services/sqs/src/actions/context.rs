@@ -12,7 +12,6 @@ use levada_service::Caller;
 use levada_service::Failure;
 use levada_service::Host;
 use levada_service::auth::access::AccessRequest;
-use levada_service::topology::is_internal;
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {
@@ -38,7 +37,7 @@ impl Context<'_> {
             name,
         } = queue_url::parse(url)?;
         let region = region.as_ref().unwrap_or(&self.caller.region);
-        if *region != self.host.options.default_region && is_internal(region) {
+        if self.host.options.check_region(region).is_err() {
             return Err(SqsError::queue_does_not_exist().into());
         }
         let found = self.broker.find_queue(account, region, &name).await?;

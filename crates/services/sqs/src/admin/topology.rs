@@ -4,7 +4,8 @@ use futures::future::BoxFuture;
 use levada_broker::Broker;
 use levada_service::Host;
 use levada_service::admin::{ViewError, whole};
-use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology, is_internal};
+use levada_service::regions::is_internal;
+use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
 pub(crate) struct Queues;

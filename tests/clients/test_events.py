@@ -237,6 +237,21 @@ def test_a_target_in_another_account_must_admit_the_rule(events, sqs, queue, end
         assert rule.put({}) == (event_id(other, url) if is_allowed else event_id(sqs, queue))
 
 
+def test_a_role_for_another_account_must_trust_the_service(events, sqs, queue, endpoint):
+    other, iam, name = client("sqs", endpoint, OTHER), client("iam", endpoint), fresh()
+
+    def trust(principal):
+        return policy({"Effect": "Allow", "Principal": principal, "Action": "sts:AssumeRole"})
+
+    role = iam.create_role(RoleName=name, AssumeRolePolicyDocument=trust(SERVICE))["Role"]["Arn"]
+    allowed = policy(may("sqs:SendMessage", Principal={"AWS": role}))
+    url = other.create_queue(QueueName=fresh(), Attributes={"Policy": allowed})["QueueUrl"]
+    rule = Rule(events, {"Arn": arn_of(other, url), "RoleArn": role, "DeadLetterConfig": {"Arn": arn_of(sqs, queue)}})
+    assert rule.put({}) == event_id(other, url)
+    iam.update_assume_role_policy(RoleName=name, PolicyDocument=trust({"Service": "lambda.amazonaws.com"}))
+    assert rule.put({}) == event_id(sqs, queue)
+
+
 def test_buses_and_rules_are_listed_in_pages_and_tagged(endpoint):
     events, tagging = (
         client(service, endpoint, region="eu-south-2") for service in ("events", "resourcegroupstaggingapi")

@@ -4,6 +4,7 @@ use levada_policy::iam::{self, Context, Outcome};
 
 use crate::error::{IdentityError, Kind};
 use crate::principal::{Actor, Principal};
+use crate::rows::Role;
 use crate::sessions::{Session, SessionRequest, add_role_keys, parse_role_arn};
 use crate::transaction::Transaction;
 
@@ -51,26 +52,7 @@ impl Transaction<'_> {
                 ))
             })?;
 
-        let (owner, region) = (
-            account.to_string(),
-            source_arn.split(':').nth(3).unwrap_or_default(),
-        );
-        let mut context = Context::of_service(
-            service,
-            (&owner, region),
-            (&owner, source_arn),
-            self.now_ms(),
-        );
-        add_role_keys(&mut context, account, &role);
-        let assume = iam::Request {
-            caller: iam::Caller::Service(service),
-            action: "sts:AssumeRole",
-            resource: role_arn,
-            context: &context,
-        };
-        if !iam::Policy::parse(&role.trust)
-            .is_ok_and(|trust| trust.evaluate(&assume).outcome == Outcome::Allow)
-        {
+        if !self.trusts_service(&role, role_arn, service, source_arn) {
             return Err(denied(format!(
                 "The trust policy of {role_arn} does not allow sts:AssumeRole for {service}."
             )));
@@ -86,6 +68,36 @@ impl Transaction<'_> {
             .iter()
             .map(|&(key, value)| (key.to_owned(), value.to_owned()));
         self.begin_role(&role, account, secs, session, keys.collect())
+    }
+
+    /// Whether a role's trust policy allows a service to assume it for the resource `source_arn`.
+    pub fn trusts_service(
+        &self,
+        role: &Role,
+        role_arn: &str,
+        service: &str,
+        source_arn: &str,
+    ) -> bool {
+        let account = self.account();
+        let (owner, region) = (
+            account.to_string(),
+            source_arn.split(':').nth(3).unwrap_or_default(),
+        );
+        let mut context = Context::of_service(
+            service,
+            (&owner, region),
+            (&owner, source_arn),
+            self.now_ms(),
+        );
+        add_role_keys(&mut context, account, role);
+        let assume = iam::Request {
+            caller: iam::Caller::Service(service),
+            action: "sts:AssumeRole",
+            resource: role_arn,
+            context: &context,
+        };
+        iam::Policy::parse(&role.trust)
+            .is_ok_and(|trust| trust.evaluate(&assume).outcome == Outcome::Allow)
     }
 
     /// Issues credentials with only the permissions of `policy`, for a process that the node starts.

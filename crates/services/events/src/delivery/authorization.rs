@@ -53,7 +53,7 @@ pub(crate) async fn check_caller(
     let role = settings.role_arn.as_deref();
     on_behalf.pass_role(role.unwrap_or_default(), PRINCIPAL)?;
     let role = role
-        .filter(|arn| trusts_rule(host, caller, arn, &target.rule_arn))
+        .filter(|arn| trusts_rule(host, arn, target) == Some(true))
         .and_then(|arn| as_role(host, caller, arn));
     let writer = Writer {
         service: PRINCIPAL,
@@ -83,29 +83,14 @@ pub(crate) async fn check_caller(
     Ok(())
 }
 
-/// Whether the role's trust policy allows EventBridge to assume the role for a rule.
-fn trusts_rule(host: &Host, caller: &Caller, role_arn: &str, rule_arn: &str) -> bool {
-    let name = role_arn.rsplit('/').next().unwrap_or_default();
-    let role = host
-        .identity()
-        .read_here(caller.account, host.now_ms(), |account| {
-            account.role(name).ok()
-        });
-    let account = caller.account.to_string();
-    let context = iam::Context::of_service(
-        PRINCIPAL,
-        (&account, caller.region.as_str()),
-        (&account, rule_arn),
-        host.now_ms(),
-    );
-    let request = iam::Request {
-        caller: iam::Caller::Service(PRINCIPAL),
-        action: "sts:AssumeRole",
-        resource: role_arn,
-        context: &context,
-    };
-    role.and_then(|role| host.access.policies.parsed(&role.trust))
-        .is_some_and(|trust| trust.evaluate(&request).outcome == Outcome::Allow)
+/// Whether the role's trust policy allows EventBridge to assume it for the target's rule; None if the role does not exist.
+fn trusts_rule(host: &Host, role_arn: &str, target: &CompiledTarget) -> Option<bool> {
+    let name = role_arn.rsplit('/').next()?;
+    host.identity()
+        .read_here(target.rule.bus.account, host.now_ms(), |account| {
+            let role = account.role(name).ok()?;
+            Some(account.trusts_service(&role, role_arn, PRINCIPAL, &target.rule_arn))
+        })
 }
 
 /// The caller with the permissions of one of its account's roles.
@@ -235,9 +220,10 @@ fn outcome_for_account(
         policy: found.resource.policy.as_deref(),
         tags: &found.resource.tags,
     };
-    let principal = (
-        target.rule.bus.account,
-        target.row.settings.role_arn.as_deref(),
-    );
+    let role = target.row.settings.role_arn.as_deref();
+    if role.is_some_and(|arn| trusts_rule(host, arn, target) == Some(false)) {
+        return Outcome::Deny;
+    }
+    let principal = (target.rule.bus.account, role);
     resource.evaluate(&host.access, principal, requester, found.action)
 }

@@ -11,6 +11,7 @@ from support import boto, nodes
 from support.aws import attributes, eventually, receive_one
 from support.browser import PHONE, Visitor
 from support.console import MARKUP, TRUST, ConsolePage, populate
+from support.endpoints import MailServer, links, text_of
 from support.guarded import ACCOUNT, KEYS, may, policy
 from support.hosted import FunctionHost
 from support.keys import ROOT, client, new_user
@@ -24,10 +25,17 @@ DOCUMENT = policy(may("sns:ListTopics"))
 
 
 @pytest.fixture(scope="module")
-def node(tmp_path_factory):
+def mail_server():
+    with MailServer() as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory, mail_server):
     directory = tmp_path_factory.mktemp("forms")
     environment = {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
     config = f'[console]\nchanges = true\n[audit]\nfile = "{directory}/audit"\n'
+    config += f'[delivery.mail]\nserver = "{mail_server.address}"\nsecurity = "none"\nfrom = "topics@example.com"\n'
     node = nodes.Node(directory, *nodes.free_ports(1), extra_config=config, environment=environment).start()
     yield node
     node.stop()
@@ -159,6 +167,27 @@ def test_subscribe_with_a_filter_and_publish(node, console, account):
     console.follow("Delete")
     console.submit()
     assert "no subscriptions" in console.text()
+
+
+def test_publish_to_an_email_subscriber(console, reader, mail_server):
+    console.go("/topics?do=create")
+    console.submit({"Name": "news"})
+    subscription = {"Protocol": "Email", "Email address": "user@example.com"}
+    reader.go("/topics/news?do=subscribe")
+    reader.submit(subscription, 403)
+    console.follow("Create subscription")
+    console.submit(subscription)
+    assert "pending confirmation" in console.text()
+    _, recipients, confirmation = mail_server.next()
+    assert recipients == ["user@example.com"]
+    assert console.page.request.get(links(text_of(confirmation))[0]).ok
+
+    reader.go("/topics/news?do=publish")
+    reader.submit({"Message body": "denied"}, 403)
+    console.follow("Publish message")
+    console.submit({"Subject": "First edition", "Message body": MARKUP})
+    _, _, email = mail_server.next()
+    assert email["Subject"] == "First edition" and text_of(email).startswith(MARKUP)
 
 
 @pytest.mark.slow

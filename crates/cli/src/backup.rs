@@ -156,12 +156,8 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     if captures.is_repeating() {
         hold_acks(&client, false).await;
     }
-    let mut files = files?;
-    log("copying the catalog (cluster metadata)");
-    let (summary, _) = fetch(&client, &place, CATALOG, seal).await?;
-    files.insert(CATALOG, summary);
     let mut manifest = Manifest::new(begun.cluster, began_ms, wrapped);
-    manifest.partitions = files.into_values().collect();
+    manifest.partitions = files?.into_values().collect();
     place.write_manifest(&manifest).await?;
     record(&client, Kind::Full, began, None).await;
     let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
@@ -215,7 +211,7 @@ async fn record(client: &Client, kind: Kind, began: Instant, interval: Option<Du
     }
 }
 
-/// Copies all partitions except the catalog, until the copies are consistent.
+/// Copies all partitions and then the catalog, until the copies are consistent.
 async fn fetch_all(
     client: &Client,
     place: &Place,
@@ -223,27 +219,34 @@ async fn fetch_all(
     seal: Option<&Arc<Seal>>,
 ) -> Result<BTreeMap<u32, FileSummary>, Error> {
     let mut files = BTreeMap::new();
-    while let Some(numbers) = captures.next_round()? {
-        if captures.is_repeating() {
-            log(
-                "messages moved between partitions during the backup; copying those partitions again",
-            );
-        }
-        for (done, number) in numbers.iter().enumerate() {
+    loop {
+        while let Some(numbers) = captures.next_round()? {
             if captures.is_repeating() {
-                hold_acks(client, true).await;
+                log(
+                    "messages moved or functions were deployed during the backup; copying the affected partitions again",
+                );
             }
-            log(&format!(
-                "copying partition {number} ({} of {})",
-                done + 1,
-                numbers.len()
-            ));
-            let (summary, seen) = fetch(client, place, *number, seal.cloned()).await?;
-            captures.take(*number, seen);
-            files.insert(*number, summary);
+            for (done, number) in numbers.iter().enumerate() {
+                if captures.is_repeating() {
+                    hold_acks(client, true).await;
+                }
+                log(&format!(
+                    "copying partition {number} ({} of {})",
+                    done + 1,
+                    numbers.len()
+                ));
+                let (summary, seen) = fetch(client, place, *number, seal.cloned()).await?;
+                captures.take(*number, seen);
+                files.insert(*number, summary);
+            }
+        }
+        log("copying the catalog (cluster metadata)");
+        let (summary, seen) = fetch(client, place, CATALOG, seal.cloned()).await?;
+        files.insert(CATALOG, summary);
+        if captures.take_catalog(seen, &warn) {
+            return Ok(files);
         }
     }
-    Ok(files)
 }
 
 /// Failures are ignored: a hold expires by itself, and older nodes do not support it.

@@ -56,5 +56,5 @@ pub use partition_events::drive;
 pub use records::{BlockRead, Records};
 pub use room::{AskSpace, FREE_SPACE_RESERVE_BYTES, watch_space};
 pub use router::{Change, REQUEST_TIMEOUT, Router, RouterParts, unexpected};
-pub use transfers::ship;
+pub use transfers::{REFERENCE_MARKER, ship};
 pub use waiters::{Listener, ParkedPoll, Waiters};

@@ -36,6 +36,10 @@ const HELD_ITEMS_MAX: usize = 250_000;
 /// How often an outbox is checked for new items during a hold.
 const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The kind of the catalog values that are named after a partition, and are rewritten before the catalog refers to new data in
+/// that partition. A backup compares their versions to detect an outdated capture.
+pub const REFERENCE_MARKER: &str = "backup/reference";
+
 impl Route {
     /// Retains delivered items in the outboxes until the given time, so that a backup finds them there. Delivery
     /// continues.
@@ -46,13 +50,16 @@ impl Route {
             .unwrap_or_else(PoisonError::into_inner) = until;
     }
 
-    fn holds_acks(&self, group: &Group) -> bool {
-        let until = *self
-            .acks_held_until
+    /// Whether a backup is repeating captures, and has requested [`Self::hold_acks`].
+    pub fn is_held_by_backup(&self) -> bool {
+        self.acks_held_until
             .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        until.is_some_and(|until| Instant::now() < until)
-            && group.read(|p| p.outbox_waiting()) < HELD_ITEMS_MAX
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_some_and(|until| Instant::now() < until)
+    }
+
+    fn holds_acks(&self, group: &Group) -> bool {
+        self.is_held_by_backup() && group.read(|p| p.outbox_waiting()) < HELD_ITEMS_MAX
     }
 }
 

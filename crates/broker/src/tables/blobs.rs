@@ -13,9 +13,9 @@ use bytes::Bytes;
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
     Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, MeasureBlobs, ReadChunk,
-    TableRow, WriteBlobs, WriteBlobsOutcome, command, outcome,
+    TableRow, ValueWrite, WriteBlobs, WriteBlobsOutcome, command, outcome,
 };
-use levada_router::{Change, RouteError, method};
+use levada_router::{Change, REFERENCE_MARKER, RouteError, method};
 use levada_types::{AccountId, PartitionId, QueueId, boxed};
 
 use super::Table;
@@ -34,6 +34,8 @@ const ATTEMPTS_MAX: usize = 2;
 const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
 const PAUSE: Duration = Duration::from_millis(10);
 const PAUSES_MAX: usize = 500;
+/// A new reference waits up to ten seconds for a backup that is repeating captures.
+const BACKUP_PAUSES_MAX: usize = 1_000;
 
 /// One version of a store's catalog row.
 #[derive(Clone, Debug)]
@@ -181,6 +183,26 @@ impl Broker {
             }
         }
         Err(RouteError::Unavailable)
+    }
+
+    /// Makes running backups include the store's current blobs. Call this between writing a blob and referring to it in the catalog.
+    #[boxed]
+    pub async fn prepare_blob_reference(&self, store: &BlobStore) -> Change<()> {
+        // Without this pause, frequent references would outdate every capture.
+        for _ in 0..BACKUP_PAUSES_MAX {
+            let route = self.router.route(store.partition());
+            if !route.is_some_and(|route| route.is_held_by_backup()) {
+                break;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        let marker = ValueWrite {
+            kind: REFERENCE_MARKER.to_owned(),
+            name: store.partition().0.to_string(),
+            value: Some(Bytes::new()),
+            if_version: None,
+        };
+        self.set_values(vec![marker]).await
     }
 
     async fn wait_for_disk(&self) {

@@ -3,6 +3,9 @@
 //! A transfer is in its source's outbox until the destination has applied it. So if the destination is captured before
 //! a transfer and its source after it, both captures lack the transfer. Then the destination is captured again: a later
 //! capture can only have more of the transfers.
+//!
+//! The catalog is captured last, so it can refer to a function package that was stored after its partition's capture. That
+//! partition and the catalog are then captured again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +16,14 @@ use super::files::BackupError;
 
 /// The first round of captures, and ten repetitions.
 const ROUNDS_MAX: usize = 11;
+/// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
+const CATALOG_CAPTURES_MAX: usize = 5;
 
 /// The transfers that a capture has seen, by partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
-    /// By destination: the number through which transfers have left the outbox.
+    /// By destination: the number through which transfers have left the outbox. The catalog has no outbox, and reports the
+    /// version of each partition's [`levada_router::REFERENCE_MARKER`].
     pub acknowledged: BTreeMap<u32, u64>,
     /// By source: the number through which transfers were applied.
     pub applied: BTreeMap<u32, u64>,
@@ -32,6 +38,9 @@ pub struct Captures {
     taken: BTreeMap<u32, (u64, Seen)>,
     turn: u64,
     round: usize,
+    /// Partitions whose capture may lack data that the catalog refers to.
+    outdated: BTreeSet<u32>,
+    catalog_captures: usize,
 }
 
 impl Captures {
@@ -47,7 +56,7 @@ impl Captures {
     pub fn next_round(&mut self) -> Result<Option<BTreeSet<u32>>, BackupError> {
         let mut numbers = match self.round {
             0 => self.before.keys().copied().collect(),
-            _ => self.to_take_again(),
+            _ => &self.to_take_again() | &self.outdated,
         };
         numbers.remove(&PartitionId::CATALOG.0);
         if numbers.is_empty() {
@@ -72,7 +81,30 @@ impl Captures {
     /// Adds a capture of a partition, perhaps a repeated one.
     pub fn take(&mut self, partition: u32, seen: Seen) {
         self.turn += 1;
+        self.outdated.remove(&partition);
         self.taken.insert(partition, (self.turn, seen));
+    }
+
+    /// Adds a capture of the catalog. Returns whether the backup is complete; otherwise, continue with [`Self::next_round`].
+    pub fn take_catalog(&mut self, seen: Seen, warn: &dyn Fn(&str)) -> bool {
+        let before = self.before.entry(PartitionId::CATALOG.0).or_default();
+        let has_changed =
+            |number: &u32| seen.acknowledged.get(number) != before.acknowledged.get(number);
+        self.outdated = self.taken.keys().copied().filter(has_changed).collect();
+        *before = seen;
+        self.catalog_captures += 1;
+        if self.outdated.is_empty() {
+            return true;
+        }
+        if self.catalog_captures == CATALOG_CAPTURES_MAX {
+            warn(
+                "functions were deployed throughout the backup, so their newest code may be missing from it; take another backup after the deployments finish",
+            );
+            return true;
+        }
+        // The new captures get their own repetitions.
+        self.round = 1;
+        false
     }
 
     /// Partitions whose capture may lack a transfer that its source no longer has: they have to be captured again.
@@ -110,6 +142,41 @@ mod tests {
             acknowledged: acknowledged.iter().copied().collect(),
             applied: applied.iter().copied().collect(),
         }
+    }
+
+    /// Captures partitions 1 and 2, and then the catalog with each version of partition 2's marker, which starts at 7.
+    /// Returns the order of the captures, and whether the backup warned.
+    fn back_up(versions: impl IntoIterator<Item = u64>) -> (Vec<u32>, bool) {
+        let catalog = |version| seen(&[(2, version)], &[]);
+        let before = [(0, catalog(7)), (1, Seen::default()), (2, Seen::default())];
+        let mut captures = Captures::new(before.into());
+        let (mut order, has_warned) = (Vec::new(), std::cell::Cell::new(false));
+        for version in versions {
+            while let Some(numbers) = captures.next_round().unwrap() {
+                for number in numbers {
+                    captures.take(number, Seen::default());
+                    order.push(number);
+                }
+            }
+            order.push(0);
+            if captures.take_catalog(catalog(version), &|_| has_warned.set(true)) {
+                break;
+            }
+        }
+        (order, has_warned.get())
+    }
+
+    #[test]
+    fn a_new_reference_repeats_its_partition_and_the_catalog() {
+        assert_eq!(back_up([7, 7, 7]), (vec![1, 2, 0], false));
+        assert_eq!(back_up([8, 8, 8]), (vec![1, 2, 0, 2, 0], false));
+    }
+
+    #[test]
+    fn continuous_deployments_cause_a_warning() {
+        let (order, has_warned) = back_up(8..100);
+        assert_eq!(order.len(), 1 + 2 * CATALOG_CAPTURES_MAX);
+        assert!(has_warned);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use levada_replica::{Frozen, Group, proto};
-use levada_router::Router;
+use levada_router::{REFERENCE_MARKER, Router};
 use levada_types::{NodeId, PartitionId, boxed};
 use prost::Message as _;
 
@@ -156,9 +156,8 @@ pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), Opera
 /// The transfers that the copy here has seen by now.
 pub(super) async fn seen_here(router: &Router, group: &Group) -> Result<Seen, OperationError> {
     catch_up(router, group).await?;
-    let acknowledged = group.read(|p| p.outbox_acknowledged());
     Ok(Seen {
-        acknowledged: by_number(acknowledged),
+        acknowledged: group.read(acknowledged_in),
         applied: BTreeMap::new(),
     })
 }
@@ -273,9 +272,20 @@ pub(super) async fn read_session(
 
 pub(super) fn seen_in(state: &levada_engine::Partition) -> Seen {
     Seen {
-        acknowledged: by_number(state.outbox_acknowledged()),
+        acknowledged: acknowledged_in(state),
         applied: by_number(state.inbox_applied()),
     }
+}
+
+fn acknowledged_in(state: &levada_engine::Partition) -> BTreeMap<u32, u64> {
+    let Some(catalog) = state.catalog() else {
+        return by_number(state.outbox_acknowledged());
+    };
+    catalog
+        .values(REFERENCE_MARKER, "", None, usize::MAX)
+        .into_iter()
+        .filter_map(|(partition, marker)| Some((partition.parse().ok()?, marker.version)))
+        .collect()
 }
 
 fn by_number(numbers: BTreeMap<PartitionId, u64>) -> BTreeMap<u32, u64> {

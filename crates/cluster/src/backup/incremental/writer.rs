@@ -331,23 +331,26 @@ impl Writer {
         let count = started.partitions.len();
         let mut captures = Captures::new(started.partitions);
         let mut hold = AckHold::new(cx.node);
-        while let Some(numbers) = captures.next_round()? {
-            for number in numbers {
-                if captures.is_repeating() {
-                    hold.renew();
+        loop {
+            while let Some(numbers) = captures.next_round()? {
+                for number in numbers {
+                    if captures.is_repeating() {
+                        hold.renew();
+                    }
+                    let Some(opened) = self.capture(cx, started.run, number)? else {
+                        return Ok(false);
+                    };
+                    captures.take(number, opened.seen);
                 }
-                let Some(opened) = self.capture(cx, started.run, number)? else {
-                    return Ok(false);
-                };
-                captures.take(number, opened.seen);
+            }
+            let catalog = self.capture(cx, started.run, PartitionId::CATALOG.0)?;
+            let Some(catalog) = catalog.filter(|opened| opened.partition_count == count) else {
+                return Ok(false);
+            };
+            if captures.take_catalog(catalog.seen, cx.warn) {
+                return Ok(self.partitions.keys().copied().eq(0..count as u32));
             }
         }
-        drop(hold);
-        let catalog = self.capture(cx, started.run, PartitionId::CATALOG.0)?;
-        Ok(
-            catalog.is_some_and(|opened| opened.partition_count == count)
-                && self.partitions.keys().copied().eq(0..count as u32),
-        )
     }
 
     /// Brings a partition up to date. Returns `None` to start over.

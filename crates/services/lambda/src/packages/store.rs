@@ -61,12 +61,24 @@ pub(crate) async fn put(
     zip: &Bytes,
 ) -> Result<(), RouteError> {
     let store = open(broker, account).await?;
+    write_package(broker, &store, sha256, zip).await?;
+    // Only a full catalog rejects this write.
+    let prepared = broker.prepare_blob_reference(&store).await?;
+    prepared.map_err(|_| RouteError::DiskFull)
+}
+
+async fn write_package(
+    broker: &Broker,
+    store: &BlobStore,
+    sha256: &str,
+    zip: &Bytes,
+) -> Result<(), RouteError> {
     let commit = |source: &str| BlobWrite {
         sources: vec![source.to_owned()],
         ..BlobWrite::put(sha256, Bytes::new())
     };
     // An existing package only gets a new version, which restarts the collector's grace period.
-    if write(broker, &store, Some(sha256), commit(sha256)).await? {
+    if write(broker, store, Some(sha256), commit(sha256)).await? {
         return Ok(());
     }
     let upload = format!("upload-{}", new_id());
@@ -77,7 +89,7 @@ pub(crate) async fn put(
     writes.push(commit(&upload));
     for (index, step) in writes.into_iter().enumerate() {
         // The collector deletes an upload that stalls.
-        if !write(broker, &store, (index > 0).then_some(upload.as_str()), step).await? {
+        if !write(broker, store, (index > 0).then_some(upload.as_str()), step).await? {
             return Err(RouteError::Unavailable);
         }
     }

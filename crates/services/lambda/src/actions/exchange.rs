@@ -53,7 +53,11 @@ const EMPTY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The result of one process's poll.
 enum PollResult {
-    Job(u32, Box<Job>),
+    Job {
+        process: u32,
+        job: Box<Job>,
+        is_confirmed: bool,
+    },
     Left(u32),
     Resumed,
     /// The owner is unavailable or the function was deleted. The supervisor gets the error when it reconnects.
@@ -185,7 +189,7 @@ impl Exchange {
                 }
                 Some(result) = polls.next(), if !polls.is_empty() => {
                     let outgoing = match result {
-                        Ok(PollResult::Job(process, job)) => self.session.assignment(process, *job, &mut tags),
+                        Ok(PollResult::Job { process, job, is_confirmed }) => self.session.assignment(process, *job, is_confirmed, &mut tags),
                         Ok(PollResult::Left(process)) => Given { process, has_left: true, ..Given::default() },
                         Ok(PollResult::Resumed) | Err(Aborted) => continue,
                         Ok(PollResult::Failed) => return ClosedBy::Node,
@@ -291,7 +295,13 @@ impl Session {
             match (found, intent) {
                 (_, Intent::Leave) => return PollResult::Left(process),
                 (_, Intent::Resume | Intent::Disconnect) => return PollResult::Resumed,
-                (Some(job), Intent::Work) => return PollResult::Job(process, Box::new(job)),
+                (Some(job), Intent::Work) => {
+                    return PollResult::Job {
+                        process,
+                        job: Box::new(job),
+                        is_confirmed: self.dispatcher.confirm_config(&self.group).await,
+                    };
+                }
                 (None, Intent::Work) => {}
             }
             if since.elapsed() < EMPTY_WAIT_MIN {
@@ -301,12 +311,18 @@ impl Session {
         }
     }
 
-    fn assignment(&self, process: u32, job: Job, tags: &mut ConfigTags) -> Given {
+    fn assignment(
+        &self,
+        process: u32,
+        job: Job,
+        is_confirmed: bool,
+        tags: &mut ConfigTags,
+    ) -> Given {
         let kind = WorkerKind::of_group(&self.group);
         let tag = self
             .host
             .upgrade()
-            .map(|host| tags.of(&host, &self.key, &job, kind));
+            .map(|host| tags.of(&host, &self.key, &job, kind, is_confirmed));
         Given {
             config_tag: tag.unwrap_or_default(),
             process,

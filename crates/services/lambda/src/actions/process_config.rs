@@ -92,21 +92,26 @@ pub(super) struct ConfigTags {
 }
 
 impl ConfigTags {
-    /// The tag for a job. If this node lacks the version, the digest is empty and the supervisor asks.
+    /// The tag for a job. If this node lacks the version, or its catalog is not confirmed to be current, the digest is empty and the
+    /// worker requests the settings.
     pub(super) fn of(
         &mut self,
         host: &Host,
         key: &ResourceKey,
         job: &Job,
         kind: WorkerKind,
+        is_confirmed: bool,
     ) -> String {
+        let version = version_of(&job.groups);
+        if !is_confirmed {
+            return format!("{version}:");
+        }
         let broker = host.broker();
         let generation = broker.catalog_generation();
         if std::mem::replace(&mut self.generation, generation) != generation {
             self.by_version.clear();
         }
 
-        let version = version_of(&job.groups);
         let tag = self
             .by_version
             .entry(version.to_owned())

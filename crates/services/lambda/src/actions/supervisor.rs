@@ -140,7 +140,7 @@ pub(super) async fn poll(
     };
     let poll = Poll {
         worker: input.worker,
-        group,
+        group: group.clone(),
         connection: 0,
         completion: input.invocation.map(|id| Completion { id, outcome }),
         intent: if is_last { Intent::Leave } else { Intent::Work },
@@ -156,9 +156,10 @@ pub(super) async fn poll(
             ..Default::default()
         });
     };
+    let is_confirmed = call.dispatcher.confirm_config(&group).await;
     Ok(ServeFunctionResponse {
         status_code: 200,
-        config_tag: Some(ConfigTags::default().of(call.host, key, &job, kind)),
+        config_tag: Some(ConfigTags::default().of(call.host, key, &job, kind, is_confirmed)),
         timeout_ms: Some(millis(job.timeout)),
         function_arn: Some(job.arn(key)),
         invocation: Some(job.id),

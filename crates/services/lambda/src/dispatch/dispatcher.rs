@@ -14,10 +14,11 @@ use prost::Message as _;
 use thiserror::Error;
 use tokio::time::sleep;
 
+use crate::dispatch::catalog_lease::CatalogLease;
 use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::peer::{self, Request, Response};
-use crate::dispatch::pool::{Job, Poll, Pool, Status, TooManyWorkers};
+use crate::dispatch::pool::{HOSTED, Job, Poll, Pool, Status, TooManyWorkers};
 use crate::limits::{
     FIRST_WORKER_WAIT_MAX, POLL_TIMEOUT, RESERVED_WAIT_MAX, TIMEOUT_GRACE, WORKER_WAIT_MAX,
 };
@@ -57,6 +58,7 @@ pub(crate) struct Dispatcher {
 struct Pools {
     by_function: Mutex<HashMap<String, Arc<Pool>>>,
     host: OnceLock<Weak<Host>>,
+    catalog_lease: CatalogLease,
 }
 
 impl std::fmt::Debug for Dispatcher {
@@ -146,6 +148,17 @@ impl Dispatcher {
     /// Whether this node owns the function.
     pub(crate) fn is_local(&self, key: &str) -> bool {
         self.broker.leads_part(self.broker.home_of(key))
+    }
+
+    /// Whether a job that was just assigned to a worker of `group` may be tagged from the local catalog. A function host selects
+    /// its code by the tag, so the catalog must contain every completed update.
+    pub(crate) async fn confirm_config(&self, group: &str) -> bool {
+        group != HOSTED
+            || self
+                .pools
+                .catalog_lease
+                .confirm(self.broker.catch_up_catalog())
+                .await
     }
 
     /// Forwards a worker's poll to [`Pool::poll`] on the owner.

@@ -1,5 +1,6 @@
 //! Routes invocations to the processes that run a function.
 
+mod catalog_lease;
 pub(crate) mod dispatcher;
 pub(crate) mod external;
 mod metrics;

@@ -2,15 +2,16 @@
 //!
 //! Settings are read from the catalog at each step, so an update applies to events that are already stored.
 
+use std::convert::Infallible;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::RouteError;
+use levada_broker::{Broker, RouteError};
 use levada_pipeline::Worker;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::dispatch::outcome::Outcome;
@@ -37,6 +38,8 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_secs(1);
 /// Added to the function's timeout to get an event's visibility timeout.
 const VISIBILITY_GRACE: Duration = Duration::from_secs(60);
+/// How often a running event's visibility timeout is renewed. Added to [`WORKER_WAIT_MAX`], it must be below [`VISIBILITY_GRACE`].
+const RENEW_INTERVAL: Duration = Duration::from_secs(15);
 /// The limit of events in flight while they are received before a worker is reserved.
 const UNASSIGNED_MAX: usize = 16;
 /// How long a received event waits for a worker of its version.
@@ -114,9 +117,8 @@ impl Worker<Arc<Function>> for Poller {
             self.was_empty = true;
             return Ok(());
         };
-        let claimed_secs = function.timeout_secs();
         self.running.spawn(async move {
-            if let Err(error) = process(&cx, &key, reservation, received, claimed_secs).await {
+            if let Err(error) = process(&cx, &key, reservation, received).await {
                 warn!(%error, function = %key, "failed to store an event's result; the event will be retried");
             }
         });
@@ -204,13 +206,26 @@ fn failure_condition(
     }
 }
 
-/// Makes one attempt. `claimed_secs` is the function timeout that the event's visibility timeout allows for.
+/// Hides an event for as long as its invocation runs. A cold start, or a version's own timeout, can exceed the first visibility timeout.
+async fn renew_visibility(
+    broker: &Broker,
+    received: &ReceivedEvent,
+    visibility: Duration,
+) -> Infallible {
+    loop {
+        sleep(RENEW_INTERVAL).await;
+        if let Err(error) = received.hide_for(broker, visibility).await {
+            debug!(%error, "failed to renew an event's visibility timeout");
+        }
+    }
+}
+
+/// Makes one attempt.
 async fn process(
     cx: &WorkerContext,
     key: &ResourceKey,
     reservation: Option<Reservation>,
     mut received: ReceivedEvent,
-    claimed_secs: u64,
 ) -> Result<(), RouteError> {
     let broker = &cx.broker;
     // The queue of a deleted function is deleted too.
@@ -235,12 +250,7 @@ async fn process(
     let secs = published
         .map_or(function, |version| version.function)
         .timeout_secs();
-    if secs > claimed_secs {
-        received
-            .hide_for(broker, Duration::from_secs(secs) + VISIBILITY_GRACE)
-            .await?;
-    }
-    let event = &mut received.event;
+    let event = &received.event;
     let job = Job {
         id: event.id.clone(),
         event: event.payload.clone(),
@@ -249,10 +259,14 @@ async fn process(
         groups,
         qualifier: event.qualifier.clone(),
     };
-    let outcome = reservation
-        .run(job)
-        .await
-        .unwrap_or_else(|| Outcome::timed_out(&event.id, secs));
+    let visibility = job.timeout + VISIBILITY_GRACE;
+    let outcome = tokio::select! {
+        biased;
+        outcome = reservation.run(job) => outcome,
+        never = renew_visibility(broker, &received, visibility) => match never {},
+    };
+    let event = &mut received.event;
+    let outcome = outcome.unwrap_or_else(|| Outcome::timed_out(&event.id, secs));
     event.record_attempt(version, &outcome);
     if !outcome.is_error {
         return destinations::finish(cx, key, received, SUCCESS).await;

@@ -16,6 +16,7 @@ mod service;
 mod state;
 mod storage;
 mod topology;
+mod transfer_slots;
 mod webhook;
 mod workers;
 

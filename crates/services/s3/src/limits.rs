@@ -37,6 +37,10 @@ pub(crate) const INDEX_BYTES_MAX_FOR_DELETES: u64 = INDEX_BYTES_MAX + 64 * 1024 
 pub(crate) const TRANSFERS_MAX: usize = 128;
 /// The same for the callers of one account.
 pub(crate) const ACCOUNT_TRANSFERS_MAX: usize = TRANSFERS_MAX / 2;
+/// Transfers that each account can start even while other accounts use all shared slots.
+pub(crate) const RESERVED_TRANSFERS: usize = 2;
+/// All further transfers on one node. The remaining slots cover the reserved transfers of 16 accounts.
+pub(crate) const SHARED_TRANSFERS_MAX: usize = 96;
 /// The time in which a client must send or receive one chunk: about 70 kbit/s.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
 /// The data of an upload is deleted if no chunk was added for this long.

@@ -1,17 +1,16 @@
 //! The state that the requests and workers of one node share.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_service::buckets::ObjectLocation;
-use levada_types::AccountId;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 
-use crate::limits::{ACCOUNT_TRANSFERS_MAX, TRANSFERS_MAX};
 use crate::storage::capacity::Capacity;
+use crate::transfer_slots::TransferSlots;
 
 /// An S3-compatible store outside Levada.
 pub trait ExternalStore: Send + Sync {
@@ -27,8 +26,7 @@ pub trait ExternalStore: Send + Sync {
 pub struct S3 {
     pub(crate) external: Option<Box<dyn ExternalStore>>,
     pub(crate) capacity: Capacity,
-    pub(crate) transfers: Arc<Semaphore>,
-    account_transfers: Mutex<BTreeMap<AccountId, Arc<Semaphore>>>,
+    pub(crate) transfers: TransferSlots,
     pub(crate) wakeups: Arc<Wakeups>,
     pub(crate) notifications_sent: AtomicU64,
     pub(crate) notifications_failed: AtomicU64,
@@ -40,26 +38,11 @@ impl S3 {
         Self {
             external,
             capacity: Capacity::new(bytes_max),
-            transfers: Arc::new(Semaphore::new(TRANSFERS_MAX)),
-            account_transfers: Mutex::default(),
+            transfers: TransferSlots::new(),
             wakeups: Arc::default(),
             notifications_sent: AtomicU64::new(0),
             notifications_failed: AtomicU64::new(0),
         }
-    }
-
-    /// The transfer slots of one account. Removes the entries of idle accounts.
-    pub(crate) fn transfers_of(&self, account: AccountId) -> Arc<Semaphore> {
-        let mut accounts = self
-            .account_transfers
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        accounts.retain(|_, slots| Arc::strong_count(slots) > 1);
-        Arc::clone(
-            accounts
-                .entry(account)
-                .or_insert_with(|| Arc::new(Semaphore::new(ACCOUNT_TRANSFERS_MAX))),
-        )
     }
 }
 

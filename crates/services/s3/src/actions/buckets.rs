@@ -52,6 +52,7 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     if !is_valid_name(name) {
         return Err(Code::InvalidBucketName.with("The specified bucket is not valid. Use 3 to 63 lowercase letters, digits, hyphens and periods.", &[("BucketName", name)]));
     }
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let configuration: Configuration = match payload.text(CONFIGURATION_BYTES_MAX).await?.trim() {
         "" => Configuration::default(),
         text => xml::parse(text, "CreateBucketConfiguration")?,

@@ -1,13 +1,10 @@
 //! The context of one request, and the steps that handlers share.
 
-use std::sync::Arc;
-
 use levada_engine::proto::BlobCondition;
 use levada_service::Context;
 use levada_service::buckets::BucketActor;
 use levada_service::limits::ANSWER_ROOM_WAIT_MAX;
 use levada_wire::AwsError;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use crate::access;
@@ -19,6 +16,7 @@ use crate::state::S3;
 use crate::storage::bucket::Bucket;
 use crate::storage::transaction::Transaction;
 use crate::storage::upload::Admission;
+use crate::transfer_slots::Slot;
 
 /// Condition keys with the value of the query parameter of the same name.
 const PARAMETER_KEYS: [&str; 3] = ["s3:delimiter", "s3:max-keys", "s3:prefix"];
@@ -104,20 +102,20 @@ impl Call<'_> {
             .unwrap_or_else(|| no_such_key(key))
     }
 
-    pub(super) async fn reserve_transfer(&self) -> Result<[OwnedSemaphorePermit; 2]> {
-        let slots = self.service.transfers_of(self.cx.caller.account);
-        let acquire = async {
-            let account = slots.acquire_owned().await.ok()?;
-            let node = Arc::clone(&self.service.transfers)
-                .acquire_owned()
-                .await
-                .ok()?;
-            Some([account, node])
-        };
+    pub(super) async fn reserve_transfer(&self) -> Result<Slot> {
+        let acquire = self.service.transfers.acquire(self.cx.caller.account);
         match timeout(ANSWER_ROOM_WAIT_MAX, acquire).await {
-            Ok(Some(permits)) => Ok(permits),
+            Ok(Ok(slot)) => Ok(slot),
             _ => Err(AwsError::throttling().into()),
         }
+    }
+
+    /// Reserves the memory for reading a body, unless it is small. Authorize the request first, unless that requires the body.
+    pub(super) async fn reserve_body(&self, declared_bytes: Option<u64>) -> Result<Option<Slot>> {
+        if declared_bytes.is_some_and(|bytes| self.cx.room.is_small(bytes as usize)) {
+            return Ok(None);
+        }
+        self.reserve_transfer().await.map(Some)
     }
 
     pub(super) fn admission(&self) -> Admission<'_> {

@@ -74,6 +74,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
 
 pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
     let (bucket, action) = (call.bucket().await?, call.request.action);
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let text = payload.text(CONFIGURATION_BYTES_MAX).await?;
     match action {
         Action::PutBucketPolicy => check_policy(&text)?,

@@ -48,6 +48,7 @@ pub(super) async fn object(call: &Call<'_>) -> Result<HttpResponse> {
 
 pub(super) async fn objects(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
     let bucket = call.unauthorized_bucket().await?;
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let delete: Delete = xml::parse(&payload.text(DOCUMENT_BYTES_MAX).await?, "Delete")?;
     if delete.objects.len() as u64 > PAGE_MAX {
         return Err(xml::malformed(format!(

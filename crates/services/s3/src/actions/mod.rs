@@ -33,19 +33,6 @@ pub(crate) async fn dispatch(
         cx,
         request,
     };
-    let is_small = payload
-        .declared_bytes
-        .is_some_and(|bytes| cx.room.is_small(bytes as usize));
-    // Downloads and copies reserve their own transfer, and do not read the body.
-    let is_download = matches!(
-        request.action,
-        Action::GetObject | Action::CopyObject | Action::UploadPartCopy
-    );
-    let _transfer = if is_small || is_download {
-        None
-    } else {
-        Some(call.reserve_transfer().await?)
-    };
     let handler = match request.action {
         Action::ListBuckets => buckets::list(call).boxed(),
         Action::CreateBucket => buckets::create(call, payload).boxed(),

@@ -122,6 +122,12 @@ pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Re
     })?;
     let upload = find(&bucket, request).await?.ok_or_else(no_such_upload)?;
     let is_copy = request.action == Action::UploadPartCopy;
+    // A copy reserves its own slot.
+    let _slot = if is_copy {
+        None
+    } else {
+        call.reserve_body(payload.declared_bytes).await?
+    };
     let staged = if is_copy {
         stage_copy(
             call,
@@ -157,6 +163,7 @@ pub(super) async fn upload_part(call: &Call<'_>, mut payload: Payload<'_>) -> Re
 
 pub(super) async fn complete(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
     let (bucket, request) = (call.bucket().await?, call.request);
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let completion: Completion = xml::parse(
         &payload.text(DOCUMENT_BYTES_MAX).await?,
         "CompleteMultipartUpload",

@@ -24,6 +24,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
 
 pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
     let bucket = call.bucket().await?;
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let notifications = Notifications::parse(
         &payload.text(CONFIGURATION_BYTES_MAX).await?,
         &bucket.region(),

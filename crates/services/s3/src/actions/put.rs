@@ -23,6 +23,7 @@ pub(super) async fn object(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         return Err(Code::InvalidArgument.error("partNumber requires an uploadId"));
     }
     let headers = request.object_headers()?;
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let mut staged = Staged::write(call.admission(), &bucket, payload).await?;
     staged.metadata.headers = headers;
     Ok(uploaded(

@@ -92,6 +92,7 @@ pub(super) async fn get(call: &Call<'_>) -> Result<HttpResponse> {
 
 pub(super) async fn change(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpResponse> {
     let action = call.request.action;
+    let _slot = call.reserve_body(payload.declared_bytes).await?;
     let text = payload.text(CONFIGURATION_BYTES_MAX).await?;
     let parse = |root| xml::parse::<Tagging>(&text, root)?.set.validate();
     let (added, removed) = match action {

@@ -39,7 +39,7 @@ use tokio::runtime::Builder;
 
 /// The buffers of log and blocks live for seconds and are allocated again and again: jemalloc keeps their pages. A Mac, where
 /// people develop, has its own allocator.
-#[cfg(not(target_os = "macos"))]
+#[cfg(all(feature = "jemalloc", not(target_os = "macos")))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

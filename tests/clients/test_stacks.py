@@ -7,7 +7,7 @@ import urllib.request
 import pytest
 from support import boto
 from support.aws import eventually, receive_all, refused
-from support.guarded import fresh
+from support.guarded import fresh, may
 from support.stacks import delete, deploy, events, outputs, physical_ids, queue, reasons, resource, template, wait
 
 ROLLED_BACK = "UPDATE_ROLLBACK_COMPLETE"
@@ -98,6 +98,31 @@ def test_an_existing_resource_is_never_adopted(cfn, sqs, name):
     deploy(cfn, name, template(First=twin, Second=twin), "ROLLBACK_COMPLETE")
     assert "already exists" in reasons(cfn, name)
     assert len(urls(sqs, name)) == 1
+
+
+@pytest.mark.parametrize("kind", ["SQS::Queue", "SNS::Topic"])
+def test_deleting_a_policy_resource_retains_the_policy_of_another(cfn, sqs, sns, name, kind):
+    is_queue = kind == "SQS::Queue"
+
+    def policy(label, suffix="Policy", **targets):
+        statement = may("sqs:SendMessage" if is_queue else "sns:Publish", Principal="*")
+        return resource(f"AWS::{kind}{suffix}", PolicyDocument={"Id": label, "Statement": [statement]}, **targets)
+
+    def label(target):
+        text = attribute(sqs, target, "Policy") if is_queue else sns.get_topic_attributes(TopicArn=target)["Attributes"]["Policy"]
+        return text and json.loads(text)["Id"]
+
+    def labels(expect="", **policies):
+        deploy(cfn, name, template(A=resource(f"AWS::{kind}"), B=resource(f"AWS::{kind}"), **policies), expect)
+        ids = physical_ids(cfn, name)
+        return label(ids["A"]), label(ids["B"])
+
+    many, one, default = ("Queues", "Queue", None) if is_queue else ("Topics", "TopicArn", "__default_policy_ID")
+    assert labels(Old=policy("old", **{many: [{"Ref": "A"}, {"Ref": "B"}]})) == ("old", "old")
+    assert labels(New=policy("new", **{many: [{"Ref": "A"}]})) == ("new", default)
+    inline = policy("inline", "InlinePolicy", **{one: {"Ref": "A"}})
+    assert labels(ROLLED_BACK, Inline=inline, Broken=broken("Inline")) == ("new", default)
+    assert labels() == (default, default)
 
 
 def test_retention_policies(cfn, sqs, name):

@@ -74,6 +74,8 @@ pub struct Schema {
     pub name_property: Option<&'static str>,
     /// The [`TagList`](super::TagList) property to which the engine adds the stack's tags.
     pub tags_property: Option<&'static str>,
+    /// For a type that overwrites the policy of queues or topics, the property that specifies them.
+    pub policy_targets: Option<&'static str>,
     /// Other properties whose change replaces the resource, as `Name` or `Outer.Inner`. `*` means all properties.
     pub replacing: &'static [&'static str],
     /// Properties that are accepted and reported as ignored, as `Name` or `Outer.Inner`. Paths omit list indexes.
@@ -91,6 +93,7 @@ impl Schema {
             name,
             name_property: None,
             tags_property: None,
+            policy_targets: None,
             replacing: &[],
             ignored: &[],
             attributes: &[],

@@ -143,6 +143,7 @@ struct QueuePolicy {
 impl ResourceType for QueuePolicy {
     const SCHEMA: Schema = Schema {
         attributes: &["Id"],
+        policy_targets: Some("Queues"),
         ..Schema::new("AWS::SQS::QueuePolicy")
     };
 
@@ -182,6 +183,7 @@ struct QueueInlinePolicy {
 impl ResourceType for QueueInlinePolicy {
     const SCHEMA: Schema = Schema {
         replacing: &["Queue"],
+        policy_targets: Some("Queue"),
         ..Schema::new("AWS::SQS::QueueInlinePolicy")
     };
 

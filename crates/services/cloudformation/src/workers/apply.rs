@@ -180,7 +180,7 @@ async fn converge(phase: &Phase<'_>, mut target: Target<'_>) -> Result<Instance,
                 .collect();
             for other in incomplete {
                 let is_retained = other.definition.deletion_policy == Retention::Retain;
-                delete::remove(phase, other, is_retained).await?;
+                delete::remove(phase, other, is_retained, &[]).await?;
             }
             let replaced = target.instances.iter().find(|other| !other.is_replaced);
             create::run(

@@ -11,6 +11,7 @@ use levada_service::stacks::{Optional as _, invalid};
 use levada_types::boxed;
 
 use super::context::{CONCURRENT_STEPS_MAX, Phase, failure_summary};
+use super::policies;
 use super::step::Step;
 use crate::errors::{reason, retry};
 use crate::graph::{Dependencies, Schedule};
@@ -63,6 +64,7 @@ pub(super) async fn run(phase: &Phase<'_>) -> Result<(), Failure> {
                 phase,
                 instance.clone(),
                 is_in_use || is_retained(phase, instance),
+                &survivors,
             ));
         }
         let Some(instance) = steps.next().await.transpose()? else {
@@ -141,7 +143,7 @@ fn is_same_resource(phase: &Phase<'_>, a: &Instance, b: &Instance) -> bool {
     let (Some(first), Some(second)) = (&a.physical, &b.physical) else {
         return false;
     };
-    if a.type_name != b.type_name || is_custom(&a.type_name) {
+    if a.type_name != b.type_name || is_custom(&a.type_name) || is_policy(phase, a) {
         return false;
     }
     let (a, b, schema) = (
@@ -158,12 +160,17 @@ fn is_same_resource(phase: &Phase<'_>, a: &Instance, b: &Instance) -> bool {
     }
 }
 
+fn is_policy(phase: &Phase<'_>, instance: &Instance) -> bool {
+    !policies::targets(phase.registry, instance).is_empty()
+}
+
 /// Deletes or retains one resource, and returns the instance whose status records the outcome.
 #[boxed]
 pub(super) async fn remove(
     phase: &Phase<'_>,
     instance: Instance,
     is_retained: bool,
+    survivors: &[Instance],
 ) -> Result<Instance, Failure> {
     let mut step = Step::new(phase, instance);
     if !step.instance.may_exist {
@@ -173,7 +180,7 @@ pub(super) async fn remove(
     } else {
         step.enter(Status::DeleteInProgress, None);
         step.save().await?;
-        match attempt(&mut step).await {
+        match attempt(&mut step, survivors).await {
             Ok(()) => step.enter(Status::DeleteComplete, None),
             Err(failure) if phase.stack.operation.is_forced => {
                 step.enter(Status::DeleteSkipped, Some(&reason(failure)))
@@ -193,7 +200,7 @@ pub(super) async fn remove(
     Ok(step.instance)
 }
 
-async fn attempt(step: &mut Step<'_>) -> Result<(), Failure> {
+async fn attempt(step: &mut Step<'_>, survivors: &[Instance]) -> Result<(), Failure> {
     let handler = step.handler(&step.instance.definition.properties)?;
     step.unlock = retry(&|| step.lock_name()).await?;
     if step.instance.physical.is_none() {
@@ -202,6 +209,9 @@ async fn attempt(step: &mut Step<'_>) -> Result<(), Failure> {
     let (Some(physical), cx) = (&step.instance.physical, step.context()) else {
         return Ok(());
     };
+    if is_policy(step.phase, &step.instance) {
+        return policies::delete(step, survivors).await;
+    }
     retry(&|| handler.delete(&cx, physical))
         .await
         .optional()

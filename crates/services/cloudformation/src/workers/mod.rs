@@ -8,6 +8,7 @@ mod delete;
 mod journal;
 mod notifications;
 mod phases;
+mod policies;
 mod step;
 pub(crate) mod supervisor;
 mod update;

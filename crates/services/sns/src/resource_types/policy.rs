@@ -19,6 +19,7 @@ pub(super) struct TopicPolicy {
 impl ResourceType for TopicPolicy {
     const SCHEMA: Schema = Schema {
         attributes: &["Id"],
+        policy_targets: Some("Topics"),
         ..Schema::new("AWS::SNS::TopicPolicy")
     };
 
@@ -58,6 +59,7 @@ pub(super) struct TopicInlinePolicy {
 impl ResourceType for TopicInlinePolicy {
     const SCHEMA: Schema = Schema {
         replacing: &["TopicArn"],
+        policy_targets: Some("TopicArn"),
         ..Schema::new("AWS::SNS::TopicInlinePolicy")
     };
 

@@ -231,6 +231,15 @@ def test_all_errors_are_reported_before_anything_is_created(cfn, sqs, name):
     assert stack["StackStatusReason"] == "Levada ignored: Topic: DataProtectionPolicy"
 
 
+def test_a_layer_of_another_account_is_reported(cfn, name):
+    layer = "arn:aws:lambda:us-east-1:111122223333:layer:tools:2"
+    code = {"Runtime": "python3.12", "Handler": "index.handler", "InlineCode": "handler = print"}
+    body = template(Worker=resource("AWS::Serverless::Function", Layers=[layer], **code))
+    stack = deploy(cfn, name, body | {"Transform": "AWS::Serverless-2016-10-31"})
+    assert f"Worker: layer {layer} belongs to another account" in stack["StackStatusReason"]
+    delete(cfn, name)
+
+
 def test_parameters_rules_and_a_template_in_a_bucket(cfn, sqs, endpoint, name):
     ssm, s3 = boto.client("ssm", endpoint), boto.client("s3", endpoint)
     ssm.put_parameter(Name=name, Value="12", Type="String")

@@ -145,6 +145,9 @@ impl Validator<'_> {
             *code = json!({"S3Bucket": UNRESOLVED, "S3Key": UNRESOLVED});
             self.plan.unpackaged.push(id.to_owned());
         }
+        if type_name == "AWS::Lambda::Function" {
+            self.check_layers(id, &properties);
+        }
         let mut findings = provider
             .map(|provider| provider.check(&properties))
             .unwrap_or_default();
@@ -181,6 +184,26 @@ impl Validator<'_> {
                 .push(format!("{id}: {}", findings.ignored.join(", ")));
         }
         Ok(())
+    }
+
+    /// Reports layers of other accounts. These are warnings, because a function can run without some, such as monitoring agents.
+    fn check_layers(&mut self, id: &str, properties: &Value) {
+        let account = self.evaluator.scope.text_variable("AWS::AccountId");
+        for arn in tree::list(properties.get("Layers"))
+            .iter()
+            .filter_map(Value::as_str)
+        {
+            if arn
+                .split(':')
+                .nth(4)
+                .is_some_and(|owner| Some(owner) != account)
+            {
+                // The first findings remain when the status reason is truncated.
+                self.plan.findings.ignored.insert(0, truncate(&format!(
+                    "{id}: layer {arn} belongs to another account, so the function runs without it (add its content to the package or to your own layer)"
+                )));
+            }
+        }
     }
 
     /// Checks and clears the evaluator's references, and returns the resources among them.

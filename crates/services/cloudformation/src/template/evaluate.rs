@@ -24,6 +24,11 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
+    /// The value of a parameter or pseudo parameter, if it is a string.
+    pub(crate) fn text_variable(&self, name: &str) -> Option<&str> {
+        self.variables.get(name)?.as_str()
+    }
+
     /// Evaluates the conditions.
     pub(crate) fn new(
         template: Template,

@@ -1320,6 +1320,77 @@ pub struct CompleteDeletion {
     #[prost(uint64, tag = "2")]
     pub id: u64,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Send {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(uint64, tag = "2")]
+    pub config_version: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub messages: ::prost::alloc::vec::Vec<NewMessage>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewMessage {
+    /// 16 bytes, made by the gateway
+    #[prost(bytes = "bytes", tag = "1")]
+    pub message_id: ::prost::bytes::Bytes,
+    /// opaque here: the gateway's StoredMessage
+    #[prost(bytes = "bytes", tag = "2")]
+    pub payload: ::prost::bytes::Bytes,
+    /// FIFO: required. Standard: empty, or the tenant of a fair queue
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
+    /// FIFO: 16 bytes, the head of SHA-256 of the deduplication id
+    #[prost(bytes = "bytes", tag = "4")]
+    pub deduplication: ::prost::bytes::Bytes,
+    /// instead of the queue's; standard queues only
+    #[prost(uint64, optional, tag = "5")]
+    pub delay_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SendOutcome {
+    #[prost(message, repeated, tag = "1")]
+    pub sent: ::prost::alloc::vec::Vec<Sent>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Sent {
+    /// in the queue's log in this partition, from 1
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    /// FIFO: an earlier message has the same deduplication id; position and message_id are its own.
+    #[prost(bool, tag = "2")]
+    pub duplicate: bool,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub message_id: ::prost::bytes::Bytes,
+}
+/// Looks up deduplication ids in one part of a FIFO queue, and fences off those that it does not have. Returns a
+/// SendOutcome with one entry per id, which is empty unless it is a duplicate. Requires format 5.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Fence {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(uint64, tag = "2")]
+    pub config_version: u64,
+    #[prost(uint64, tag = "3")]
+    pub token: u64,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub ids: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+/// A send to one of several parts of a FIFO queue. If the deduplication scope is the queue, `token` must exceed the
+/// fences of all its ids; 0 never does. Returns a SendOutcome or StaleToken. Requires format 5.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FencedSend {
+    #[prost(message, optional, tag = "1")]
+    pub send: ::core::option::Option<Send>,
+    #[prost(uint64, tag = "2")]
+    pub token: u64,
+}
+/// No message was stored. A retry needs a token above `fence`.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StaleToken {
+    #[prost(uint64, tag = "1")]
+    pub fence: u64,
+}
 /// One Raft entry: what one node's lane to this partition gathered, as one unit that is applied once.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Proposal {
@@ -1339,7 +1410,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 110, 120, 121, 122, 123, 124"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 110, 120, 121, 122, 123, 124, 130, 131"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1402,13 +1473,17 @@ pub mod command {
         UncountReceives(super::UncountReceives),
         #[prost(message, tag = "124")]
         RemoveMessages(super::RemoveMessages),
+        #[prost(message, tag = "130")]
+        Fence(super::Fence),
+        #[prost(message, tag = "131")]
+        FencedSend(super::FencedSend),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
     #[prost(
         oneof = "outcome::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 91, 92, 100, 101"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 91, 92, 100, 101, 130"
     )]
     pub kind: ::core::option::Option<outcome::Kind>,
 }
@@ -1446,6 +1521,8 @@ pub mod outcome {
         Publish(super::PublishOutcome),
         #[prost(message, tag = "101")]
         Replay(super::ReplayOutcome),
+        #[prost(message, tag = "130")]
+        StaleToken(super::StaleToken),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1512,49 +1589,6 @@ pub struct Tick {}
 pub struct RaiseFormat {
     #[prost(uint32, tag = "1")]
     pub format: u32,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Send {
-    #[prost(uint64, tag = "1")]
-    pub queue: u64,
-    #[prost(uint64, tag = "2")]
-    pub config_version: u64,
-    #[prost(message, repeated, tag = "3")]
-    pub messages: ::prost::alloc::vec::Vec<NewMessage>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NewMessage {
-    /// 16 bytes, made by the gateway
-    #[prost(bytes = "bytes", tag = "1")]
-    pub message_id: ::prost::bytes::Bytes,
-    /// opaque here: the gateway's StoredMessage
-    #[prost(bytes = "bytes", tag = "2")]
-    pub payload: ::prost::bytes::Bytes,
-    /// FIFO: required. Standard: empty, or the tenant of a fair queue
-    #[prost(string, tag = "3")]
-    pub group: ::prost::alloc::string::String,
-    /// FIFO: 16 bytes, the head of SHA-256 of the deduplication id
-    #[prost(bytes = "bytes", tag = "4")]
-    pub deduplication: ::prost::bytes::Bytes,
-    /// instead of the queue's; standard queues only
-    #[prost(uint64, optional, tag = "5")]
-    pub delay_ms: ::core::option::Option<u64>,
-}
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct SendOutcome {
-    #[prost(message, repeated, tag = "1")]
-    pub sent: ::prost::alloc::vec::Vec<Sent>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Sent {
-    /// in the queue's log in this partition, from 1
-    #[prost(uint64, tag = "1")]
-    pub position: u64,
-    /// FIFO: an earlier message has the same deduplication id; position and message_id are its own.
-    #[prost(bool, tag = "2")]
-    pub duplicate: bool,
-    #[prost(bytes = "bytes", tag = "3")]
-    pub message_id: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Receive {

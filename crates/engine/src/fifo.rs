@@ -15,20 +15,22 @@
 mod attempts;
 pub(crate) mod dedup;
 mod delay;
+mod fences;
 mod groups;
 mod removal;
 mod rows;
+mod send;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use levada_types::{Timestamp, limits};
 
 use self::attempts::Attempts;
 use self::dedup::Deduplication;
 use self::delay::Delay;
+use self::fences::Fences;
 use self::groups::{GroupNumber, Groups};
 use crate::command_context::{
     CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
@@ -36,8 +38,7 @@ use crate::command_context::{
 };
 use crate::log::Log;
 use crate::proto::{
-    DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
-    VisibilityResult,
+    DeleteResult, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, VisibilityResult,
 };
 use crate::transfer::spread_of_group;
 use crate::view::{Counts, Waiting};
@@ -77,6 +78,7 @@ pub(crate) struct FifoQueue {
     groups: Groups,
     delay: Delay,
     deduplication: Deduplication,
+    fences: Fences,
     attempts: Attempts,
     flights: BTreeMap<u64, Flight>,
     /// (end of the claim, position) of each message in flight.
@@ -85,51 +87,6 @@ pub(crate) struct FifoQueue {
 }
 
 impl FifoQueue {
-    /// Adds one message, or returns the one that it duplicates.
-    pub(crate) fn send(&mut self, context: &mut CommandContext<'_>, message: NewMessage) -> Sent {
-        self.deduplication.forget(context.at);
-        let scope = context
-            .config
-            .deduplicate_by_group
-            .then_some(&*message.group);
-        let key = dedup::key_of(&message.deduplication, scope);
-        if let Some(first) = key.and_then(|key| self.deduplication.first(&key)) {
-            let message_id = Bytes::copy_from_slice(&first.message_id);
-            return Sent {
-                position: first.position,
-                duplicate: true,
-                message_id,
-            };
-        }
-        let message_id = message.message_id.clone();
-        let record = Record {
-            sent_at: context.at.as_millis(),
-            message_id: message.message_id,
-            group: message.group,
-            payload: message.payload,
-            deduplication: message.deduplication,
-            ..Record::default()
-        };
-        let position = self.append(context, record);
-        // Gateways make ids of 16 bytes. Any other could not be returned for a duplicate, so the deduplication id is
-        // not stored.
-        if let (Some(key), Ok(message_id)) = (key, message_id[..].try_into()) {
-            self.deduplication.insert(
-                context.at,
-                key,
-                dedup::First {
-                    position,
-                    message_id,
-                },
-            );
-        }
-        Sent {
-            position,
-            duplicate: false,
-            message_id,
-        }
-    }
-
     /// Adds a message from another queue or from a topic. It counts as sent now, and is not checked for duplicates:
     /// that was done where it was sent or published.
     pub(crate) fn deliver(&mut self, context: &mut CommandContext<'_>, mut record: Record) {

@@ -37,4 +37,9 @@ impl Format {
     pub(crate) fn has_tiering(self) -> bool {
         self.0 >= 4
     }
+
+    /// Whether a FIFO queue detects a retried send after its deduplication scope has changed.
+    pub(crate) fn deduplicates_across_scopes(self) -> bool {
+        self.0 >= 5
+    }
 }

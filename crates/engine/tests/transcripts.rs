@@ -75,6 +75,7 @@ transcripts! {
     deduplication
     delay
     fair_queues
+    fences
     fifo_groups
     leases
     move_task

@@ -13,7 +13,7 @@ use levada_types::{Timestamp, limits};
 use sha2::{Digest, Sha256};
 
 use crate::snapshot::{Reader, RestoreError, Writer};
-use crate::transfer::spread_of_position;
+use crate::transfer::{spread_of_group, spread_of_position};
 
 /// A hash of a deduplication id, and of the group if the scope is the group.
 pub(crate) type Key = [u8; 16];
@@ -40,6 +40,12 @@ pub(crate) struct First {
 struct Entry {
     key: Key,
     first: First,
+    /// A hash of the message group if the key does not include the group; 0 if it was not recorded.
+    tag: u64,
+}
+
+fn tag_of(group: &str) -> u64 {
+    spread_of_group(group).max(1)
 }
 
 /// How many entries were sent at one time.
@@ -60,6 +66,8 @@ pub(crate) struct Deduplication {
     numbers: HashTable<u32>,
     /// The number of `entries[0]`.
     first_number: u32,
+    /// The number of entries that have a tag.
+    tagged: usize,
 }
 
 /// Keys are hashes already; their halves are mixed so that others spread well too.
@@ -72,9 +80,39 @@ fn hash_of(key: &Key) -> u64 {
 impl Deduplication {
     /// The message with this key, if it was sent less than five minutes ago.
     pub(crate) fn first(&self, key: &Key) -> Option<First> {
+        Some(self.find(key)?.first)
+    }
+
+    /// The message with this id and group that was sent before the scope changed. `by_group` is the current scope.
+    pub(super) fn first_in_other_scope(
+        &self,
+        id: &[u8],
+        group: &str,
+        by_group: bool,
+    ) -> Option<First> {
+        if by_group && self.has_tags() {
+            let entry = self.find(&key_of(id, None)?)?;
+            (entry.tag == tag_of(group)).then_some(entry.first)
+        } else if !by_group && self.tagged < self.entries.len() {
+            self.first(&key_of(id, Some(group))?)
+        } else {
+            None
+        }
+    }
+
+    pub(super) fn has_tags(&self) -> bool {
+        self.tagged > 0
+    }
+
+    /// The tag of every entry, in the order of [`Self::iter`].
+    pub(super) fn tags(&self) -> impl Iterator<Item = u64> {
+        self.entries.iter().map(|entry| entry.tag)
+    }
+
+    fn find(&self, key: &Key) -> Option<&Entry> {
         let same = |number: &u32| self.entry(*number).is_some_and(|entry| entry.key == *key);
         let number = self.numbers.find(hash_of(key), same)?;
-        Some(self.entry(*number)?.first)
+        self.entry(*number)
     }
 
     fn entry(&self, number: u32) -> Option<&Entry> {
@@ -84,11 +122,21 @@ impl Deduplication {
 
     /// Remembers a first send. `at` never runs back, and the table must not have the key.
     pub(crate) fn insert(&mut self, at: Timestamp, key: Key, first: First) {
+        self.push(at, key, first, 0);
+    }
+
+    /// As [`Self::insert`], for a key without the group. Records the group in case the scope changes.
+    pub(super) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: First, group: &str) {
+        self.push(at, key, first, tag_of(group));
+    }
+
+    fn push(&mut self, at: Timestamp, key: Key, first: First, tag: u64) {
         let Ok(index) = u32::try_from(self.entries.len()) else {
             return; // four billion sends in five minutes are beyond any machine
         };
         let number = self.first_number.wrapping_add(index);
-        self.entries.push_back(Entry { key, first });
+        self.entries.push_back(Entry { key, first, tag });
+        self.tagged += usize::from(tag != 0);
         match self.moments.back_mut() {
             Some(moment) if moment.at == at => moment.sends += 1,
             _ => self.moments.push_back(Moment { at, sends: 1 }),
@@ -118,6 +166,7 @@ impl Deduplication {
         let Some(entry) = self.entries.pop_front() else {
             return;
         };
+        self.tagged -= usize::from(entry.tag != 0);
         let first_number = self.first_number;
         let found = self
             .numbers
@@ -159,6 +208,15 @@ impl Deduplication {
 
     /// Reads the next entry.
     pub(crate) fn restore(&mut self, r: &mut Reader<'_>) -> Result<(), RestoreError> {
+        self.restore_tagged(0, r)
+    }
+
+    /// Reads the next entry, whose tag the caller has read.
+    pub(super) fn restore_tagged(
+        &mut self,
+        tag: u64,
+        r: &mut Reader<'_>,
+    ) -> Result<(), RestoreError> {
         const BAD: RestoreError = RestoreError::Row("deduplication table");
         let at = r.time()?;
         let key = r.bytes()?.try_into().map_err(|_| BAD)?;
@@ -168,14 +226,11 @@ impl Deduplication {
         if !later || self.first(&key).is_some() {
             return Err(BAD);
         }
-        self.insert(
-            at,
-            key,
-            First {
-                position,
-                message_id,
-            },
-        );
+        let first = First {
+            position,
+            message_id,
+        };
+        self.push(at, key, first, tag);
         Ok(())
     }
 }

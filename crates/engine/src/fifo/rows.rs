@@ -11,6 +11,9 @@
 //! 0x86  receive attempts, by key
 //! 0x87  places of groups that were served and are free again, by name
 //! 0x88  one row: the turn that was given last, if there ever was one
+//! 0x89  replaces 0x85 if any id has a group tag: the tag, then the same fields (format 5)
+//! 0x8a  one row: the floor of the fences, if any (format 5)
+//! 0x8b  fences, by deduplication id (format 5)
 //! ```
 //!
 //! What is derived (heads of groups, timers, counts) is built while rows are read, in this order.
@@ -19,6 +22,7 @@ use std::collections::VecDeque;
 
 use super::dedup::Deduplication;
 use super::delay::Run;
+use super::fences::{PART_FENCE_FLOOR, PART_FENCES};
 use super::{Attempts, FifoQueue, Flight, Returned};
 use crate::place::Place;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
@@ -32,6 +36,7 @@ const PART_DEDUPLICATION: u8 = 0x85;
 const PART_ATTEMPTS: u8 = 0x86;
 const PART_PLACES: u8 = 0x87;
 const PART_LAST_TURN: u8 = 0x88;
+const PART_TAGGED_DEDUPLICATION: u8 = 0x89;
 
 /// Positions in one entry of a group: an entry is never split over rows, and rows are bounded.
 const POSITIONS_PER_ENTRY: usize = 1_000;
@@ -62,11 +67,10 @@ impl FifoQueue {
             w.u64(u64::from(returned.receive_count));
             w.time(returned.first_received_at);
         });
-        rows.put_all(
-            PART_DEDUPLICATION,
-            self.deduplication.iter(),
-            Deduplication::write,
-        );
+        let ids = &self.deduplication;
+        if !ids.has_tags() {
+            rows.put_all(PART_DEDUPLICATION, ids.iter(), Deduplication::write);
+        }
         rows.put_all(PART_ATTEMPTS, self.attempts.iter(), Attempts::write);
         rows.put_all(PART_PLACES, self.groups.places(), |w, (name, place)| {
             w.bytes(name.as_bytes());
@@ -78,6 +82,14 @@ impl FifoQueue {
             w.u64(self.groups.last_turn());
             rows.put(PART_LAST_TURN, 0, w.finish());
         }
+        if ids.has_tags() {
+            let tagged = ids.tags().zip(ids.iter());
+            rows.put_all(PART_TAGGED_DEDUPLICATION, tagged, |w, (tag, entry)| {
+                w.u64(tag);
+                Deduplication::write(w, entry);
+            });
+        }
+        self.fences.encode(rows);
     }
 
     /// Reads one row that `encode` wrote; rows come in order of part and suffix.
@@ -108,6 +120,8 @@ impl FifoQueue {
                 PART_ATTEMPTS => self.attempts.restore(&mut r)?,
                 PART_PLACES => self.load_place(&mut r)?,
                 PART_LAST_TURN => self.groups.restore_last_turn(r.u64()?),
+                PART_TAGGED_DEDUPLICATION => self.deduplication.restore_tagged(r.u64()?, &mut r)?,
+                PART_FENCE_FLOOR | PART_FENCES => self.fences.restore(part, &mut r)?,
                 _ => return Err(RestoreError::Row("FIFO queue")),
             }
         }

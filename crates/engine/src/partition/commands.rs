@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use levada_types::{PartitionId, QueueId, Timestamp};
 
 use super::Partition;
-use super::queue::Queue;
+use super::queue::{Index, Queue};
 use super::topics::Kind;
 use crate::command_context::DeadLetter;
 use crate::effects::Effects;
@@ -23,6 +23,8 @@ impl Partition {
     pub(super) fn run(&mut self, command: command::Kind, fx: &mut Effects) -> outcome::Kind {
         match command {
             command::Kind::Send(c) => self.send(c, fx),
+            command::Kind::Fence(c) => self.fence(&c),
+            command::Kind::FencedSend(c) => self.fenced_send(c, fx),
             command::Kind::Receive(c) => self.receive(&c, fx),
             command::Kind::Delete(c) => self.delete(&c, fx),
             command::Kind::ChangeVisibility(c) => self.change_visibility(&c, fx),
@@ -111,6 +113,40 @@ impl Partition {
                 .collect()
         })?;
         Ok(outcome::Kind::Send(SendOutcome { sent }))
+    }
+
+    fn fence(&mut self, c: &proto::Fence) -> Result<outcome::Kind, Misconfigured> {
+        let sent = self.on_queue(c.queue, c.config_version, |queue, at| {
+            let Index::Fifo(fifo) = &mut queue.index else {
+                return Vec::new();
+            };
+            let found = c
+                .ids
+                .iter()
+                .map(|id| fifo.fence(at, &queue.config, id, c.token));
+            found.map(Option::unwrap_or_default).collect()
+        })?;
+        Ok(outcome::Kind::Send(SendOutcome { sent }))
+    }
+
+    /// Stores all messages or none, which preserves their order when the sender retries.
+    fn fenced_send(
+        &mut self,
+        c: proto::FencedSend,
+        fx: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
+        let send = c.send.unwrap_or_default();
+        if let Some(queue) = self.queues.get(&QueueId(send.queue))
+            && queue.config.version >= send.config_version
+            && !queue.config.deduplicate_by_group
+            && let Index::Fifo(fifo) = &queue.index
+        {
+            let fence = fifo.highest_fence(&send.messages);
+            if c.token <= fence {
+                return Ok(outcome::Kind::StaleToken(proto::StaleToken { fence }));
+            }
+        }
+        self.send(send, fx)
     }
 
     fn receive(&mut self, c: &Receive, fx: &mut Effects) -> Result<outcome::Kind, Misconfigured> {

@@ -108,13 +108,27 @@ fn send() -> BoxedStrategy<command::Kind> {
                 delay_ms,
             },
         );
-    (number(), number(), prop::collection::vec(message, 0..4))
-        .prop_map(|(queue, config_version, messages)| {
-            command::Kind::Send(proto::Send {
+    let messages = prop::collection::vec(message, 0..4);
+    (number(), number(), messages, number(), 0..5)
+        .prop_map(|(queue, config_version, messages, token, kind)| {
+            let send = proto::Send {
                 queue,
                 config_version,
                 messages,
-            })
+            };
+            match kind {
+                0 => command::Kind::Fence(proto::Fence {
+                    queue,
+                    config_version,
+                    token,
+                    ids: send.messages.into_iter().map(|m| m.deduplication).collect(),
+                }),
+                1 => command::Kind::FencedSend(proto::FencedSend {
+                    send: Some(send),
+                    token,
+                }),
+                _ => command::Kind::Send(send),
+            }
         })
         .boxed()
 }

@@ -5,6 +5,7 @@
 //! p1 queue 7 [fifo] [visibility=30s] [delay=0s] [retention=4d] [in-flight=N] [redrive=N:Q@P,P]
 //!            [scope=group] [version=N]
 //! p1 send 7 BODY [group=G] [dedup=D] [delay=5s]
+//! p1 fence 1 dedup=ID token=N                 a send with token=N is a fenced send
 //! p1 receive 7 [max=10] [visibility=30s] [attempt=A]
 //! p1 delete 7 POSITION#GENERATION ...
 //! p1 change 7 POSITION#GENERATION 20s
@@ -162,6 +163,12 @@ impl Script {
         let kind = match verb {
             "queue" => self.configuration(queue, words),
             "send" => self.sending(queue, words),
+            "fence" => command::Kind::Fence(proto::Fence {
+                queue,
+                config_version: 1,
+                token: words.number("token").unwrap_or(0),
+                ids: vec![hash(words.named.get("dedup"))],
+            }),
             "receive" => command::Kind::Receive(proto::Receive {
                 queue,
                 config_version: 1,
@@ -251,11 +258,18 @@ impl Script {
             deduplication: hash(words.named.get("dedup")),
             delay_ms: words.ms("delay"),
         };
-        command::Kind::Send(proto::Send {
+        let send = proto::Send {
             queue,
             config_version: 1,
             messages: vec![message],
-        })
+        };
+        match words.number("token") {
+            Some(token) => command::Kind::FencedSend(proto::FencedSend {
+                send: Some(send),
+                token,
+            }),
+            None => command::Kind::Send(send),
+        }
     }
 
     fn moving(&mut self, p: u32, queue: u64, words: &Words<'_>) -> command::Kind {
@@ -352,6 +366,7 @@ fn show(outcome: outcome::Kind) -> Vec<String> {
             .map(|result| result.as_str_name()["VISIBILITY_RESULT_".len()..].to_owned())
             .collect(),
         outcome::Kind::MoveOut(moved) => vec![format!("{} moved", moved.moved)],
+        outcome::Kind::StaleToken(stale) => vec![format!("fenced at {}", stale.fence)],
         outcome::Kind::Done(_) => vec![],
         outcome::Kind::Misconfigured(m) => {
             let dropped = if m.dropped { ", dropped" } else { "" };
@@ -407,6 +422,9 @@ fn receipt(word: &str) -> proto::ReceiptRef {
 }
 
 fn show_sent(sent: &proto::Sent) -> String {
+    if sent.position == 0 {
+        return "not found".into();
+    }
     let id = show_id(&sent.message_id);
     match sent.duplicate {
         true => format!("duplicate of {id} at {}", sent.position),

@@ -1,0 +1,80 @@
+//! Fencing tokens by deduplication id, which prevent two parts of a queue from both accepting an id (ADR 73).
+//!
+//! The fence of an id never decreases. A fence that is too high only causes a retry, so the lowest fences are evicted
+//! by merging them into one floor for all ids.
+
+use std::collections::BTreeMap;
+
+use super::dedup::Key;
+use crate::snapshot::{QueueRows, Reader, RestoreError};
+
+/// Limit of individual fences. The half that survives an eviction should cover the sends in flight.
+const FENCES_MAX: usize = 16_384;
+
+pub(super) const PART_FENCE_FLOOR: u8 = 0x8a;
+pub(super) const PART_FENCES: u8 = 0x8b;
+
+#[derive(Debug, Default)]
+pub(super) struct Fences {
+    floor: u64,
+    /// Only fences above `floor`.
+    by_id: BTreeMap<Key, u64>,
+}
+
+impl Fences {
+    pub(super) fn get(&self, id: &Key) -> u64 {
+        self.by_id.get(id).copied().unwrap_or(self.floor)
+    }
+
+    pub(super) fn raise(&mut self, id: Key, token: u64) {
+        if token > self.get(&id) {
+            self.by_id.insert(id, token);
+        }
+        if self.by_id.len() > FENCES_MAX {
+            let mut tokens: Vec<u64> = self.by_id.values().copied().collect();
+            let median = *tokens.select_nth_unstable(FENCES_MAX / 2).1;
+            self.by_id.retain(|_, token| *token > median);
+            self.floor = median;
+        }
+    }
+
+    /// Writes no rows for a queue that was never fenced.
+    pub(super) fn encode(&self, rows: &mut QueueRows<'_>) {
+        let floor = (self.floor > 0).then_some(self.floor);
+        rows.put_all(PART_FENCE_FLOOR, floor, |w, floor| w.u64(floor));
+        rows.put_all(PART_FENCES, &self.by_id, |w, (id, token)| {
+            w.bytes(id);
+            w.u64(*token);
+        });
+    }
+
+    /// Reads the next entry of a row that `encode` wrote.
+    pub(super) fn restore(&mut self, part: u8, r: &mut Reader<'_>) -> Result<(), RestoreError> {
+        if part == PART_FENCE_FLOOR {
+            self.floor = r.u64()?;
+        } else {
+            let id = Key::try_from(r.bytes()?).map_err(|_| RestoreError::Row("FIFO fence"))?;
+            self.raise(id, r.u64()?);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn eviction_limits_memory_and_never_lowers_a_fence() {
+        let mut fences = Fences::default();
+        let id = |n: u64| u128::from(n).to_be_bytes();
+        let last = 2 * FENCES_MAX as u64;
+        for n in 1..=last {
+            fences.raise(id(n), n);
+            fences.raise(id(n / 2), 1);
+            assert!(fences.by_id.len() <= FENCES_MAX);
+        }
+        assert!((1..=last).all(|n| fences.get(&id(n)) >= n));
+        assert!(fences.get(&id(last + 1)) <= last - FENCES_MAX as u64 / 2);
+    }
+}

@@ -1,0 +1,89 @@
+//! Deduplicates and stores the messages that are sent to one part of a FIFO queue.
+
+use bytes::Bytes;
+use levada_types::Timestamp;
+
+use super::FifoQueue;
+use super::dedup::{First, key_of};
+use crate::command_context::CommandContext;
+use crate::proto::{NewMessage, QueueConfig, Record, Sent};
+
+impl FifoQueue {
+    /// Adds one message, or returns the one that it duplicates.
+    pub(crate) fn send(&mut self, context: &mut CommandContext<'_>, message: NewMessage) -> Sent {
+        self.deduplication.forget(context.at);
+        let by_group = context.config.deduplicate_by_group;
+        let across_scopes = context.format.deduplicates_across_scopes();
+        let (id, group) = (&message.deduplication[..], message.group.as_str());
+        let key = key_of(id, by_group.then_some(group));
+        let mut first = key.and_then(|key| self.deduplication.first(&key));
+        if first.is_none() && across_scopes {
+            first = self.deduplication.first_in_other_scope(id, group, by_group);
+        }
+        if let Some(first) = first {
+            return duplicate_of(first);
+        }
+        // Gateways create ids of 16 bytes. Any other could not be returned for a duplicate, so the deduplication id is
+        // not stored.
+        if let (Some(key), Ok(message_id)) = (key, message.message_id[..].try_into()) {
+            let first = First {
+                position: context.log.next_position(),
+                message_id,
+            };
+            if across_scopes && !by_group {
+                self.deduplication
+                    .insert_tagged(context.at, key, first, group);
+            } else {
+                self.deduplication.insert(context.at, key, first);
+            }
+        }
+        let record = Record {
+            sent_at: context.at.as_millis(),
+            message_id: message.message_id.clone(),
+            group: message.group,
+            payload: message.payload,
+            deduplication: message.deduplication,
+            ..Record::default()
+        };
+        Sent {
+            position: self.append(context, record),
+            duplicate: false,
+            message_id: message.message_id,
+        }
+    }
+
+    /// Returns the message that has this queue-wide deduplication id, or else raises the id's fence to `token`.
+    pub(crate) fn fence(
+        &mut self,
+        at: Timestamp,
+        config: &QueueConfig,
+        id: &[u8],
+        token: u64,
+    ) -> Option<Sent> {
+        self.deduplication.forget(at);
+        let key = key_of(id, None)?;
+        match self.deduplication.first(&key) {
+            Some(first) if !config.deduplicate_by_group => Some(duplicate_of(first)),
+            _ => {
+                self.fences.raise(key, token);
+                None
+            }
+        }
+    }
+
+    /// The highest fence among the messages' deduplication ids.
+    pub(crate) fn highest_fence(&self, messages: &[NewMessage]) -> u64 {
+        let keys = messages
+            .iter()
+            .filter_map(|m| key_of(&m.deduplication, None));
+        keys.map(|key| self.fences.get(&key)).max().unwrap_or(0)
+    }
+}
+
+fn duplicate_of(first: First) -> Sent {
+    Sent {
+        position: first.position,
+        duplicate: true,
+        message_id: Bytes::copy_from_slice(&first.message_id),
+    }
+}

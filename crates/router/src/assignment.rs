@@ -14,7 +14,7 @@ use levada_types::{NodeId, PartitionId};
 
 use crate::{Route, Router};
 
-/// Partitions that a standard queue of a cluster is spread over.
+/// Partitions that a standard or high-throughput FIFO queue of a cluster is spread over.
 const QUEUE_PARTS: usize = 3;
 
 impl Router {
@@ -130,9 +130,9 @@ impl Router {
         })
     }
 
-    /// The partitions for a new queue or topic: one if it is FIFO or the cluster has a single node, else several whose
+    /// The partitions for a new queue or topic: one if `single` is set or the cluster has a single node, else several whose
     /// preferred leaders differ.
-    pub fn place_queue(&self, name: &str, fifo: bool) -> Vec<u32> {
+    pub fn place_queue(&self, name: &str, single: bool) -> Vec<u32> {
         let open: Vec<OpenPartition> = self
             .open_partitions()
             .into_iter()
@@ -143,7 +143,7 @@ impl Router {
                 queues: self.catalog().read(|c| c.parts_in(partition)),
             })
             .collect();
-        let parts = if fifo {
+        let parts = if single {
             1
         } else {
             QUEUE_PARTS.min(self.members().count()).max(1)

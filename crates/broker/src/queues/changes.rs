@@ -87,8 +87,8 @@ impl Broker {
     /// Creates the queue and configures its parts; `partitions` of the command is filled in here.
     #[boxed]
     pub async fn create_queue(&self, mut command: CreateQueue) -> Change<Arc<Queue>> {
-        let fifo = command.name.ends_with(".fifo");
-        command.partitions = self.router.place_queue(&command.name, fifo);
+        let single = command.name.ends_with(".fifo") && !self.should_spread(&command);
+        command.partitions = self.router.place_queue(&command.name, single);
         let row = match self
             .router
             .change(catalog::Kind::CreateQueue(command))

@@ -58,13 +58,21 @@ type LateClaim<'a> = (
 );
 
 impl Broker {
-    /// Stores messages; answers when they are on the disks of a majority.
+    /// Stores messages; answers when they are on the disks of a majority. For a FIFO queue, each returned position is a
+    /// [`Queue::sequence`].
     #[boxed]
     pub async fn send(
         &self,
         queue: &Arc<Queue>,
         messages: Vec<NewMessage>,
     ) -> Result<Vec<Sent>, RouteError> {
+        if queue.is_spread_fifo() {
+            return self
+                .send_by_group(queue, messages)
+                .await
+                .into_iter()
+                .collect();
+        }
         let send = Send {
             queue: queue.id.0,
             config_version: queue.version,
@@ -93,6 +101,15 @@ impl Broker {
         queue: &Arc<Queue>,
         options: ReceiveOptions,
     ) -> Result<Received, RouteError> {
+        if options.attempt.is_some()
+            && queue.is_spread_fifo()
+            && let Some((partition, part)) = self.repeat_attempt(queue, &options).await
+        {
+            return Ok(Received {
+                messages: to_messages(partition, part)?,
+                over_limit: false,
+            });
+        }
         self.receive_from(&**queue, options).await
     }
 
@@ -218,7 +235,7 @@ impl Broker {
         }
     }
 
-    async fn claim_from(
+    pub(super) async fn claim_from(
         &self,
         source: &dyn Source,
         (queue, version): (QueueId, u64),

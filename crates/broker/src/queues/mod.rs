@@ -1,7 +1,8 @@
 //! Queues: their rows in the catalog, and the sending and receiving of messages.
 //!
 //! A standard queue has parts in several partitions, a FIFO queue in one. A send goes to the nearest part; a receive
-//! asks the parts in turn, those that this node leads first.
+//! asks the parts in turn, those that this node leads first. A high-throughput FIFO queue has several parts too, and a
+//! send goes to the part of its message group (`spread_fifo.rs`).
 
 mod arrivals;
 mod changes;
@@ -14,6 +15,7 @@ mod queue;
 mod ready_parts;
 mod remote_polls;
 mod removal;
+mod spread_fifo;
 mod turns;
 
 use std::sync::Arc;

@@ -101,6 +101,20 @@ impl Queue {
         }
     }
 
+    /// Whether this is a FIFO queue whose message groups are spread over several partitions.
+    pub fn is_spread_fifo(&self) -> bool {
+        self.settings.fifo && self.partitions.len() > 1
+    }
+
+    /// The sequence number of the FIFO message at a position of one part. It is unique in the queue, increases within
+    /// each part, and equals the position if the queue has one part.
+    pub fn sequence(&self, partition: PartitionId, position: u64) -> u64 {
+        let index = self.partitions.iter().position(|part| *part == partition);
+        position
+            .saturating_mul(self.partitions.len() as u64)
+            .saturating_add(index.unwrap_or(0) as u64)
+    }
+
     /// The part for a message that may go to any: of a FIFO queue the one that has the message's group, of a standard
     /// queue the next in turn.
     pub fn partition_for(&self, group: &str, turn: u64) -> Option<PartitionId> {

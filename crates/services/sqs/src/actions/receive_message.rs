@@ -171,7 +171,10 @@ fn message(
         sent_at: levada_types::Timestamp::from_millis(record.sent_at),
         receive_count: claimed.receive_count,
         first_received_at: claimed.first_received_at,
-        sequence: queue.settings.fifo.then_some(claimed.receipt.position),
+        sequence: queue
+            .settings
+            .fifo
+            .then(|| queue.sequence(claimed.receipt.partition, claimed.receipt.position)),
         dead_letter_source,
     };
     ReceivedMessage::new(stored.into_delivered(), facts, selection)

@@ -1,10 +1,10 @@
-//! `SendMessageBatch`: each entry is validated by itself, and one command stores all valid ones.
+//! `SendMessageBatch`: each entry is validated by itself, and one command per partition stores the valid ones.
 
 use levada_broker::Counted;
 use levada_wire::AwsError;
 use levada_wire::sqs::{
-    SendMessageBatchRequest, SendMessageBatchRequestEntry, SendMessageBatchResponse,
-    SendMessageBatchResultEntry,
+    BatchResultErrorEntry, SendMessageBatchRequest, SendMessageBatchRequestEntry,
+    SendMessageBatchResponse, SendMessageBatchResultEntry,
 };
 
 use super::context::{Context, facts_of};
@@ -44,16 +44,41 @@ pub(super) async fn call(
         .quotas
         .admit_write("sqs", cx.caller, queue.account, bytes)
         .await?;
-    let sent = cx.broker.send(&queue, messages).await?;
-    if sent.len() != accepted.len() {
+    let results = if queue.is_spread_fifo() {
+        cx.broker.send_by_group(&queue, messages).await
+    } else {
+        let sent = cx.broker.send(&queue, messages).await?;
+        sent.into_iter().map(Ok).collect()
+    };
+    if results.len() != accepted.len() {
         return Err(AwsError::internal_failure().into());
     }
-    let sizes = accepted.iter().map(|(_, _, bytes)| *bytes);
+    // SDKs retry a failed request, but not failed entries.
+    if let Some(Err(error)) = results.first()
+        && results.iter().all(Result::is_err)
+    {
+        return Err(error.clone().into());
+    }
+    let stored = accepted
+        .iter()
+        .zip(&results)
+        .filter(|(_, sent)| sent.is_ok());
+    let sizes = stored.map(|((_, _, bytes), _)| *bytes);
     cx.broker.count_each(Counted::SentBytes, queue.id.0, sizes);
-    let entry = |((id, digests, _), sent)| SendMessageBatchResultEntry {
-        id,
-        sent: outgoing::response(&queue, sent, digests),
-    };
-    answer.successful = accepted.into_iter().zip(&sent).map(entry).collect();
+    answer.successful.reserve(results.len());
+    for ((id, digests, _), result) in accepted.into_iter().zip(results) {
+        match result {
+            Ok(sent) => answer.successful.push(SendMessageBatchResultEntry {
+                id,
+                sent: outgoing::response(&queue, &sent, digests),
+            }),
+            Err(error) => answer.failed.push(BatchResultErrorEntry {
+                message: format!(
+                    "Failed to send the message: {error}. Retry it with the same deduplication ID."
+                ),
+                ..BatchResultErrorEntry::internal(id)
+            }),
+        }
+    }
     Ok(answer)
 }

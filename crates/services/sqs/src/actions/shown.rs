@@ -36,7 +36,8 @@ pub(crate) async fn shown_message(host: &Host, queue: &Queue, message: PeekedMes
     );
     shown.sent_at_ms = Some(record.sent_at);
     if queue.settings.fifo {
-        shown.sequence_number = Some(sequence_number(message.position));
+        let sequence = queue.sequence(message.partition, message.position);
+        shown.sequence_number = Some(sequence_number(sequence));
     }
     if record.dead_letter_source != 0 {
         let source = host.broker().queue(QueueId(record.dead_letter_source));

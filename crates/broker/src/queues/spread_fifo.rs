@@ -1,0 +1,257 @@
+//! FIFO queues whose message groups are spread over several partitions (ADR 73).
+//!
+//! A group belongs to one part for the life of the queue and never fails over, so that part alone orders it. Only
+//! queue-wide deduplication and repeated receive attempts involve the other parts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::{join_all, try_join_all};
+use futures::stream::FuturesUnordered;
+use levada_engine::proto::{
+    self, CreateQueue, Fence, FencedSend, NewMessage, ReceiveOutcome, Sent, command, outcome,
+};
+use levada_router::{REQUEST_TIMEOUT, RouteError};
+use levada_types::{PartitionId, boxed};
+use tokio::time::{sleep, timeout};
+
+use super::{Queue, ReceiveOptions, by_partition};
+use crate::Broker;
+
+/// The first partition format whose nodes all route sends by group.
+const FORMAT: u32 = 5;
+/// Limits of the random backoff between sends that compete for a deduplication id. It starts at about one commit.
+const BACKOFF_MIN: Duration = Duration::from_millis(4);
+const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// How long a receive waits for a part that may have its attempt: long enough for an election.
+const ATTEMPT_LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
+
+enum Stored {
+    All(Vec<Sent>),
+    /// Nothing was stored, because the token did not exceed this fence.
+    Fenced(u64),
+}
+
+impl Broker {
+    /// Whether a new FIFO queue gets several parts.
+    pub(super) fn should_spread(&self, queue: &CreateQueue) -> bool {
+        let limit = queue.attributes.get("FifoThroughputLimit");
+        limit.is_some_and(|limit| limit == "perMessageGroupId") && self.format() >= FORMAT
+    }
+
+    /// As [`Self::send`] for a queue that [is spread](Queue::is_spread_fifo), with one result per message. If a message
+    /// fails, so do the later messages of its group.
+    #[boxed]
+    pub async fn send_by_group(
+        &self,
+        queue: &Queue,
+        messages: Vec<NewMessage>,
+    ) -> Vec<Result<Sent, RouteError>> {
+        let mut results = vec![Err(RouteError::Unavailable); messages.len()];
+        // Of two entries with the same id, the first must win.
+        let in_sequence = !queue.settings.deduplicate_by_group && repeats_an_id(&messages);
+        let mut routed = Vec::with_capacity(messages.len());
+        for message in messages {
+            let Some(partition) = queue.partition_for(&message.group, 0) else {
+                return results;
+            };
+            routed.push((partition, message));
+        }
+        if in_sequence || routed.len() == 1 {
+            for (index, (partition, message)) in routed.into_iter().enumerate() {
+                let sent = self.send_to_part(queue, partition, vec![message]).await;
+                record(&mut results, &[index], sent);
+                if results[index].is_err() {
+                    break;
+                }
+            }
+            return results;
+        }
+        let parts = by_partition(routed.into_iter()).into_iter();
+        let sends = parts.map(|(partition, entries)| async move {
+            let (indexes, messages): (Vec<usize>, Vec<NewMessage>) = entries.into_iter().unzip();
+            (indexes, self.send_to_part(queue, partition, messages).await)
+        });
+        for (indexes, sent) in join_all(sends).await {
+            record(&mut results, &indexes, sent);
+        }
+        results
+    }
+
+    async fn send_to_part(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        messages: Vec<NewMessage>,
+    ) -> Result<Vec<Sent>, RouteError> {
+        self.router.check_capacity(partition)?;
+        // This node's settings may be stale. The part rejects the token 0 if the scope has become the queue.
+        if queue.settings.deduplicate_by_group
+            && let Stored::All(sent) = self
+                .store_in_part(queue, partition, messages.clone(), 0)
+                .await?
+        {
+            return Ok(sent);
+        }
+        let send = Box::pin(self.send_fenced(queue, partition, &messages));
+        timeout(REQUEST_TIMEOUT, send)
+            .await
+            .unwrap_or(Err(RouteError::Unavailable))
+    }
+
+    /// Stores the messages whose deduplication ids no other part has. Retries while competing sends fence it off.
+    async fn send_fenced(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        messages: &[NewMessage],
+    ) -> Result<Vec<Sent>, RouteError> {
+        let (mut fence, mut backoff) = (0_u64, BACKOFF_MIN);
+        loop {
+            // Any token is safe. The time is likely to exceed the fences of earlier sends.
+            let token = self.now_ms().max(fence.saturating_add(1));
+            let duplicates = self
+                .fence_other_parts(queue, partition, messages, token)
+                .await?;
+            let new: Vec<NewMessage> = messages
+                .iter()
+                .zip(&duplicates)
+                .filter(|(_, duplicate)| duplicate.is_none())
+                .map(|(message, _)| message.clone())
+                .collect();
+            match self.store_in_part(queue, partition, new, token).await? {
+                Stored::All(sent) => {
+                    let mut sent = sent.into_iter();
+                    let all = duplicates
+                        .into_iter()
+                        .map(|found| found.or_else(|| sent.next()));
+                    return all.collect::<Option<_>>().ok_or(RouteError::Unavailable);
+                }
+                Stored::Fenced(highest) => fence = highest,
+            }
+            sleep(backoff.mul_f64(rand::random())).await;
+            backoff = (backoff * 2).min(BACKOFF_MAX);
+        }
+    }
+
+    /// Returns, for each message, the original that another part has. Afterwards, those parts accept the remaining ids
+    /// only with a higher token.
+    async fn fence_other_parts(
+        &self,
+        queue: &Queue,
+        own: PartitionId,
+        messages: &[NewMessage],
+        token: u64,
+    ) -> Result<Vec<Option<Sent>>, RouteError> {
+        let mut others = queue.partitions.clone();
+        others.retain(|partition| *partition != own);
+        let lookups = others.into_iter().map(|partition| async move {
+            let fence = command::Kind::Fence(Fence {
+                queue: queue.id.0,
+                config_version: queue.version,
+                token,
+                ids: messages.iter().map(|m| m.deduplication.clone()).collect(),
+            });
+            match self.on_queue(queue, partition, fence).await? {
+                outcome::Kind::Send(found) => Ok(with_sequences(queue, partition, found.sent)),
+                _ => Err(RouteError::Unavailable),
+            }
+        });
+        let mut duplicates = vec![None; messages.len()];
+        for found in try_join_all(lookups).await? {
+            for (duplicate, sent) in duplicates.iter_mut().zip(found) {
+                if sent.duplicate {
+                    *duplicate = Some(sent);
+                }
+            }
+        }
+        Ok(duplicates)
+    }
+
+    async fn store_in_part(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        messages: Vec<NewMessage>,
+        token: u64,
+    ) -> Result<Stored, RouteError> {
+        if messages.is_empty() {
+            return Ok(Stored::All(Vec::new()));
+        }
+        let send = Some(proto::Send {
+            queue: queue.id.0,
+            config_version: queue.version,
+            messages,
+        });
+        let kind = command::Kind::FencedSend(FencedSend { send, token });
+        match self.on_queue(queue, partition, kind).await? {
+            outcome::Kind::Send(out) => Ok(Stored::All(with_sequences(queue, partition, out.sent))),
+            outcome::Kind::StaleToken(stale) => Ok(Stored::Fenced(stale.fence)),
+            _ => Err(RouteError::Unavailable),
+        }
+    }
+
+    /// Repeats a receive attempt in the part that served it, if any. An unavailable part is skipped, so that the other
+    /// groups can still be received; its messages reappear after their visibility timeout.
+    #[boxed]
+    pub(super) async fn repeat_attempt(
+        &self,
+        queue: &Queue,
+        options: &ReceiveOptions,
+    ) -> Option<(PartitionId, ReceiveOutcome)> {
+        // A receive of zero messages repeats a known attempt, and otherwise claims nothing.
+        let options = &ReceiveOptions {
+            messages_max: 0,
+            ..options.clone()
+        };
+        let mut lookups = FuturesUnordered::new();
+        for &partition in &queue.partitions {
+            lookups.push(async move {
+                let route = self.router.route(partition)?;
+                let lookup = self.claim_from(queue, (queue.id, queue.version), route, options);
+                let part = timeout(ATTEMPT_LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
+                (!part.claimed.is_empty()).then_some((partition, part))
+            });
+        }
+        while let Some(repeated) = lookups.next().await {
+            if repeated.is_some() {
+                return repeated;
+            }
+        }
+        None
+    }
+}
+
+fn repeats_an_id(messages: &[NewMessage]) -> bool {
+    let mut ids = BTreeSet::new();
+    !messages.iter().all(|m| ids.insert(&m.deduplication[..]))
+}
+
+/// Replaces the positions in one part with the queue's sequence numbers.
+fn with_sequences(queue: &Queue, partition: PartitionId, mut sent: Vec<Sent>) -> Vec<Sent> {
+    for message in &mut sent {
+        message.position = queue.sequence(partition, message.position);
+    }
+    sent
+}
+
+/// Copies one part's result to the batch entries that were sent to it.
+fn record(
+    results: &mut [Result<Sent, RouteError>],
+    indexes: &[usize],
+    sent: Result<Vec<Sent>, RouteError>,
+) {
+    match sent {
+        Ok(sent) => {
+            for (index, sent) in indexes.iter().zip(sent) {
+                results[*index] = Ok(sent);
+            }
+        }
+        Err(error) => {
+            for index in indexes {
+                results[*index] = Err(error.clone());
+            }
+        }
+    }
+}

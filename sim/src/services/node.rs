@@ -44,6 +44,7 @@ impl Services {
             levada_sqs::RESOURCE_TYPES,
             levada_sns::RESOURCE_TYPES,
             levada_kinesis::RESOURCE_TYPES,
+            levada_lambda::RESOURCE_TYPES,
         ];
         let services: Vec<Arc<dyn Service>> = vec![
             Arc::new(levada_sqs::Sqs::new(Vec::new())),

@@ -10,8 +10,8 @@ use super::destinations::{Destinations, URL};
 use super::ledger::{Flow, RECORD_PREFIX};
 use super::{events, logs};
 
-const FUNCTIONS: &str = "/2015-03-31/functions";
-const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
+pub(super) const FUNCTIONS: &str = "/2015-03-31/functions";
+pub(super) const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
 const ROLE: &str = "arn:aws:iam::000000000000:role/worker";
 
 fn arn(service: &str, resource: &str) -> String {
@@ -54,6 +54,14 @@ pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Request {
             &[("TopicArn", &arn("sns", &name)), ("Message", &text)],
         ),
     }
+}
+
+pub(super) fn create_function(name: &str) -> Request {
+    let input = json!({
+        "FunctionName": name, "Role": ROLE, "Timeout": 1,
+        "PackageType": "Image", "Code": { "ImageUri": "function" },
+    });
+    lambda("POST", FUNCTIONS, input)
 }
 
 /// Adds a Firehose destination to a request. `suffix` is `Configuration` or `Update`.
@@ -105,7 +113,7 @@ impl Client {
             }
             Flow::QueueMapping => {
                 self.create_queue(&name).await;
-                self.create_function(&flow.new_target()).await;
+                self.call(create_function(&flow.new_target())).await;
                 self.create_mapping(&old, json!({ "EventSourceArn": arn("sqs", &name) }))
                     .await
             }
@@ -114,7 +122,7 @@ impl Client {
                 self.create_mapping(&name, input).await
             }
             Flow::AsyncInvocation => {
-                self.create_function(&name).await;
+                self.call(create_function(&name)).await;
                 String::new()
             }
             Flow::LogSubscription => {
@@ -233,16 +241,8 @@ impl Client {
         self.call(sqs("CreateQueue", input)).await;
     }
 
-    async fn create_function(&mut self, name: &str) {
-        let input = json!({
-            "FunctionName": name, "Role": ROLE, "Timeout": 1,
-            "PackageType": "Image", "Code": { "ImageUri": "function" },
-        });
-        self.call(lambda("POST", FUNCTIONS, input)).await;
-    }
-
     async fn create_mapping(&mut self, function: &str, mut input: Value) -> String {
-        self.create_function(function).await;
+        self.call(create_function(function)).await;
         input["FunctionName"] = json!(function);
         input["FunctionResponseTypes"] = json!(["ReportBatchItemFailures"]);
         text(&self.call(lambda("POST", MAPPINGS, input)).await["UUID"])

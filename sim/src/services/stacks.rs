@@ -8,7 +8,8 @@ use levada_broker::Broker;
 use levada_types::{AccountId, Region};
 use serde_json::{Value, json};
 
-use super::client::{Client, cloudformation, sqs, text};
+use super::client::{Client, Request, cloudformation, lambda, sns, sqs, text};
+use super::resources::{FUNCTIONS, MAPPINGS, create_function};
 use crate::nemesis::{Kind, Nemesis};
 use crate::net::MachineId;
 use crate::trace::now_ms;
@@ -30,7 +31,7 @@ const FINISH_MS_MAX: u64 = 300_000;
 const PAUSE_MS: u64 = 22_000;
 /// A node abandons a request before the client does, so that it cannot be applied after a later one.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// A queue that belongs to no stack.
+/// The name of a queue and a function that belong to no stack.
 const FOREIGN: &str = "foreign";
 
 enum Message {
@@ -84,7 +85,7 @@ pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Re
     ))
 }
 
-/// Version 2 updates `Kept`, replaces `Renamed` and its subscription, and removes `Only1`. With `fails`, its last step collides
+/// Version 2 updates `Kept`, replaces `Renamed` with its subscription and mapping, and removes `Only1`. With `fails`, its last step collides
 /// with the foreign queue.
 fn template(stack: &str, version: u32, fails: bool) -> String {
     let queue = |properties: Value| json!({"Type": "AWS::SQS::Queue", "Properties": properties});
@@ -93,6 +94,10 @@ fn template(stack: &str, version: u32, fails: bool) -> String {
         "Renamed": queue(json!({"QueueName": format!("{stack}-Renamed{version}")})),
         "Topic": {"Type": "AWS::SNS::Topic"},
         "Stream": {"Type": "AWS::Kinesis::Stream", "Properties": {"ShardCount": 1}},
+        "Mapping": {
+            "Type": "AWS::Lambda::EventSourceMapping",
+            "Properties": {"FunctionName": FOREIGN, "EventSourceArn": {"Fn::GetAtt": "Renamed.Arn"}},
+        },
         "Subscription": {
             "Type": "AWS::SNS::Subscription",
             "Properties": {"TopicArn": {"Ref": "Topic"}, "Protocol": "sqs", "Endpoint": {"Fn::GetAtt": "Renamed.Arn"}},
@@ -101,7 +106,7 @@ fn template(stack: &str, version: u32, fails: bool) -> String {
     resources[format!("Only{version}")] = queue(json!({}));
     if fails {
         resources["Collision"] = queue(json!({"QueueName": FOREIGN}));
-        resources["Collision"]["DependsOn"] = json!(["Kept", "Subscription"]);
+        resources["Collision"]["DependsOn"] = json!(["Kept", "Mapping", "Subscription"]);
     }
     json!({"Resources": resources, "Outputs": {"Kept": {"Value": {"Ref": "Kept"}, "Export": {"Name": "kept"}}}}).to_string()
 }
@@ -128,6 +133,11 @@ impl Deployer {
         self.client
             .call(sqs("CreateQueue", json!({"QueueName": FOREIGN})))
             .await;
+        let function = lambda("GET", &format!("{FUNCTIONS}/{FOREIGN}"), json!({}));
+        while self.client.try_call(function.clone()).await.is_none() {
+            self.client.try_call(create_function(FOREIGN)).await;
+            self.client.sleep(50..=200).await;
+        }
         let initial = self.inventory().await;
         loop {
             self.life_cycle(&format!("stack{}", now_ms())).await?;
@@ -137,6 +147,7 @@ impl Deployer {
                 "a stack deletes exactly its own resources",
                 left,
             )?;
+            self.check_connections(&[]).await?;
             if now_ms() >= self.faults_end_ms {
                 return Ok(());
             }
@@ -250,6 +261,7 @@ impl Deployer {
             "each resource of a stack exists exactly once",
             &inventory,
         )?;
+        self.check_connections(&[&version.to_string()]).await?;
         let input = json!({"QueueUrl": stack["Outputs"][0]["OutputValue"], "AttributeNames": ["DelaySeconds"]});
         // A lagging node can return the old value. A value that never appears fails the run as stuck.
         while text(
@@ -262,6 +274,51 @@ impl Deployer {
             self.client.sleep(100..=300).await;
         }
         Ok(inventory)
+    }
+
+    /// Checks that exactly these versions of the queue `Renamed` have one subscription and one mapping.
+    async fn check_connections(&mut self, versions: &[&str]) -> Result<(), Failure> {
+        for request in [
+            sns("ListSubscriptions", &[]),
+            lambda("GET", MAPPINGS, json!({})),
+        ] {
+            let list = self.read_current(request).await;
+            let found: Vec<_> = list
+                .split("-Renamed")
+                .skip(1)
+                .map(|rest| &rest[..1])
+                .collect();
+            ensure(
+                found == versions,
+                "each resource of a stack exists exactly once",
+                &list,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Returns the response of a node whose catalog has caught up.
+    async fn read_current(&mut self, request: Request) -> String {
+        let access = self.client.shared.access.clone();
+        loop {
+            let response = access.ask_node(
+                self.client.random.index(access.machines()),
+                |slot| {
+                    Some((
+                        slot.node()?.broker(),
+                        slot.services()?.call(request.clone()),
+                    ))
+                },
+                |(broker, call)| async move {
+                    broker.catch_up_catalog().await.ok()?;
+                    call.await.ok()
+                },
+            );
+            if let Some(Some(body)) = response.await {
+                return body;
+            }
+            self.client.sleep(50..=200).await;
+        }
     }
 
     async fn inventory(&mut self) -> Inventory {

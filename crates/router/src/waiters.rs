@@ -85,9 +85,11 @@ impl Waiters {
         }
     }
 
-    /// Whether any poll is parked on the queue beside the caller's own.
-    pub fn others(&self, queue: QueueId) -> bool {
-        self.lock().get(&queue).is_some_and(|p| p.count > 1)
+    /// Wakes a poll if the caller's is not the only one: the caller may have left messages behind.
+    pub fn wake_another(&self, queue: QueueId) {
+        if let Some(parked) = self.lock().get(&queue).filter(|p| p.count > 1) {
+            parked.notify.notify_one();
+        }
     }
 
     /// Whether any poll is parked on the queue.

@@ -15,7 +15,6 @@ use levada_engine::proto::{
 };
 use levada_router::{REQUEST_TIMEOUT, Route, RouteError};
 use levada_types::{PartitionId, QueueId, Receipt, Timestamp, boxed};
-use tokio::time::Instant;
 
 use super::{Parts, Queue, ReceiveOptions, Received, ReceivedMessage};
 use crate::Broker;
@@ -52,7 +51,7 @@ impl Source for Queue {
 
 /// A claim of a poll at a part whose leader was lost before it answered. It may be carried out all the same, and what it
 /// gets is then hidden from everybody else: so the poll goes on waiting for the answer.
-type LateClaim<'a> = (
+pub(super) type LateClaim<'a> = (
     PartitionId,
     BoxFuture<'a, Result<ReceiveOutcome, RouteError>>,
 );
@@ -123,61 +122,17 @@ impl Broker {
             let (parts, late) = (source.parts(), &mut Vec::new());
             return self.claim(source, &parts, &options, false, late).await;
         }
-        let deadline = Instant::now() + Duration::from_millis(options.wait_ms);
-        let id = source.parts().id;
-        let parked = self.router.waiters().park(id);
-        let mut woken = false;
-        let mut late = Vec::new();
-        loop {
-            let parts = &source.parts();
-            self.watch_remote_parts(parts)?;
-            // Enabled before the claim, so that a wake in between is not missed.
-            let mut notified = std::pin::pin!(parked.notify.notified());
-            notified.as_mut().enable();
-            let mut messages = self
-                .claim(source, parts, &options, woken, &mut late)
-                .await?
-                .messages;
-            // Too many messages in flight is an error only for a receive without a wait; a waiting one is woken when
-            // there is room.
-            if messages.is_empty() {
-                tokio::select! {
-                    heard = tokio::time::timeout_at(deadline, notified) => {
-                        let is_gone = || self.router.catalog().is_gone(id);
-                        if heard.is_err() || self.router.is_leaving() || is_gone() {
-                            return Ok(Received::default());
-                        }
-                        woken = true;
-                    }
-                    (partition, answer) = next_of(&mut late) => {
-                        if let Ok(part) = answer {
-                            messages = to_messages(partition, part)?;
-                        }
-                        // What came to that part meanwhile has woken nobody.
-                        woken = false;
-                    }
-                }
-            }
-            if !messages.is_empty() {
-                if self.router.waiters().others(id) {
-                    parked.notify.notify_one();
-                }
-                return Ok(Received {
-                    messages,
-                    over_limit: false,
-                });
-            }
-        }
+        self.long_poll(source, &options).await
     }
 
-    /// One round over the queue's parts, without those that still owe an answer. After a wake, a part whose local replica
-    /// has nothing to claim is skipped: what woke the poll was applied here.
-    async fn claim<'a>(
+    /// One round over the queue's parts, except those with a late claim. With `skip_empty`, a part is skipped if its local
+    /// replica has nothing to claim. That replica wakes a poll when it applies a message.
+    pub(super) async fn claim<'a>(
         &'a self,
         source: &'a dyn Source,
         parts: &Parts,
         options: &'a ReceiveOptions,
-        woken: bool,
+        skip_empty: bool,
         late: &mut Vec<LateClaim<'a>>,
     ) -> Result<Received, RouteError> {
         let mut received = Received::default();
@@ -186,7 +141,7 @@ impl Broker {
         let several = parts.partitions.len() > 1;
         for partition in self.parts_for_receive(parts) {
             let is_asked = late.iter().any(|(asked, _)| *asked == partition);
-            if is_asked || (woken && !self.may_hold(parts.id, partition)) {
+            if is_asked || (skip_empty && !self.may_hold(parts.id, partition)) {
                 answered = true;
                 continue;
             }
@@ -242,17 +197,7 @@ impl Broker {
         route: Arc<Route>,
         options: &ReceiveOptions,
     ) -> Result<ReceiveOutcome, RouteError> {
-        let receive = Receive {
-            queue: queue.0,
-            config_version: version,
-            messages_max: options.messages_max,
-            visibility_timeout_ms: options.visibility_timeout_ms,
-            attempt: options
-                .attempt
-                .map(|a| Bytes::copy_from_slice(&a))
-                .unwrap_or_default(),
-        };
-        let command = EncodedCommand::from(command::Kind::Receive(receive));
+        let command = claim_command(queue, version, options);
         // A repeated attempt is answered with messages in flight, so it is proposed even when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
             0
@@ -364,8 +309,26 @@ impl Broker {
     }
 }
 
+pub(super) fn claim_command(
+    queue: QueueId,
+    version: u64,
+    options: &ReceiveOptions,
+) -> EncodedCommand {
+    let receive = Receive {
+        queue: queue.0,
+        config_version: version,
+        messages_max: options.messages_max,
+        visibility_timeout_ms: options.visibility_timeout_ms,
+        attempt: options
+            .attempt
+            .map(|a| Bytes::copy_from_slice(&a))
+            .unwrap_or_default(),
+    };
+    command::Kind::Receive(receive).into()
+}
+
 /// The next of these claims that is answered; for ever without one.
-async fn next_of(
+pub(super) async fn next_of(
     late: &mut Vec<LateClaim<'_>>,
 ) -> (PartitionId, Result<ReceiveOutcome, RouteError>) {
     poll_fn(|context| {
@@ -445,7 +408,7 @@ fn take(
     Ok(())
 }
 
-fn to_messages(
+pub(super) fn to_messages(
     partition: PartitionId,
     part: ReceiveOutcome,
 ) -> Result<Vec<ReceivedMessage>, RouteError> {

@@ -8,6 +8,7 @@ mod arrivals;
 mod changes;
 mod counts;
 mod failures;
+mod long_poll;
 mod messages;
 mod move_tasks;
 mod peek;

@@ -1,0 +1,76 @@
+//! A receive that waits for its first message: it alternates between a round of claims and a wait for a wake-up.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use levada_router::RouteError;
+use tokio::time::{Instant, timeout_at};
+
+use super::messages::{next_of, to_messages};
+use super::{ReceiveOptions, Received, ReceivedMessage, Source};
+use crate::Broker;
+
+/// The reason why a poll stopped waiting.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Event {
+    Woken,
+    TimedOut,
+    LateClaim,
+}
+
+impl Broker {
+    pub(super) async fn long_poll(
+        &self,
+        source: &dyn Source,
+        options: &ReceiveOptions,
+    ) -> Result<Received, RouteError> {
+        let deadline = Instant::now() + Duration::from_millis(options.wait_ms);
+        let mut skip_empty = false;
+        let id = source.parts().id;
+        let parked = self.router.waiters().park(id);
+        let mut late = Vec::new();
+        loop {
+            let parts = &source.parts();
+            self.watch_remote_parts(parts)?;
+            // Enabled before the claim, so that a wake-up in between is not missed.
+            let mut notified = pin!(parked.notify.notified());
+            notified.as_mut().enable();
+            let round = self.claim(source, parts, options, skip_empty, &mut late);
+            let mut messages = round.await?.messages;
+            if !messages.is_empty() {
+                self.router.waiters().wake_another(id);
+                return Ok(received(messages));
+            }
+
+            let woken = timeout_at(deadline, notified);
+
+            let event = tokio::select! {
+                woken = woken => woken.map_or(Event::TimedOut, |()| Event::Woken),
+                (partition, outcome) = next_of(&mut late) => {
+                    if let Ok(outcome) = outcome {
+                        messages = to_messages(partition, outcome)?;
+                    }
+                    self.router.waiters().wake_another(id);
+                    Event::LateClaim
+                }
+            };
+            if !messages.is_empty() {
+                return Ok(received(messages));
+            }
+            let has_expired = event == Event::TimedOut;
+            if has_expired || self.router.is_leaving() || self.router.catalog().is_gone(id) {
+                return Ok(Received::default());
+            }
+            // The poll has ignored the wake-ups of a part with a late claim.
+            skip_empty = !matches!(event, Event::LateClaim | Event::TimedOut);
+        }
+    }
+}
+
+/// The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
+const fn received(messages: Vec<ReceivedMessage>) -> Received {
+    Received {
+        messages,
+        over_limit: false,
+    }
+}

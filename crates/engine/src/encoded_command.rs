@@ -4,31 +4,68 @@
 //! that may have to send it again keeps them and no copy of the command.
 
 use bytes::Bytes;
+use levada_types::QueueId;
 use prost::Message as _;
 
-use crate::proto::{Command, Proposal, command};
+use crate::proto::{Command, FencedSend, Proposal, command};
 
 /// The number of `commands` in [`Proposal`], where it is the last field.
 const COMMANDS_FIELD: u32 = 4;
 
 /// One command, encoded. Clones share the bytes.
 #[derive(Clone, Debug)]
-pub struct EncodedCommand(Bytes);
+pub struct EncodedCommand {
+    bytes: Bytes,
+    summary: Summary,
+}
+
+/// The facts that a lane uses to batch a command.
+#[derive(Clone, Copy, Debug)]
+enum Summary {
+    Send { queue: QueueId, messages: usize },
+    Delete,
+    Other,
+}
 
 impl From<command::Kind> for EncodedCommand {
     fn from(kind: command::Kind) -> Self {
+        let summary = match &kind {
+            command::Kind::Send(send)
+            | command::Kind::FencedSend(FencedSend {
+                send: Some(send), ..
+            }) => Summary::Send {
+                queue: QueueId(send.queue),
+                messages: send.messages.len(),
+            },
+            command::Kind::Delete(_) => Summary::Delete,
+            _ => Summary::Other,
+        };
         let command = Command { kind: Some(kind) };
         let size = prost::encoding::message::encoded_len(COMMANDS_FIELD, &command);
         let mut bytes = Vec::with_capacity(size);
         prost::encoding::message::encode(COMMANDS_FIELD, &command, &mut bytes);
-        Self(bytes.into())
+        let bytes = bytes.into();
+        Self { bytes, summary }
     }
 }
 
 impl EncodedCommand {
     /// The bytes that it takes in a proposal.
     pub fn size(&self) -> usize {
-        self.0.len()
+        self.bytes.len()
+    }
+
+    /// The queue and the number of messages, if the command is a send.
+    pub const fn sends(&self) -> Option<(QueueId, usize)> {
+        match self.summary {
+            Summary::Send { queue, messages } => Some((queue, messages)),
+            Summary::Delete | Summary::Other => None,
+        }
+    }
+
+    /// Whether the command deletes received messages.
+    pub const fn is_delete(&self) -> bool {
+        matches!(self.summary, Summary::Delete)
     }
 
     /// Encodes `proposal` with `commands` behind those that it has.
@@ -37,7 +74,7 @@ impl EncodedCommand {
         let mut bytes = Vec::with_capacity(size);
         proposal.encode_raw(&mut bytes);
         for command in commands {
-            bytes.extend_from_slice(&command.0);
+            bytes.extend_from_slice(&command.bytes);
         }
         bytes.into()
     }

@@ -37,6 +37,8 @@ const PROPOSAL_BYTES_MAX: usize = 1024 * 1024;
 const BULK_BYTES: usize = PROPOSAL_BYTES_MAX / 4 * 3;
 /// Limit of proposals of that size in flight at one time: one is encoded, one sent, one written.
 const BULK_IN_FLIGHT_MAX: usize = 3;
+/// The number of deletes in a proposal without claims that indicates a backlog.
+const BACKLOG_DELETES_MIN: usize = 3;
 
 /// A command and where its outcome goes.
 struct Job {
@@ -87,6 +89,7 @@ impl Lane {
 
 /// A proposal in flight.
 struct Flight {
+    /// The commands whose callers are likely to submit another one.
     commands: usize,
     bytes: usize,
     sent: Instant,
@@ -94,8 +97,12 @@ struct Flight {
 
 impl Flight {
     fn of(jobs: &[Job]) -> Self {
+        // A consumer follows a claim with a delete, but a delete with a poll, which usually waits outside the lane.
+        // Many deletes without claims come from consumers of a backlog, which soon delete again.
+        let deletes = jobs.iter().filter(|job| job.command.is_delete()).count();
+        let has_backlog = deletes >= BACKLOG_DELETES_MIN && claims_in(jobs) == 0;
         Self {
-            commands: jobs.len(),
+            commands: jobs.len() - if has_backlog { 0 } else { deletes },
             bytes: jobs.iter().map(|job| job.command.size()).sum(),
             sent: Instant::now(),
         }
@@ -151,38 +158,39 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
     loop {
         let overlap = gathers && proposer.is_alone() && pace.overlaps();
         tokio::select! {
-            Some(sequence) = in_flight.next() => {
-                if let Some(flight) = numbers.in_flight.remove(&sequence) {
-                    let took = flight.sent.elapsed();
-                    pace.committed(flight.bytes, took);
-                    if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
-                        pace.answered(flight.commands, queue.len(), took);
+                    Some(sequence) = in_flight.next() => {
+                        if let Some(flight) = numbers.in_flight.remove(&sequence) {
+                            let took = flight.sent.elapsed();
+                            pace.committed(flight.bytes, took);
+                            if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
+                                pace.answered(flight.commands, queue.len(), took);
+                            }
+                        }
+                    }
+                    has_job = queue.holds(1), if numbers.has_room(overlap) => {
+                        if !has_job {
+                            break;
+                        }
+                        if gathers {
+                            let wait = pace.wait(overlap);
+                            let landed = |sequence| {
+                                numbers.in_flight.remove(&sequence);
+                            };
+                            gather(&mut queue, wait, &mut in_flight, landed).await;
+                        }
+                        let mut batch = queue.take(commands_max);
+                        pace.gathered(batch.len(), numbers.commands_in_flight());
+                        // The callers of these have gone away. A claim above all would hide messages for nothing.
+                        batch.retain(|job| !job.reply.is_closed());
+                        if batch.is_empty() {
+                            continue;
+                        }
+                        for mut jobs in split(batch) {
+        append_standing_claims(&proposer, &mut jobs);
+                            in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
+                        }
                     }
                 }
-            }
-            has_job = queue.holds(1), if numbers.has_room(overlap) => {
-                if !has_job {
-                    break;
-                }
-                if gathers {
-                    let wait = pace.wait(overlap);
-                    let landed = |sequence| {
-                        numbers.in_flight.remove(&sequence);
-                    };
-                    gather(&mut queue, wait, &mut in_flight, landed).await;
-                }
-                let mut batch = queue.take(commands_max);
-                pace.gathered(batch.len(), numbers.commands_in_flight());
-                // The callers of these have gone away. A claim above all would hide messages for nothing.
-                batch.retain(|job| !job.reply.is_closed());
-                if batch.is_empty() {
-                    continue;
-                }
-                for jobs in split(batch) {
-                    in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
-                }
-            }
-        }
     }
     while in_flight.next().await.is_some() {}
 }
@@ -222,6 +230,35 @@ fn split(jobs: Vec<Job>) -> Vec<Vec<Job>> {
     }
     parts.push(part);
     parts
+}
+
+/// Appends the claims of long polls that wait for the messages that `jobs` send.
+fn append_standing_claims(proposer: &Proposer, jobs: &mut Vec<Job>) {
+    let mut sent = BTreeMap::new();
+    for (queue, messages) in jobs.iter().filter_map(|job| job.command.sends()) {
+        *sent.entry(queue).or_insert(0) += messages;
+    }
+    // During an election, polls must remain available for the queue's other parts.
+    if sent.is_empty() || !proposer.has_leader() {
+        return;
+    }
+    let partition = proposer.location.partition();
+    let mut capacity = PROPOSAL_CLAIMS_MAX.saturating_sub(claims_in(jobs));
+    for (queue, messages) in sent {
+        let offers = proposer.standing.take(queue, partition, messages, capacity);
+        capacity -= offers.len();
+        jobs.extend(offers.into_iter().map(|offer| Job {
+            command: offer.command,
+            claims_from: queue.0,
+            // The sends determine the proposal's deadline.
+            deadline: Instant::now(),
+            reply: offer.reply,
+        }));
+    }
+}
+
+fn claims_in(jobs: &[Job]) -> usize {
+    jobs.iter().filter(|job| job.claims_from != 0).count()
 }
 
 fn propose(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_engine::proto::{Outcome, ReceiveOutcome, outcome};
 use levada_replica::{Group, ProposeError};
-use levada_rpc::Class;
+use levada_rpc::{Class, PeerState};
 use levada_types::{NodeId, QueueId};
 use prost::Message as _;
 use tokio::time::Instant;
@@ -17,6 +17,7 @@ use crate::members::Members;
 use crate::method;
 use crate::proto;
 use crate::records::Records;
+use crate::standing::StandingClaims;
 
 /// Time-out of one attempt, after which the leader is looked up and the same proposal is sent again. A frozen leader is
 /// replaced in less time; a busy one still has the first attempt, and applies the proposal once.
@@ -40,6 +41,7 @@ pub(crate) struct Proposer {
     pub(crate) location: Arc<Location>,
     pub(crate) members: Arc<Members>,
     pub(crate) records: Arc<Records>,
+    pub(crate) standing: Arc<StandingClaims>,
 }
 
 /// An encoded proposal, with what its leader needs to know without decoding it.
@@ -74,6 +76,12 @@ impl Proposer {
     /// Whether this is a single-node cluster.
     pub(crate) fn is_alone(&self) -> bool {
         self.members.count() == 1
+    }
+
+    /// Whether a leader is known and reachable.
+    pub(crate) fn has_leader(&self) -> bool {
+        let is_up = |node| node == self.node || self.members.state(node) == Some(PeerState::Up);
+        self.location.leader().is_some_and(is_up)
     }
 
     /// Sends a proposal until it is applied. Gives up at `deadline`, or after a failed attempt when it is `abandoned`.

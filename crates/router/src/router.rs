@@ -27,6 +27,7 @@ use crate::members::Members;
 use crate::partition::Route;
 use crate::proposer::Proposer;
 use crate::records::Records;
+use crate::standing::StandingClaims;
 use crate::waiters::Waiters;
 use crate::{CopyTask, RouteError};
 
@@ -71,6 +72,7 @@ pub(crate) struct Shared {
     replicas: Arc<Replicas>,
     records: Arc<Records>,
     waiters: Waiters,
+    standing: Arc<StandingClaims>,
     catalog: CatalogCopy,
     /// Every partition, whether or not this node has a copy. Entries are never removed.
     partitions: RwLock<BTreeMap<PartitionId, Arc<Route>>>,
@@ -101,6 +103,7 @@ impl Router {
             replicas: parts.replicas,
             records: parts.records,
             waiters: Waiters::default(),
+            standing: Arc::default(),
             catalog: CatalogCopy::new(parts.catalog),
             partitions: RwLock::default(),
             loads: Loads::default(),
@@ -149,6 +152,12 @@ impl Router {
     #[inline]
     pub fn waiters(&self) -> &Waiters {
         &self.shared.waiters
+    }
+
+    /// The claims that waiting long polls offer to this node's sends.
+    #[inline]
+    pub fn standing_claims(&self) -> &StandingClaims {
+        &self.shared.standing
     }
 
     /// This node's copy of the catalog.
@@ -205,6 +214,7 @@ impl Router {
             location: Arc::new(Location::new(partition, self.replicas().group(partition))),
             members: self.shared.members.clone(),
             records: self.shared.records.clone(),
+            standing: self.shared.standing.clone(),
         };
         let partitions = &self.shared.partitions;
         let mut routes = partitions.write().unwrap_or_else(|e| e.into_inner());

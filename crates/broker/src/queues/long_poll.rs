@@ -1,12 +1,15 @@
 //! A receive that waits for its first message: it alternates between a round of claims and a wait for a wake-up.
+//!
+//! While it waits, a poll offers a standing claim, which a send through this node adds to its own proposal (ADR 71).
 
 use std::pin::pin;
 use std::time::Duration;
 
-use levada_router::RouteError;
+use futures::future::OptionFuture;
+use levada_router::{RouteError, StandingClaim};
 use tokio::time::{Instant, timeout_at};
 
-use super::messages::{next_of, to_messages};
+use super::messages::{claim_command, next_of, to_messages};
 use super::{ReceiveOptions, Received, ReceivedMessage, Source};
 use crate::Broker;
 
@@ -16,6 +19,7 @@ enum Event {
     Woken,
     TimedOut,
     LateClaim,
+    StandingClaim,
 }
 
 impl Broker {
@@ -29,6 +33,8 @@ impl Broker {
         let id = source.parts().id;
         let parked = self.router.waiters().park(id);
         let mut late = Vec::new();
+        let claims = self.router.standing_claims();
+        let ticket = claims.ticket(id);
         loop {
             let parts = &source.parts();
             self.watch_remote_parts(parts)?;
@@ -44,6 +50,12 @@ impl Broker {
 
             let woken = timeout_at(deadline, notified);
 
+            // A poll returns the messages of only one claim, and a receive attempt must be repeatable.
+            let mut standing = (late.is_empty() && options.attempt.is_none()).then(|| {
+                let command = claim_command(id, parts.version, options);
+                claims.offer(ticket, command, options.messages_max, &parts.partitions)
+            });
+            let completed = OptionFuture::from(standing.as_mut().map(StandingClaim::completed));
             let event = tokio::select! {
                 woken = woken => woken.map_or(Event::TimedOut, |()| Event::Woken),
                 (partition, outcome) = next_of(&mut late) => {
@@ -53,7 +65,16 @@ impl Broker {
                     self.router.waiters().wake_another(id);
                     Event::LateClaim
                 }
+                Some(()) = completed => Event::StandingClaim,
             };
+            if let Some(claim) = standing
+                && let Some(partition) = claim.withdraw()
+            {
+                if event == Event::Woken {
+                    self.router.waiters().wake_another(id);
+                }
+                messages = to_messages(partition, claim.outcome().await)?;
+            }
             if !messages.is_empty() {
                 return Ok(received(messages));
             }

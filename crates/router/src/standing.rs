@@ -1,0 +1,195 @@
+//! Standing claims: the receive commands of this node's waiting long polls (ADR 71).
+//!
+//! A lane that proposes sends to a queue appends enough of that queue's standing claims, so that one log entry both stores
+//! and claims the messages. A claim is either taken by one lane or withdrawn by its poll, never both.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use levada_engine::EncodedCommand;
+use levada_engine::proto::{Outcome, ReceiveOutcome, outcome};
+use levada_types::{PartitionId, QueueId};
+use tokio::sync::oneshot;
+
+use crate::RouteError;
+
+type Response = Result<(Outcome, u64), RouteError>;
+
+/// A poll's position among those of its queue. Older polls are served first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ticket(QueueId, u64);
+
+/// The standing claims of one node: at most one for each waiting poll.
+#[derive(Default)]
+pub struct StandingClaims {
+    offers: Mutex<BTreeMap<Ticket, Offer>>,
+    tickets: AtomicU64,
+}
+
+/// The lane's side of a standing claim.
+pub(crate) struct Offer {
+    pub(crate) command: EncodedCommand,
+    pub(crate) reply: oneshot::Sender<Response>,
+    messages_max: u32,
+    partitions: Vec<PartitionId>,
+    taken_by: Arc<OnceLock<PartitionId>>,
+}
+
+/// The poll's side of a standing claim. Dropping it withdraws the claim, unless a lane has taken it.
+pub struct StandingClaim<'a> {
+    claims: &'a StandingClaims,
+    ticket: Ticket,
+    taken_by: Arc<OnceLock<PartitionId>>,
+    receiver: oneshot::Receiver<Response>,
+    response: Option<Response>,
+}
+
+impl StandingClaims {
+    /// Returns the ticket for all offers of a new poll.
+    pub fn ticket(&self, queue: QueueId) -> Ticket {
+        Ticket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Offers a receive command for up to `messages_max` messages to the lanes of `partitions`.
+    pub fn offer(
+        &self,
+        ticket: Ticket,
+        command: EncodedCommand,
+        messages_max: u32,
+        partitions: &[PartitionId],
+    ) -> StandingClaim<'_> {
+        let (reply, receiver) = oneshot::channel();
+        let taken_by = Arc::new(OnceLock::new());
+        let offer = Offer {
+            command,
+            reply,
+            messages_max,
+            partitions: partitions.to_vec(),
+            taken_by: taken_by.clone(),
+        };
+        self.lock().insert(ticket, offer);
+        StandingClaim {
+            claims: self,
+            ticket,
+            taken_by,
+            receiver,
+            response: None,
+        }
+    }
+
+    /// Takes the oldest claims that together can receive `messages`, but at most `claims_max`.
+    pub(crate) fn take(
+        &self,
+        queue: QueueId,
+        partition: PartitionId,
+        mut messages: usize,
+        claims_max: usize,
+    ) -> Vec<Offer> {
+        let mut offers = self.lock();
+        let of_queue = Ticket(queue, 0)..=Ticket(queue, u64::MAX);
+        let mut eligible = offers
+            .extract_if(of_queue, |_, offer| offer.partitions.contains(&partition))
+            .take(claims_max);
+        let mut taken = Vec::new();
+        while messages > 0
+            && let Some((_, offer)) = eligible.next()
+        {
+            messages = messages.saturating_sub(offer.messages_max as usize);
+            // Set under the lock, so that `withdraw` finds either the offer or its partition.
+            offer.taken_by.get_or_init(|| partition);
+            taken.push(offer);
+        }
+        taken
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Ticket, Offer>> {
+        self.offers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl StandingClaim<'_> {
+    /// Waits until a lane has taken the claim and its proposal has completed. This method is cancel safe.
+    pub async fn completed(&mut self) {
+        if self.response.is_none() {
+            let response = (&mut self.receiver).await;
+            self.response = Some(response.unwrap_or(Err(RouteError::Unavailable)));
+        }
+    }
+
+    /// Withdraws the claim. If a lane has already taken it, returns that lane's partition: the caller must then await
+    /// [`Self::outcome`], or the claimed messages stay hidden until their visibility timeout expires.
+    pub fn withdraw(&self) -> Option<PartitionId> {
+        self.claims.lock().remove(&self.ticket);
+        self.taken_by.get().copied()
+    }
+
+    /// Waits for the outcome of a taken claim. The outcome is empty if the proposal failed.
+    pub async fn outcome(mut self) -> ReceiveOutcome {
+        self.completed().await;
+        let response = self.response.take().and_then(Result::ok);
+        match response.and_then(|(outcome, _)| outcome.kind) {
+            Some(outcome::Kind::Receive(received)) => received,
+            _ => ReceiveOutcome::default(),
+        }
+    }
+}
+
+impl Drop for StandingClaim<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use levada_engine::proto::{Receive, command};
+
+    use super::*;
+
+    const QUEUE: QueueId = QueueId(7);
+    const PART: PartitionId = PartitionId(1);
+
+    fn offer(claims: &StandingClaims, ticket: Ticket) -> StandingClaim<'_> {
+        let command = command::Kind::Receive(Receive::default()).into();
+        claims.offer(ticket, command, 10, &[PART])
+    }
+
+    #[test]
+    fn takes_the_oldest_claims_that_cover_the_messages() {
+        let claims = StandingClaims::default();
+        let [first, second, third] = [QUEUE; 3].map(|queue| claims.ticket(queue));
+        let polls = [third, first, second].map(|ticket| offer(&claims, ticket));
+        assert_eq!(claims.take(QUEUE, PART, 11, 32).len(), 2);
+        let taken_by = polls.map(|poll| poll.withdraw());
+        assert_eq!(taken_by, [None, Some(PART), Some(PART)]);
+    }
+
+    #[test]
+    fn respects_queue_partition_limit_and_cancellation() {
+        let claims = StandingClaims::default();
+        let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.ticket(queue)));
+        assert!(claims.take(QueueId(6), PART, 100, 32).is_empty());
+        assert!(claims.take(QUEUE, PartitionId(2), 100, 32).is_empty());
+        assert_eq!(claims.take(QUEUE, PART, 100, 1).len(), 1);
+        drop(polls);
+        assert!(claims.take(QUEUE, PART, 100, 32).is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_taken_claim_returns_its_outcome_after_the_wait_has_ended() {
+        let claims = StandingClaims::default();
+        let mut poll = offer(&claims, claims.ticket(QUEUE));
+        let taken = claims.take(QUEUE, PART, 1, 32).remove(0);
+        assert!(poll.completed().now_or_never().is_none());
+        assert_eq!(poll.withdraw(), Some(PART));
+        let received = ReceiveOutcome {
+            queue: QUEUE.0,
+            ..ReceiveOutcome::default()
+        };
+        let kind = Some(outcome::Kind::Receive(received.clone()));
+        taken.reply.send(Ok((Outcome { kind }, 1))).unwrap();
+        assert_eq!(poll.outcome().await, received);
+    }
+}

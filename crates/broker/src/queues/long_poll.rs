@@ -13,6 +13,9 @@ use super::messages::{claim_command, next_of, to_messages};
 use super::{ReceiveOptions, Received, ReceivedMessage, Source};
 use crate::Broker;
 
+/// A poll on several parts first relies on the local replicas. These may lag, so after this time it queries the leaders.
+const QUERY_LEADERS_AFTER: Duration = Duration::from_millis(250);
+
 /// The reason why a poll stopped waiting.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Event {
@@ -29,7 +32,10 @@ impl Broker {
         options: &ReceiveOptions,
     ) -> Result<Received, RouteError> {
         let deadline = Instant::now() + Duration::from_millis(options.wait_ms);
-        let mut skip_empty = false;
+        let may_defer = options.attempt.is_none() && source.parts().partitions.len() > 1;
+        let mut query_at =
+            Some(Instant::now() + QUERY_LEADERS_AFTER).filter(|at| may_defer && *at < deadline);
+        let mut skip_empty = query_at.is_some();
         let id = source.parts().id;
         let parked = self.router.waiters().park(id);
         let mut late = Vec::new();
@@ -48,7 +54,7 @@ impl Broker {
                 return Ok(received(messages));
             }
 
-            let woken = timeout_at(deadline, notified);
+            let woken = timeout_at(query_at.unwrap_or(deadline), notified);
 
             // A poll returns the messages of only one claim, and a receive attempt must be repeatable.
             let mut standing = (late.is_empty() && options.attempt.is_none()).then(|| {
@@ -78,7 +84,7 @@ impl Broker {
             if !messages.is_empty() {
                 return Ok(received(messages));
             }
-            let has_expired = event == Event::TimedOut;
+            let has_expired = event == Event::TimedOut && query_at.take().is_none();
             if has_expired || self.router.is_leaving() || self.router.catalog().is_gone(id) {
                 return Ok(Received::default());
             }

@@ -182,7 +182,9 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
                         pace.gathered(batch.len(), numbers.commands_in_flight());
                         // The callers of these have gone away. A claim above all would hide messages for nothing.
                         batch.retain(|job| !job.reply.is_closed());
-                        if batch.is_empty() {
+                        // Claims go last, so that they find the messages that this batch sends or unblocks.
+                batch.sort_by_key(|job| job.claims_from != 0);
+                if batch.is_empty() {
                             continue;
                         }
                         for mut jobs in split(batch) {

@@ -10,7 +10,7 @@ use levada_engine::proto::{Command, Outcome, Proposal, Tick, command};
 use levada_replica::Group;
 use levada_types::{NodeId, PartitionId, QueueId, boxed};
 use prost::Message as _;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +21,8 @@ use crate::proposer::{EncodedProposal, Proposer};
 
 /// How long a tick may take.
 const TICK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Messages up to this age are normally still in memory.
+const RECENT_MS: u64 = 2_000;
 
 /// This node's route to one partition.
 pub struct Route {
@@ -32,9 +34,11 @@ pub struct Route {
     catching_up: AtomicBool,
     /// The local replica cannot follow its leader, because the disk has stalled.
     stalled: AtomicBool,
-    /// For all commands but claims.
+    /// For all commands, including claims of recent messages.
     pub(crate) writes: Lane,
-    /// For claims, which skip Raft when there is nothing to claim.
+    /// Limits the claims in `writes`.
+    shared_claims: Semaphore,
+    /// For other claims, which skip Raft when there is nothing to claim.
     claims: Lane,
     /// Whether a leader is known and, as far as this node sees, alive. Only [`crate::health`] writes it.
     pub(crate) healthy: watch::Sender<bool>,
@@ -102,6 +106,7 @@ impl Route {
             catching_up: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
             writes: Lane::start(proposer.clone(), true, PROPOSAL_COMMANDS_MAX),
+            shared_claims: Semaphore::new(PROPOSAL_CLAIMS_MAX),
             // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
             // delayed.
             claims: Lane::start(proposer.clone(), false, PROPOSAL_CLAIMS_MAX),
@@ -179,7 +184,23 @@ impl Route {
         queue: u64,
         timeout: Duration,
     ) -> Result<(Outcome, u64), RouteError> {
+        if self.shares_entry(QueueId(queue))
+            && let Ok(_permit) = self.shared_claims.try_acquire()
+        {
+            return self.writes.submit(command, queue, timeout).await;
+        }
         self.claims.submit(command, queue, timeout).await
+    }
+
+    /// Whether a claim should share an entry with sends and deletes. A claim from a backlog would delay them by its disk
+    /// reads, and on a single node an entry costs less than the wait for it.
+    fn shares_entry(&self, queue: QueueId) -> bool {
+        let Some(group) = self.led_group().filter(|_| !self.proposer.is_alone()) else {
+            return false;
+        };
+        let view = group.read(|partition| partition.queue(queue));
+        view.and_then(|view| view.oldest_ready_at)
+            .is_some_and(|sent_at| sent_at.plus_millis(RECENT_MS) > group.now())
     }
 
     /// Has a command applied under an origin and a sequence number (from 1) of the caller's. Whoever proposes under the

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use self::inbox::Inbox;
 use crate::RouteError;
-use crate::pace::{OVERLAPPING_MAX, Pace, Wait};
+use crate::pace::{Backoff, OVERLAPPING_MAX, Pace, Wait};
 use crate::proposer::{EncodedProposal, Proposer};
 
 /// Limit of commands that wait in a lane; beyond it a caller is refused at once.
@@ -155,6 +155,7 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
     let mut numbers = Numbers::new(fresh_origin());
     let mut in_flight = FuturesUnordered::new();
     let mut pace = Pace::default();
+    let mut backoff = Backoff::default();
     loop {
         let overlap = gathers && proposer.is_alone() && pace.overlaps();
         tokio::select! {
@@ -176,7 +177,14 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
                             let landed = |sequence| {
                                 numbers.in_flight.remove(&sequence);
                             };
-                            gather(&mut queue, wait, &mut in_flight, landed).await;
+                            if wait.is_light() {
+                        // Requests that have already arrived join the proposal, without the delay of a timer.
+                        tokio::task::yield_now().await;
+                    }
+                    if backoff.should_wait(wait, queue.len()) {
+                        gather(&mut queue, wait, &mut in_flight, landed).await;
+                        backoff.record(wait, queue.len());
+                    }
                         }
                         let mut batch = queue.take(commands_max);
                         pace.gathered(batch.len(), numbers.commands_in_flight());

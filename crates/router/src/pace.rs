@@ -27,12 +27,51 @@ const SLOW_COMMIT: Duration = Duration::from_millis(2);
 const SMALL_BYTES_MAX: usize = 128 * 1024;
 /// Estimates forget their extreme by 1/16 with each proposal.
 const DECAY: u8 = 16;
+/// A lane that expects fewer commands is lightly loaded: a wait that times out costs more than an additional entry.
+const LIGHT_LOAD_COMMANDS: usize = 8;
+/// The most waits that are skipped after one has timed out.
+const SKIPPED_WAITS_MAX: u32 = 255;
 
 /// A proposal is sent when it has so many commands, or at that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Wait {
     pub(crate) commands: usize,
     pub(crate) until: Instant,
+}
+
+impl Wait {
+    pub(crate) const fn is_light(self) -> bool {
+        self.commands < LIGHT_LOAD_COMMANDS
+    }
+}
+
+/// Skips the waits of a lightly loaded lane whose callers do not return in time, with exponential backoff.
+#[derive(Default)]
+pub(crate) struct Backoff {
+    length: u32,
+    remaining: u32,
+}
+
+impl Backoff {
+    /// Whether a lane that has `queued` commands should wait for more.
+    pub(crate) fn should_wait(&mut self, wait: Wait, queued: usize) -> bool {
+        if queued >= wait.commands || Instant::now() >= wait.until {
+            return false;
+        }
+        let skips = wait.is_light() && self.remaining > 0;
+        self.remaining -= u32::from(skips);
+        !skips
+    }
+
+    /// Records that a wait ended with `queued` commands.
+    pub(crate) fn record(&mut self, wait: Wait, queued: usize) {
+        if queued >= wait.commands {
+            self.length -= self.length.div_ceil(4);
+        } else if wait.is_light() {
+            self.remaining = self.length;
+            self.length = (2 * self.length + 3).min(SKIPPED_WAITS_MAX);
+        }
+    }
 }
 
 /// The callers of the last proposal, who are expected back.
@@ -191,5 +230,22 @@ mod tests {
         }
         assert!(rounds < 60, "{rounds}");
         assert_eq!(pace.wait(false).commands, 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_light_waits_that_time_out_are_skipped() {
+        let until = Instant::now() + GATHER;
+        for (commands, arrived, expected) in [(2, 1, 6), (2, 2, 100), (LIGHT_LOAD_COMMANDS, 1, 100)]
+        {
+            let (mut backoff, wait) = (Backoff::default(), Wait { commands, until });
+            let mut waits = 0;
+            for _ in 0..100 {
+                if backoff.should_wait(wait, 1) {
+                    backoff.record(wait, arrived);
+                    waits += 1;
+                }
+            }
+            assert_eq!(waits, expected, "{arrived} of {commands}");
+        }
     }
 }

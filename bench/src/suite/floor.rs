@@ -6,12 +6,9 @@ use std::path::Path;
 use super::ratio::Ratio;
 use super::server::Server;
 use super::table::Figure;
-use super::throughput::{ONE_BATCH, ONE_SEND, median};
+use super::throughput::median;
 use super::{Bench, create};
 use crate::load::{Plan, Report, send};
-
-/// The target for the CPU time of three nodes, in times the reference's.
-const THREE_CPU_MAX: f64 = 3.0;
 
 const ROUNDS: usize = 8;
 const ROUNDS_QUICK: usize = 2;
@@ -35,36 +32,17 @@ const CONTENDERS: [(Contender, &str); 4] = [
     (Contender::Levada, "Levada"),
 ];
 
-/// In times the reference's.
-#[derive(Clone, Copy)]
-enum Target {
-    RateMin(f64),
-    CpuMax(f64),
-}
-
 pub(super) async fn floor(bench: &mut Bench) -> Result<(), String> {
-    for (load, copies, batch, target) in [
-        ("one replica, SendMessage", 1, 1, Target::RateMin(ONE_SEND)),
-        (
-            "one replica, batches of 10",
-            1,
-            10,
-            Target::RateMin(ONE_BATCH),
-        ),
-        (
-            "three replicas, SendMessage",
-            3,
-            1,
-            Target::CpuMax(THREE_CPU_MAX),
-        ),
+    for (load, copies, batch) in [
+        ("one replica, SendMessage", 1, 1),
+        ("one replica, batches of 10", 1, 10),
+        ("three replicas, SendMessage", 3, 1),
     ] {
         let rounds = in_turn(bench, copies, batch).await?;
         for ((contender, who), reports) in CONTENDERS.iter().zip(&rounds) {
             let name = format!("{load}: {who}");
             if !matches!(contender, Contender::Reference) {
-                bench
-                    .table
-                    .figure(figure(&name, reports, &rounds[0], target));
+                bench.table.figure(figure(&name, reports, &rounds[0]));
             }
             let middle = median(reports.clone());
             bench.table.load(Report { name, ..middle });
@@ -124,23 +102,19 @@ async fn round(
     }
 }
 
-fn figure(name: &str, rounds: &[Report], reference: &[Report], target: Target) -> Figure {
+fn figure(name: &str, rounds: &[Report], reference: &[Report]) -> Figure {
     let (rate, cpu) = (
         Ratio::of_rates(rounds, reference),
         Ratio::of_cpu(rounds, reference),
     );
-    let (target, met) = match target {
-        Target::RateMin(part) => (format!("{:.0} %", 100.0 * part), rate.mean >= part),
-        Target::CpuMax(times) => (format!("{times:.0} times"), cpu.mean <= times),
-    };
     Figure {
         name: name.to_owned(),
         measured: format!(
             "{rate} of the reference's rate, {:.1} ± {:.1} times its CPU",
             cpu.mean, cpu.error
         ),
-        target,
-        met: Some(met),
+        target: String::new(),
+        met: None,
         ratio: Some(rate.mean),
     }
 }

@@ -34,10 +34,11 @@ impl Table {
             Some(false) => "NOT MET",
             None => "not comparable",
         };
-        eprintln!(
-            "   {}: {} (target {}): {met}",
-            figure.name, figure.measured, figure.target
-        );
+        let verdict = match figure.target.as_str() {
+            "" => String::new(),
+            target => format!(" (target {target}): {met}"),
+        };
+        eprintln!("   {}: {}{verdict}", figure.name, figure.measured);
         self.figures.push(figure);
     }
 
@@ -74,6 +75,7 @@ impl Table {
             let met = match met {
                 Some(true) => "yes",
                 Some(false) => "no",
+                None if target.is_empty() => "",
                 None => "not run",
             };
             let ratio = ratio

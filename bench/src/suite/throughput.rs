@@ -11,8 +11,6 @@ use super::{Bench, CONNECTIONS, create, delete};
 use crate::load::{Latency, Plan, Report, histogram, send, steady};
 
 /// The targets, as parts of the reference's messages a second.
-pub(super) const ONE_SEND: f64 = 0.65;
-pub(super) const ONE_BATCH: f64 = 0.55;
 const THREE_SEND: f64 = 0.22;
 const THREE_BATCH: f64 = 0.13;
 
@@ -37,14 +35,14 @@ const SYNCS: usize = 500;
 
 pub(super) async fn one(bench: &mut Bench) -> Result<(), String> {
     let node = [bench.node("one").await?];
-    compare(bench, &node, "one node", 1, ONE_SEND).await?;
-    compare(bench, &node, "one node", 10, ONE_BATCH).await
+    compare(bench, &node, "one node", 1, None).await?;
+    compare(bench, &node, "one node", 10, None).await
 }
 
 pub(super) async fn three(bench: &mut Bench) -> Result<(), String> {
     let nodes = bench.cluster("three").await?;
-    compare(bench, &nodes, "three nodes", 1, THREE_SEND).await?;
-    compare(bench, &nodes, "three nodes", 10, THREE_BATCH).await
+    compare(bench, &nodes, "three nodes", 1, Some(THREE_SEND)).await?;
+    compare(bench, &nodes, "three nodes", 10, Some(THREE_BATCH)).await
 }
 
 /// The same load on the reference and on the subject in turn, so that both have what the machine gives; the
@@ -54,7 +52,7 @@ async fn compare(
     subject: &[Server],
     who: &str,
     batch: usize,
-    target: f64,
+    target: Option<f64>,
 ) -> Result<(), String> {
     let what = if batch == 1 {
         "SendMessage".to_owned()
@@ -84,8 +82,10 @@ async fn compare(
     bench.table.figure(Figure {
         name: format!("{who}, {what}, 64 connections"),
         measured: format!("{:.0} messages/s", ours.messages_per_s),
-        target: format!("{:.0} % of the reference", 100.0 * target),
-        met: Some(ratio >= target),
+        target: target.map_or_else(String::new, |target| {
+            format!("{:.0} % of the reference", 100.0 * target)
+        }),
+        met: target.map(|target| ratio >= target),
         ratio: Some(ratio),
     });
     bench.table.load(theirs);

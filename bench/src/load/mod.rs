@@ -7,7 +7,6 @@ pub(crate) mod cycle;
 pub(crate) mod drain;
 pub(crate) mod frames;
 pub(crate) mod parked;
-pub(crate) mod peers;
 pub(crate) mod push;
 pub(crate) mod send;
 pub(crate) mod steady;
@@ -22,7 +21,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use hdrhistogram::Histogram;
 use levada_client::sign::Credentials;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use crate::http::{Api, CallError, Connection};
@@ -102,8 +101,19 @@ pub(crate) struct Report {
     pub(crate) cpu_s_per_100k: Option<f64>,
 }
 
+impl Report {
+    /// Fails if a request failed or no message was counted, which would make a ratio meaningless.
+    pub(crate) fn checked(self) -> Result<Self, String> {
+        match &self.first_error {
+            Some(error) => Err(format!("{}: {error}", self.name)),
+            None if self.messages == 0 => Err(format!("{}: no messages were counted", self.name)),
+            None => Ok(self),
+        }
+    }
+}
+
 /// Percentiles, in microseconds.
-#[derive(Clone, Copy, Debug, Serialize)]
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) struct Latency {
     /// Half were faster.
     pub(crate) p50_us: u64,
@@ -268,6 +278,13 @@ impl<'a> Line<'a> {
             .call(request)
             .await
             .map(|_| ())
+    }
+}
+
+/// Sleeps unless `duration` is zero; Tokio would wait for its next millisecond tick.
+async fn pause_for(duration: Duration) {
+    if !duration.is_zero() {
+        tokio::time::sleep(duration).await;
     }
 }
 

@@ -1,11 +1,11 @@
 //! SendMessage or SendMessageBatch, of topics Publish, and of streams PutRecord or PutRecords: the time from request to answer.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use super::{Line, Plan, Recorder, Report, now_ns, unique};
+use super::{Line, Plan, Recorder, Report, now_ns, pause_for, unique};
 use crate::http::{Api, CallError, has_failed_entry};
 use crate::template::Template;
 
@@ -14,6 +14,19 @@ pub(crate) async fn run(plan: &Plan) -> Report {
     let recorder = Arc::new(Recorder::start(plan));
     let tasks = spawn(plan, &recorder);
     recorder.finish(plan, tasks).await
+}
+
+/// Sends on one connection, with a pause after each request.
+pub(crate) async fn paced(plan: &Plan, pause: Duration) -> Report {
+    let recorder = Recorder::start(plan);
+    let mut sender = Sender::new(plan, 0, &recorder);
+    let sending = async {
+        while sender.send().await {
+            pause_for(pause).await;
+        }
+    };
+    let timer = JoinSet::from_iter([tokio::time::sleep(plan.warmup + plan.duration)]);
+    tokio::join!(recorder.finish(plan, timer), sending).0
 }
 
 /// The sending connections of a plan, for a caller who watches the recorder meanwhile.

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
-use super::{Line, Plan, Recorder, Report, now_ns, send};
+use super::{Line, Plan, Recorder, Report, now_ns, pause_for, send};
 use crate::http::{self, Api, CallError, has_failed_entry};
 use crate::template::{FIELD_DIGITS, Template, queue_url};
 
@@ -23,13 +23,18 @@ const WAIT_S: u64 = 1;
 
 /// Runs the plan to its end.
 pub(crate) async fn run(plan: &Plan) -> Report {
-    flow(plan, std::slice::from_ref(&plan.queue)).await
+    paced(plan, Duration::ZERO).await
 }
 
 /// The same for a topic whose messages come to each of these queues. What is received counts: of each message as many
 /// as there are queues, which is also how the window counts. Each queue has the plan's receivers.
 pub(crate) async fn fan_out(plan: &Plan, queues: &[String]) -> Report {
-    flow(plan, queues).await
+    flow(plan, queues, Duration::ZERO).await
+}
+
+/// As [`run`], with a pause after each send.
+pub(crate) async fn paced(plan: &Plan, pause: Duration) -> Report {
+    flow(plan, std::slice::from_ref(&plan.queue), pause).await
 }
 
 /// Receives and deletes so many messages that wait, or as many of them as the plan has time for.
@@ -45,14 +50,16 @@ pub(crate) async fn consume(plan: &Plan, messages: u64) -> Report {
     recorder.finish(plan, tasks).await
 }
 
-async fn flow(plan: &Plan, queues: &[String]) -> Report {
+async fn flow(plan: &Plan, queues: &[String], pause: Duration) -> Report {
     let recorder = Arc::new(Recorder::start(plan));
     let window = Arc::new(Semaphore::new(plan.window));
     let mut tasks = JoinSet::new();
     for index in 0..plan.connections {
         let (plan, recorder, window) = (plan.clone(), Arc::clone(&recorder), Arc::clone(&window));
         let receipts = plan.batch * queues.len();
-        tasks.spawn(async move { sender(&plan, index, &recorder, (&window, receipts)).await });
+        tasks.spawn(
+            async move { sender(&plan, index, &recorder, (&window, receipts), pause).await },
+        );
     }
     for queue in queues {
         let plan = Plan {
@@ -74,13 +81,13 @@ async fn sender(
     index: usize,
     recorder: &Recorder,
     (window, receipts): (&Semaphore, usize),
+    pause: Duration,
 ) {
     let endpoint = plan.endpoint(index);
     let mut line = Line::to(endpoint);
     let mut template = send::template(plan, endpoint);
     let receipts = u32::try_from(receipts).unwrap_or(u32::MAX);
     while recorder.take(plan.batch) {
-        // Nobody closes the window; at the end of the load the task is dropped where it waits.
         let Ok(permits) = window.acquire_many(receipts).await else {
             return;
         };
@@ -88,6 +95,7 @@ async fn sender(
         if line.call(template.bytes(), recorder).await.is_some() {
             permits.forget();
         }
+        pause_for(pause).await;
     }
 }
 
@@ -126,6 +134,8 @@ async fn receiver(
             None => {}
         }
     }
+    // Releases the senders that are still waiting.
+    window.close();
 }
 
 /// What is needed of a received message.

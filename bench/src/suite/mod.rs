@@ -12,6 +12,7 @@ mod console_scale;
 mod delivery;
 pub(crate) mod events;
 mod failover;
+mod fifo;
 mod floor;
 mod function_host;
 mod functions;
@@ -21,6 +22,7 @@ mod outage;
 mod peers;
 mod quotas;
 mod ratio;
+mod receipt;
 mod repair;
 mod seaweedfs;
 mod security;
@@ -40,7 +42,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::http::{self, Api};
-use crate::load::Plan;
+use crate::load::{Plan, Report};
 use crate::usage;
 use server::Server;
 use table::{Figure, Table, ms};
@@ -51,8 +53,15 @@ const CONNECTIONS: usize = 64;
 /// The message of all figures.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only by their names: three need other programs, one an hour, one gigabytes of /dev/shm.
-const BY_NAME: [&str; 5] = ["tiering", "builds", "peers", "delivery-outage", "floor"];
+/// These run only by their names: four need other programs, one an hour, one gigabytes of /dev/shm.
+const BY_NAME: [&str; 6] = [
+    "tiering",
+    "builds",
+    "peers",
+    "elasticmq",
+    "delivery-outage",
+    "floor",
+];
 
 /// Every scenario by its name, in the order in which they run.
 pub(crate) const SCENARIOS: &[(&str, &str)] = &[
@@ -94,6 +103,14 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "consume",
         "three nodes: receive and delete in batches of ten, against sends",
+    ),
+    (
+        "receipt",
+        "three nodes: from send to receipt at light load, against a send alone",
+    ),
+    (
+        "fifo",
+        "three nodes: a high-throughput FIFO queue with 1,000 groups, against a standard queue",
     ),
     ("backlog", "one node: a queue of 5,000,000 waiting messages"),
     (
@@ -182,7 +199,11 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "peers",
-        "three nodes against NATS and RabbitMQ, one node against ElasticMQ (scripts/bench --peers)",
+        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ (scripts/bench --peers)",
+    ),
+    (
+        "elasticmq",
+        "one node: SendMessage, against ElasticMQ (scripts/bench --peers)",
     ),
     (
         "events",
@@ -191,6 +212,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "topics",
         "one node: Publish at 64 connections, against SendMessage, and to ten queues",
+    ),
+    (
+        "fan-out",
+        "one node: Publish to ten queues with consumers: raw, unsigned and signed",
     ),
     (
         "topics-filtered",
@@ -303,6 +328,24 @@ impl Bench {
 
     fn seconds(&self, full: u64, quick: u64) -> Duration {
         Duration::from_secs(if self.quick { quick } else { full })
+    }
+
+    /// The number of rounds of which a scenario reports the median.
+    fn rounds(&self) -> usize {
+        if self.quick { 1 } else { 3 }
+    }
+
+    /// Reports a load's rate as a multiple of another rate.
+    fn rate_ratio(&mut self, load: &Report, (base, base_per_s): (&str, f64), minimum: f64) {
+        let per_s = load.messages_per_s;
+        let times = per_s / base_per_s;
+        self.table.figure(Figure {
+            name: format!("{}, against {base}", load.name),
+            measured: format!("{per_s:.0} and {base_per_s:.0} messages/s ({times:.2} times)"),
+            target: format!("at least {minimum:.2} times"),
+            met: Some(times >= minimum),
+            ratio: None,
+        });
     }
 
     /// A figure: a time that may be so many times another one, which has a name.
@@ -430,6 +473,10 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "console" => console::console(bench).await,
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,
+        "elasticmq" => peers::elasticmq::elasticmq(bench).await,
+        "receipt" => receipt::receipt(bench).await,
+        "fifo" => fifo::fifo(bench).await,
+        "fan-out" => topics::fan_out::fan_out(bench).await,
         "events" => events::events(bench).await,
         "topics" => topics::throughput::topics(bench).await,
         "topics-filtered" => topics::filtered::filtered(bench).await,

@@ -311,6 +311,18 @@ fn launch(
         .map_err(|error| format!("{}: {error}", program.display()))
 }
 
+/// Runs a command to completion. If it fails, the error includes its stderr.
+pub(super) fn stdout_of(command: &mut Command) -> Result<String, String> {
+    let output = command.output();
+    let program = command.get_program().to_string_lossy();
+    let output = output.map_err(|error| format!("{program}: {error}"))?;
+    if !output.status.success() {
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        return Err(format!("{program}: {}: {}", output.status, stderr.trim()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
 /// A port that was free a moment ago, and another one each time.
 pub(super) fn free_address() -> Result<String, String> {
     static TRIED: AtomicU32 = AtomicU32::new(0);

@@ -1,6 +1,7 @@
 //! The figures of topics.
 
 pub(super) mod dead;
+pub(super) mod fan_out;
 pub(super) mod filtered;
 pub(super) mod many;
 pub(super) mod throughput;

@@ -6,18 +6,13 @@ use super::super::server::Server;
 use super::super::table::{Figure, ms};
 use super::super::throughput::median;
 use super::super::{Bench, create as create_queue, delete};
-use super::{arrive, arrived, create, subscribe_queue};
+use super::fan_out::{FanOut, QUEUES};
+use super::{arrive, arrived, create};
 use crate::http::Api;
 use crate::load::{Plan, send, steady};
 
 /// Of SendMessage's rate.
 const TARGET: f64 = 0.90;
-
-/// Signed documents, of the rate of raw messages.
-const DOCUMENTS_TARGET: f64 = 0.60;
-
-/// Queues that are subscribed.
-const QUEUES: usize = 10;
 
 /// Messages that come to all of them.
 const MESSAGES: u64 = 100_000;
@@ -33,47 +28,12 @@ const WINDOW: usize = 160;
 
 const RECEIPT_P50_US: u64 = 20_000;
 
-/// Ten queues and the topic that they are subscribed to.
-struct FanOut {
-    topic: &'static str,
-    queues: Vec<String>,
-    is_raw: bool,
-    /// What the queues get, in the figures' names.
-    form: &'static str,
-}
-
-impl FanOut {
-    async fn create(node: &Server, is_raw: bool) -> Result<Self, String> {
-        let (topic, form) = if is_raw {
-            ("raw", "raw")
-        } else {
-            ("documents", "signed documents")
-        };
-        let queues: Vec<String> = (0..QUEUES).map(|n| format!("{topic}-{n}")).collect();
-        create(&node.http, topic).await?;
-        for queue in &queues {
-            create_queue(node, queue).await?;
-            subscribe_queue(&node.http, topic, queue, is_raw).await?;
-        }
-        Ok(Self {
-            topic,
-            queues,
-            is_raw,
-            form,
-        })
-    }
-}
-
 pub(in super::super) async fn topics(bench: &mut Bench) -> Result<(), String> {
     let node = [bench.node("topics").await?];
     to_nobody(bench, &node).await?;
-    let raw = FanOut::create(&node[0], true).await?;
-    let documents = FanOut::create(&node[0], false).await?;
+    let raw = FanOut::create(&node[0], "raw".to_owned(), true).await?;
     to_receipt(bench, &node, &raw).await;
-    to_receipt(bench, &node, &documents).await;
-    let per_s = to_queues(bench, &node, &raw, None).await?;
-    to_queues(bench, &node, &documents, Some(per_s)).await?;
-    Ok(())
+    to_queues(bench, &node, &raw).await
 }
 
 /// In turn with SendMessage, on the same node.
@@ -110,19 +70,12 @@ async fn to_nobody(bench: &mut Bench, node: &[Server]) -> Result<(), String> {
     Ok(())
 }
 
-/// From the first Publish until all is in the queues. Returns the deliveries a second; with those of the raw form these
-/// are compared to them.
+/// From the first Publish until all is in the queues.
 async fn to_queues(
     bench: &mut Bench,
     node: &[Server],
-    FanOut {
-        topic,
-        queues,
-        form,
-        ..
-    }: &FanOut,
-    raw_per_s: Option<f64>,
-) -> Result<f64, String> {
+    FanOut { topic, queues }: &FanOut,
+) -> Result<(), String> {
     let messages = if bench.quick {
         MESSAGES_QUICK
     } else {
@@ -134,11 +87,7 @@ async fn to_queues(
         warmup: Duration::ZERO,
         duration: PUBLISH_TIMEOUT,
         messages_max: Some(messages),
-        ..bench.plan(
-            &format!("one node, Publish to ten queues, {form}"),
-            node,
-            topic,
-        )
+        ..bench.plan("one node, Publish to ten queues, raw", node, topic)
     };
     let began = Instant::now();
     let report = send::run(&plan).await;
@@ -146,41 +95,19 @@ async fn to_queues(
     arrive(&node[0], queues, wanted).await?;
     let deliveries = report.messages * queues.len() as u64;
     let per_s = deliveries as f64 / began.elapsed().as_secs_f64();
-    let measured = format!("{per_s:.0} deliveries/s, end to end");
-    let (measured, target, met) = match raw_per_s {
-        None => (
-            measured,
-            format!("{DELIVERIES_PER_S} deliveries/s"),
-            per_s >= DELIVERIES_PER_S,
-        ),
-        Some(raw) => (
-            format!("{measured} ({:.0} % of raw)", 100.0 * per_s / raw),
-            format!("{:.0} % of raw", 100.0 * DOCUMENTS_TARGET),
-            per_s >= DOCUMENTS_TARGET * raw,
-        ),
-    };
     bench.table.figure(Figure {
-        name: format!("one node, Publish to {QUEUES} queues, {form}, 64 connections"),
-        measured,
-        target,
-        met: Some(met),
+        name: format!("one node, Publish to {QUEUES} queues, raw, 64 connections"),
+        measured: format!("{per_s:.0} deliveries/s, stored but not consumed"),
+        target: format!("{DELIVERIES_PER_S} deliveries/s"),
+        met: Some(per_s >= DELIVERIES_PER_S),
         ratio: None,
     });
     bench.table.load(report);
-    Ok(per_s)
+    Ok(())
 }
 
 /// While every queue is received from and nothing waits for long.
-async fn to_receipt(
-    bench: &mut Bench,
-    node: &[Server],
-    FanOut {
-        topic,
-        queues,
-        is_raw,
-        form,
-    }: &FanOut,
-) {
+async fn to_receipt(bench: &mut Bench, node: &[Server], FanOut { topic, queues }: &FanOut) {
     let plan = Plan {
         api: Api::Sns,
         connections: WINDOW / QUEUES,
@@ -189,7 +116,7 @@ async fn to_receipt(
         warmup: Duration::from_secs(2),
         duration: bench.seconds(15, 4),
         ..bench.plan(
-            &format!("one node, publish to ten queues + receive + delete, {form}"),
+            "one node, publish to ten queues + receive + delete, raw",
             node,
             topic,
         )
@@ -198,19 +125,15 @@ async fn to_receipt(
     let p50_us = report.latency.p50_us;
     bench.table.figure(Figure {
         name: format!(
-            "one node, {form}, received and deleted, {WINDOW} in flight: publish to receipt"
+            "one node, raw, received and deleted, {WINDOW} in flight: publish to receipt"
         ),
         measured: format!(
             "p50 {} ms at {:.0} deliveries/s",
             ms(p50_us),
             report.messages_per_s
         ),
-        target: if *is_raw {
-            format!("p50 < {} ms", ms(RECEIPT_P50_US))
-        } else {
-            "one signature per message".to_owned()
-        },
-        met: is_raw.then_some(p50_us < RECEIPT_P50_US),
+        target: format!("p50 < {} ms", ms(RECEIPT_P50_US)),
+        met: Some(p50_us < RECEIPT_P50_US),
         ratio: None,
     });
     bench.table.load(report);

@@ -1,0 +1,188 @@
+//! Starts three-node clusters of Levada, NATS and RabbitMQ on the loopback interface.
+
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use crate::suite::Bench;
+use crate::suite::server::{Server, free_address, stdout_of};
+
+const NODES: usize = 3;
+/// The startup timeout of another broker.
+pub(super) const READY_MAX: Duration = Duration::from_secs(180);
+const COOKIE: &str = "levada-bench";
+
+/// A running cluster. Dropping it kills its processes.
+pub(super) struct Cluster {
+    /// Includes the version that the broker reports.
+    pub(super) name: String,
+    /// The driver's `-protocol` argument.
+    pub(super) protocol: &'static str,
+    /// Whether a majority syncs a message before the send is confirmed.
+    pub(super) is_synced: bool,
+    pub(super) nodes: Vec<Server>,
+    /// Erlang's port mapper.
+    _registry: Option<Server>,
+}
+
+pub(super) async fn levada(bench: &Bench) -> Result<Cluster, String> {
+    let version = version(Command::new(&bench.binary).arg("--version"))?;
+    Ok(Cluster {
+        name: format!("Levada {version}"),
+        protocol: "sqs",
+        is_synced: true,
+        nodes: bench.cluster("peers/levada").await?,
+        _registry: None,
+    })
+}
+
+/// Runs a command whose output ends with a version number.
+fn version(command: &mut Command) -> Result<String, String> {
+    let output = stdout_of(command)?;
+    let word = output.split_whitespace().next_back().unwrap_or_default();
+    Ok(word.trim_start_matches('v').to_owned())
+}
+
+/// Reads a path that `scripts/bench --peers` exports.
+pub(super) fn program(variable: &str) -> Result<PathBuf, String> {
+    let set = std::env::var_os(variable).filter(|path| !path.is_empty());
+    let missing =
+        || format!("{variable} is not set: run scripts/bench --peers to install the other brokers");
+    set.map(PathBuf::from).ok_or_else(missing)
+}
+
+pub(super) fn written(path: &Path, text: &str) -> Result<String, String> {
+    let made = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    let done = made.and_then(|()| std::fs::write(path, text));
+    done.map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(path.display().to_string())
+}
+
+fn addresses() -> Result<Vec<String>, String> {
+    (0..NODES).map(|_| free_address()).collect()
+}
+
+pub(super) fn nats(home: &Path, is_synced: bool) -> Result<Cluster, String> {
+    let program = program("NATS_SERVER_BIN")?;
+    let version = version(Command::new(&program).arg("--version"))?;
+    let (mode, sync) = if is_synced {
+        ("synced", ", sync_interval: always")
+    } else {
+        ("not synced", "")
+    };
+    let (clients, routes) = (addresses()?, addresses()?);
+    let others: Vec<String> = routes
+        .iter()
+        .map(|route| format!("\"nats://{route}\""))
+        .collect();
+    let mut nodes = Vec::new();
+    for (number, (client, route)) in clients.iter().zip(&routes).enumerate() {
+        let directory = home.join(number.to_string());
+        let text = format!(
+            "listen: \"{client}\"\nserver_name: n{number}\njetstream {{ store_dir: \"{}\", max_file_store: 20GB{sync} }}\ncluster {{ name: bench, listen: \"{route}\", routes: [{}] }}\n",
+            directory.join("data").display(),
+            others.join(", ")
+        );
+        let config = written(&directory.join("nats.conf"), &text)?;
+        let arguments = vec!["-c".to_owned(), config];
+        nodes.push(Server::foreign(
+            client,
+            &program,
+            arguments,
+            &[],
+            &directory,
+        )?);
+    }
+    Ok(Cluster {
+        name: format!("NATS {version}, {mode}"),
+        protocol: "nats",
+        is_synced,
+        nodes,
+        _registry: None,
+    })
+}
+
+pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
+    let program = program("RABBITMQ_SERVER_BIN")?;
+    // A registry of its own: the machine's may be in use, and one that a node starts would outlive it.
+    let registry = free_address()?;
+    let port = |address: &str| address.rsplit(':').next().unwrap_or_default().to_owned();
+    written(&home.join("log"), "")?;
+    let arguments = ["-address", "127.0.0.1", "-port", &port(&registry)].map(str::to_owned);
+    let registered = Server::foreign(&registry, Path::new("epmd"), arguments.into(), &[], home)?;
+    let clients = addresses()?;
+    let mut config = String::from("cluster_formation.peer_discovery_backend = classic_config\n");
+    config += "distribution.listener.interface = 127.0.0.1\n";
+    for number in 0..NODES {
+        config +=
+            &format!("cluster_formation.classic_config.nodes.{number} = bench{number}@localhost\n");
+    }
+    let mut nodes = Vec::new();
+    for (number, client) in clients.iter().enumerate() {
+        let directory = home.join(number.to_string());
+        let path = directory.join("rabbitmq.conf");
+        let text = format!("{config}listeners.tcp.default = {client}\n");
+        let file = written(&path, &text)?;
+        let plugins = written(&directory.join("plugins"), "[].\n")?;
+        let place = directory.display().to_string();
+        let settings = [
+            ("RABBITMQ_NODENAME", format!("bench{number}@localhost")),
+            ("RABBITMQ_DIST_PORT", port(&free_address()?)),
+            ("RABBITMQ_CONFIG_FILE", file),
+            ("RABBITMQ_ENABLED_PLUGINS_FILE", plugins),
+            ("RABBITMQ_MNESIA_BASE", place.clone()),
+            ("RABBITMQ_LOG_BASE", place.clone()),
+            (
+                "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS",
+                format!("-setcookie {COOKIE}"),
+            ),
+            ("ERL_EPMD_PORT", port(&registry)),
+            // The script becomes the node, and does not stay as its parent.
+            ("RUNNING_UNDER_SYSTEMD", "1".to_owned()),
+            ("HOME", place),
+        ];
+        let settings: Vec<(&str, &str)> = settings
+            .iter()
+            .map(|(name, value)| (*name, &**value))
+            .collect();
+        nodes.push(Server::foreign(
+            client,
+            &program,
+            Vec::new(),
+            &settings,
+            &directory,
+        )?);
+    }
+    let control = || {
+        let mut command = Command::new(program.with_file_name("rabbitmqctl"));
+        command.args(["--erlang-cookie", COOKIE, "-n", "bench0@localhost"]);
+        command
+            .env("ERL_EPMD_PORT", port(&registry))
+            .env("HOME", home);
+        command
+    };
+    // A quorum queue has replicas only on the nodes that have joined when it is declared.
+    wait_for_ports(&clients)?;
+    stdout_of(control().args(["await_online_nodes", "3", "-t", "60"]))?;
+    Ok(Cluster {
+        name: format!("RabbitMQ {}", version(control().arg("version"))?),
+        protocol: "amqp",
+        is_synced: true,
+        nodes,
+        _registry: Some(registered),
+    })
+}
+
+fn wait_for_ports(addresses: &[String]) -> Result<(), String> {
+    let started = Instant::now();
+    for address in addresses {
+        while let Err(error) = TcpStream::connect(address) {
+            if started.elapsed() > READY_MAX {
+                return Err(format!("RabbitMQ did not start on {address}: {error}"));
+            }
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    }
+    Ok(())
+}

@@ -35,6 +35,8 @@ def sweep(directory):
 
 def why_not(directory):
     """Why file systems cannot be made and mounted here, or None."""
+    if os.geteuid() != 0:
+        return "mounting a loop device requires root"
     try:
         with Disk(Path(directory) / "try", 64 << 20) as disk:
             disk.cut_power()

@@ -145,15 +145,14 @@ def test_what_is_taken_or_forbidden_is_said_in_a_sentence(tmp_path):
     assert '--listen is "here:there": expected' in refused(tmp_path, "serve", "--listen", "here:there")
 
 
-@pytest.mark.skipif(os.getuid() != 0, reason="only root can run a process as somebody else")
 def test_a_directory_of_somebody_else_is_said_in_a_sentence():
     (port,) = free_ports(1)
     # Not pytest's own directory, which nobody else may enter.
     with tempfile.TemporaryDirectory() as directory:
-        os.chmod(directory, 0o755)
         program = shutil.copy(binary(), directory)
+        os.chmod(directory, 0o555)
         command = [program, "serve", "--port", str(port), "--data", f"{directory}/data"]
-        nobody = {"user": 65534, "group": 65534, "extra_groups": []}
+        nobody = {"user": 65534, "group": 65534, "extra_groups": []} if os.getuid() == 0 else {}
         done = subprocess.run(command, env=CLEAN, capture_output=True, text=True, timeout=60, check=False, **nobody)
     last = done.stderr.strip().splitlines()[-1]
     assert "Permission denied" in last and "writable by this user" in last, done.stderr

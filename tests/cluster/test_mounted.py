@@ -1,5 +1,6 @@
 """A node whose data directory is where a volume is mounted, as in a container: damaged, it heals in its place."""
 
+import os
 import stat
 import subprocess
 
@@ -7,8 +8,9 @@ import pytest
 from support.nodes import Cluster
 from support.sqs import Client
 
+UNSHARE = ["unshare"] if os.geteuid() == 0 else ["unshare", "--map-root-user"]
 # The directory is mounted on itself, for the node alone: it can't be renamed then, and it can be looked at from here.
-MOUNT = ["unshare", "--mount", "--propagation", "private", "sh", "-c", 'mount --bind "$0" "$0" || exit 77; exec "$@"']
+MOUNT = [*UNSHARE, "--mount", "--propagation", "private", "sh", "-c", 'mount --bind "$0" "$0" || exit 77; exec "$@"']
 
 
 @pytest.fixture

@@ -7,7 +7,6 @@ by this process and its children only, and is gone with them.
 import ctypes
 import itertools
 import os
-import shutil
 import subprocess
 from pathlib import Path
 
@@ -27,10 +26,7 @@ def _mount(*words):
 def cannot():
     """Why no namespaces can be made here; None if they can."""
     if os.geteuid() != 0:
-        return "acting Kubernetes out needs root, for network namespaces"
-    for tool in ("ip", "unshare", "nsenter", "mount"):
-        if not shutil.which(tool):
-            return f"acting Kubernetes out needs `{tool}`"
+        return "emulated pods require root, or a user namespace (unshare --map-root-user)"
     done = subprocess.run(["unshare", "-n", "-m", "true"], capture_output=True, text=True, check=False)
     return None if done.returncode == 0 else f"no namespaces can be made here: {done.stderr.strip()}"
 

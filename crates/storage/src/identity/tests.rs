@@ -235,7 +235,9 @@ fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
     used(&path);
     let mounts =
         "mount --bind \"$0\" \"$0\" && mount --bind \"$0/log\" \"$0/log\" || exit 77; exec \"$@\"";
+    let user_namespace = (!rustix::process::geteuid().is_root()).then_some("--map-root-user");
     let ran = std::process::Command::new("unshare")
+        .args(user_namespace)
         .args(["--mount", "--propagation", "private", "sh", "-c", mounts])
         .arg(&path)
         .arg(std::env::current_exe().unwrap())
@@ -255,7 +257,7 @@ fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
             let why = String::from_utf8_lossy(&ran.stderr);
             writeln!(
                 io::stderr(),
-                "skipped, as nothing can be mounted here: {why}"
+                "\nSKIPPED test {NAME}: requires root or a user namespace: {why}"
             )
             .unwrap();
         }
@@ -264,7 +266,7 @@ fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
             String::from_utf8_lossy(&ran.stdout),
             String::from_utf8_lossy(&ran.stderr)
         ),
-        Err(error) => writeln!(io::stderr(), "skipped, as there is no unshare: {error}").unwrap(),
+        Err(error) => panic!("failed to run unshare: {error}"),
     }
 }
 

@@ -4,17 +4,15 @@ import re
 import shutil
 import subprocess
 
-import pytest
 from support.nodes import ROOT
+from support.tools import require
 
 RULES = ROOT / "cluster-configs/prometheus/alerts.yml"
 PAGE = (ROOT / "docs/operations/monitoring.md").read_text()
 
 
 def promtool(*arguments):
-    if not shutil.which("promtool"):
-        pytest.skip("needs promtool")
-    result = subprocess.run(["promtool", *arguments], capture_output=True, text=True, timeout=300)
+    result = subprocess.run([require("promtool"), *arguments], capture_output=True, text=True, timeout=300)
     assert result.returncode == 0, result.stdout + result.stderr
 
 

@@ -5,7 +5,6 @@ import json
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
@@ -252,7 +251,6 @@ def test_restore(shell):
         assert "of the new cluster" in shell.run("restore s3://backups/profile --data restored")
 
 
-@pytest.mark.skipif(not shutil.which("ffmpeg"), reason="needs ffmpeg")
 def test_video_put(shell):
     encode = "ffmpeg -v error -f lavfi -i testsrc=size=64x64:duration=1 -c:v libx264 -pix_fmt yuv420p yard.mkv"
     subprocess.run(encode.split(), cwd=shell.home, check=True)

@@ -2,13 +2,13 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 
 import pytest
 from support.nodes import ROOT, Cluster, free_ports
 from support.programs import Program
+from support.tools import require
 
 
 @pytest.fixture(scope="module")
@@ -63,10 +63,7 @@ def test_trucks(run):
 
 
 def test_mqtt_to_firehose(run, tmp_path):
-    mosquitto = shutil.which("mosquitto") or shutil.which("/usr/sbin/mosquitto")
-    if not mosquitto:
-        assert not os.environ.get("CI"), "mosquitto is not installed"
-        pytest.skip("mosquitto is not installed")
+    mosquitto = require("mosquitto", "/usr/sbin/mosquitto")
     port = str(free_ports(1)[0])
     # Without a configuration file, it listens only on the loopback interface.
     broker = Program([mosquitto, "-p", port], tmp_path / "mosquitto.log")

@@ -5,7 +5,6 @@ import contextlib
 import json
 import os
 import random
-import shutil
 import subprocess
 import venv
 import zipfile
@@ -27,7 +26,6 @@ from support.programs import eventually
 INVALID = "InvalidParameterValueException"
 TRUSTED_ORIGIN = "https://app.example"
 NODE = {"Runtime": "nodejs22.x"}
-needs_node = pytest.mark.skipif(not shutil.which("node"), reason="needs Node.js")
 
 
 @pytest.fixture(scope="module")
@@ -141,7 +139,6 @@ def test_failures_have_lambdas_error_types(api, files, settings, error_type):
     assert invoke(api, deploy(api, files, **settings), fails=True)["errorType"] == error_type
 
 
-@needs_node
 def test_node_handler_styles(api):
     source = """
         const styles = {
@@ -164,7 +161,6 @@ def test_node_handler_styles(api):
         assert invoke(api, name, [style, "é" * 50_000]) == "é" * 50_000
 
 
-@needs_node
 @pytest.mark.parametrize("file", ["app.mjs", "app.js", "app.cjs"])
 def test_node_modules_import_from_layers(api, file):
     layer = publish_layer(api, {"nodejs/node_modules/one/index.js": "module.exports = 1", "two.js": "module.exports = 2"})
@@ -335,7 +331,6 @@ def test_boto3_is_downloaded_once(tenant, bare_python):
 
 
 @pytest.mark.slow
-@needs_node
 def test_the_javascript_sdk_is_downloaded(tenant):
     api, start_host = tenant
     source = """
@@ -363,7 +358,6 @@ def test_large_packages_do_not_accumulate_in_memory(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not shutil.which("mvn"), reason="needs Java and Maven")
 def test_java_handlers(api, tmp_path):
     libraries = ["com.amazonaws:aws-lambda-java-core:1.2.3", "com.amazonaws:aws-lambda-java-events:3.14.0", "joda-time:joda-time:2.10.8"]
     for artifact in libraries:

@@ -1,16 +1,12 @@
 """CBOR over HTTP/2 with prior knowledge, as the SDK for Java speaks: requests by hand."""
 
-import shutil
 import subprocess
 import time
 
 import cbor2
-import pytest
 from support.kinesis import wait_active
 
 CBOR = "application/x-amz-cbor-1.1"
-
-pytestmark = pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")
 
 
 def call(endpoint, action, request, seconds=20):

@@ -1,15 +1,12 @@
 """The page of metrics as Prometheus's own tool judges it, on a node that has something of everything."""
 
 import json
-import shutil
 import subprocess
 import urllib.request
 
 import boto3
-import pytest
 from support.endpoints import HttpEndpoint, confirmed
-
-PROMTOOL = shutil.which("promtool")
+from support.tools import require
 
 
 def page(endpoint):
@@ -23,7 +20,6 @@ def value(page, name):
     return float(line.split()[1])
 
 
-@pytest.mark.skipif(PROMTOOL is None, reason="promtool is not installed (Debian's package prometheus)")
 def test_promtool_finds_nothing_to_say(endpoint, sqs, queue, sns, topic, kinesis, stream):
     sqs.send_message(QueueUrl=queue, MessageBody="x")
     kinesis.put_record(StreamName=stream, Data=b"x", PartitionKey="k")
@@ -38,7 +34,7 @@ def test_promtool_finds_nothing_to_say(endpoint, sqs, queue, sns, topic, kinesis
         text = page(endpoint)
     for name in ("levada_queue_messages", "levada_deliveries_total", "levada_reported_sum", "levada_partition_term"):
         assert f"\n{name}{{" in text
-    done = subprocess.run([PROMTOOL, "check", "metrics"], input=text, capture_output=True, text=True, check=False)
+    done = subprocess.run([require("promtool"), "check", "metrics"], input=text, capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 

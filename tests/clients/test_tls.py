@@ -72,7 +72,6 @@ def test_boto3_subscribes_to_a_shard(secured, monkeypatch):
     events.close()
 
 
-@pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl")
 def test_http2_is_agreed_on_for_a_subscription(secured):
     consumer = _consumer(kinesis_client(secured.endpoint), "by-h2")
     request = {"ConsumerARN": consumer, "ShardId": SHARD, "StartingPosition": {"Type": "TRIM_HORIZON"}}
@@ -132,10 +131,6 @@ def _shown(node):
     return ssl.get_server_certificate(("127.0.0.1", node.tls_port))
 
 
-needs_openssl = pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
-
-
-@needs_openssl
 def test_a_certificate_is_renewed_without_a_restart(tmp_path):
     old, new = _pair(tmp_path, "old"), _pair(tmp_path, "new")
     certificate, key = tmp_path / "c.pem", tmp_path / "k.pem"
@@ -163,7 +158,6 @@ def _await(what, timeout_s=20):
         time.sleep(0.02)
 
 
-@needs_openssl
 def test_files_that_cannot_be_used_are_said_in_words(tmp_path):
     (certificate, key), (other, _) = _pair(tmp_path, "one"), _pair(tmp_path, "other", days="5")
     for n, (files, words) in enumerate(

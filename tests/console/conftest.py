@@ -1,9 +1,7 @@
 """A browser, and a node whose queues, topics and functions have what goes wrong at three in the morning."""
 
-import os
-
 import pytest
-from support.browser import Visitor, chromium, launched
+from support.browser import Visitor, launched
 from support.guarded import guarded_cluster
 from support.nodes import Node, free_ports
 from support.shop import create as create_shop
@@ -14,10 +12,7 @@ CHANGES = "[console]\nchanges = true\n"
 
 @pytest.fixture(scope="session")
 def browser():
-    """Chromium. On a machine that has none there is nothing to see; CI has to have one."""
-    if not chromium():
-        assert not os.environ.get("CI"), "there is no Chromium: apt-get install chromium"
-        pytest.skip("there is no Chromium: apt-get install chromium")
+    """Chromium."""
     with launched() as browser:
         yield browser
 

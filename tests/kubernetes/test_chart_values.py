@@ -19,12 +19,10 @@ from support.pods.stateful_set import StatefulSet, eventually
 from support.s3_server import BUCKET, KEY, REGION, SECRET, S3Server
 
 CHART = ROOT / "cluster-configs/kubernetes/chart"
-HELM = os.environ.get("HELM") or shutil.which("helm")
+HELM = os.environ.get("HELM") or "helm"
 TIERING = {"url": f"s3://{BUCKET}/tiered", "endpoint": "https://s3.example.com"}
 CONTINUOUS = {"enabled": True, "place": f"s3://{BUCKET}/continuous"}
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/operations/kubernetes.md").read_text(), re.DOTALL)
-
-pytestmark = pytest.mark.skipif(not HELM, reason="needs helm")
 
 
 def template(values, chart=CHART):

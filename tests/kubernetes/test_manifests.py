@@ -1,9 +1,7 @@
 """The manifests are those of the chart, valid by the published schemas, and hold what the broker asks for."""
 
 import json
-import os
 import re
-import shutil
 import subprocess
 
 import jsonschema
@@ -71,12 +69,8 @@ def test_a_mistake_is_found_by_the_schemas():
 def test_the_manifests_are_those_of_the_chart():
     fingerprint = subprocess.run([HERE / "fingerprint"], check=True, capture_output=True, text=True).stdout
     assert (HERE / "manifests" / "rendered-from").read_text() == fingerprint, "run cluster-configs/kubernetes/render"
-    helm = os.environ.get("HELM") or shutil.which("helm")
-    if helm:
-        done = subprocess.run(
-            [HERE / "render", "--check"], env=os.environ | {"HELM": helm}, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, done.stdout + done.stderr
+    done = subprocess.run([HERE / "render", "--check"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_every_value_is_documented_and_checked():

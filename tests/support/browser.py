@@ -1,12 +1,14 @@
 """The machine's Chromium, and pages that fail a test for what a person would not see: errors of scripts, and requests elsewhere."""
 
 import contextlib
+import fcntl
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 from urllib.parse import urlsplit
+
+from support.tools import require
 
 NAMES = ("chromium", "chromium-browser", "google-chrome")
 # Finds what people cannot use who do not see, or not well.
@@ -14,20 +16,16 @@ AXE = "axe-core@4.14.1"
 DESKTOP, PHONE = (1280, 800), (400, 800)
 
 
-def chromium():
-    """The program, or None if this machine has none."""
-    return next(filter(None, map(shutil.which, NAMES)), None)
-
-
 def npm_script(package, path):
     """The text of a file of a package, fetched once by npm into the environment of the tests."""
     place = Path(sys.prefix) / package.split("@")[0]
     script = place / "node_modules" / package.split("@")[0] / path
-    if not script.exists():
-        place.mkdir(exist_ok=True)
-        subprocess.run(
-            ["npm", "install", "--silent", "--no-fund", "--prefix", str(place), package], check=True, timeout=120
-        )
+    place.mkdir(exist_ok=True)
+    # Several pytest workers can need the same package at once.
+    with open(place / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not script.exists():
+            subprocess.run(["npm", "install", "--silent", "--no-fund", "--prefix", str(place), package], check=True, timeout=120)
     return script.read_text()
 
 
@@ -44,7 +42,7 @@ def launched():
     # Root has no sandbox; the pages are those of the test.
     options = ["--no-sandbox"] if os.getuid() == 0 else []
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=chromium(), args=options)
+        browser = playwright.chromium.launch(executable_path=require(*NAMES), args=options)
         yield browser
         browser.close()
 

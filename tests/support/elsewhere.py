@@ -2,16 +2,14 @@
 OpenSearch and Versity's gateway, where records go."""
 
 import os
-import shutil
 import socket
 import subprocess
 import sys
 import time
 from pathlib import Path
 
-import pytest
-
 from support.nodes import ROOT, free_ports
+from support.tools import require
 
 START_TIMEOUT_S = 90
 FETCH_TIMEOUT_S = 600
@@ -55,11 +53,9 @@ def moto(directory):
 
 def jars_of(name):
     """The jars of a server from Maven Central, as a class path."""
-    if not shutil.which("mvn"):
-        pytest.skip(f"{name} is fetched by Maven: install maven")
     jars = TARGET / name
     project = SUPPORT / f"{name}.xml"
-    fetch = ["mvn", "-B", "-ntp", "-q", "-f", str(project), "dependency:copy-dependencies", f"-DoutputDirectory={jars}"]
+    fetch = [require("mvn"), "-B", "-ntp", "-q", "-f", str(project), "dependency:copy-dependencies", f"-DoutputDirectory={jars}"]
     done = subprocess.run(fetch, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S)
     assert done.returncode == 0, done.stdout + done.stderr
     return f"{jars}/*"
@@ -89,13 +85,11 @@ node-address {{ host = "127.0.0.1", port = {port} }}
 
 def versity():
     """The program of Versity's S3 gateway, built once."""
-    if not shutil.which("go"):
-        pytest.skip("Versity's gateway is built by Go: install golang-go")
     home = TARGET / f"versitygw-{VERSITY}"
     if not (home / "versitygw").exists():
         # Go compiles it in two thirds of the time if it need not be fast.
         slow = [f"-gcflags={host}/...=-N -l" for host in ("github.com", "golang.org")]
-        build = ["go", "install", *slow, f"github.com/versity/versitygw/cmd/versitygw@{VERSITY}"]
+        build = [require("go"), "install", *slow, f"github.com/versity/versitygw/cmd/versitygw@{VERSITY}"]
         environment = os.environ | {"GOBIN": str(home), "GOFLAGS": "-mod=mod"}
         done = subprocess.run(build, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, env=environment)
         assert done.returncode == 0, done.stdout + done.stderr

@@ -1,13 +1,11 @@
 """A real S3 server for tests: SeaweedFS, as one process that can be stopped, paused and restarted."""
 
 import json
-import os
 import shutil
 import signal
 import subprocess
 import tempfile
 import time
-import unittest
 from pathlib import Path
 from typing import Any
 
@@ -16,23 +14,20 @@ from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
 from support.nodes import Patience, free_ports
+from support.tools import require
 
 REGION = "us-east-1"
 KEY, SECRET = "test-access-key", "test-secret-key"
 BUCKET = "levada"
 READY_TIMEOUT_S = 120
-INSTALL = "micromamba create --prefix DIR --channel conda-forge seaweedfs, then add DIR/bin to PATH"
 COMPONENTS = ("s3", "master", "volume", "filer")
 # Each component listens on an HTTP port and a gRPC port.
 PORT_FLAGS = [f"-{part}.{port}" for part in COMPONENTS for port in ("port", "port.grpc")]
 
 
 def executable() -> str:
-    """The path of `weed`. If it is missing, the test fails in CI and is skipped elsewhere."""
-    if path := shutil.which("weed"):
-        return path
-    message = f"SeaweedFS (`weed`) is not on PATH; install it: {INSTALL}"
-    raise FileNotFoundError(message) if os.environ.get("CI") else unittest.SkipTest(message)
+    """The path of `weed`."""
+    return require("weed")
 
 
 class S3Server:

@@ -5,7 +5,6 @@ import subprocess
 from pathlib import Path
 
 HOME = Path(os.environ.get("TERRAFORM", "/nonexistent"))
-IS_THERE = (HOME / "bin/terraform").exists()
 
 
 class Terraform:

@@ -38,7 +38,7 @@ pub(crate) fn verify(root: &Path, all_workspaces: bool) -> bool {
         }
     }
     tally.count("tidy", tidy::report(root));
-    if installed(root, "deny") {
+    if std::env::var_os("CI").is_some() || installed(root, "deny") {
         // The check of advisories downloads their database.
         let offline = [
             "deny",

@@ -308,7 +308,6 @@ def test_a_mistake_is_told_with_its_place(levada: Levada) -> None:
     assert f"`{why}`" in MANUAL
 
 
-@pytest.mark.skipif(not terraform.IS_THERE, reason="there is no micromamba that would bring Terraform")
 def test_terraform(levada: Levada, flink: Flink, tmp_path: Path) -> None:
     """What the manual shows of it: made, seen unchanged, changed, changed to something that Flink does not take, destroyed."""
     (shown,) = (block for language, block in BLOCK.findall(MANUAL) if language == "hcl")

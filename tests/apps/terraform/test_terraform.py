@@ -5,12 +5,11 @@ from pathlib import Path
 
 import pytest
 from support.nodes import Node
-from support.terraform import IS_THERE, Terraform
+from support.terraform import Terraform
 
 HERE = Path(__file__).parent
 
 
-@pytest.mark.skipif(not IS_THERE, reason="there is no micromamba that would bring Terraform")
 def test_what_an_application_needs(node: Node, tmp_path: Path) -> None:
     configuration = (HERE / "main.tf").read_text().replace("http://127.0.0.1:4566", node.endpoint)
     (tmp_path / "main.tf").write_text(configuration)
@@ -29,7 +28,6 @@ def test_what_an_application_needs(node: Node, tmp_path: Path) -> None:
     terraform.does("destroy", "-auto-approve")
 
 
-@pytest.mark.skipif(not IS_THERE, reason="there is no micromamba that would bring Terraform")
 @pytest.mark.parametrize("module", ["buckets", "identities"])
 def test_a_module_is_applied_changed_and_destroyed(node: Node, tmp_path: Path, module: str) -> None:
     configuration = (HERE / module / "main.tf").read_text().replace("http://127.0.0.1:4566", node.endpoint)

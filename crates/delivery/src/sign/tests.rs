@@ -89,11 +89,8 @@ fn signatures_fit_the_certificate(signer: &Signer) {
     }
 }
 
-/// Most validators use OpenSSL. Without the command only the checks above are made.
+/// Most validators use OpenSSL.
 fn openssl_agrees(signer: &Signer) {
-    if Command::new("openssl").arg("version").output().is_err() {
-        return;
-    }
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     std::fs::write(path("c.pem"), signer.certificate_pem()).unwrap();
@@ -101,7 +98,7 @@ fn openssl_agrees(signer: &Signer) {
     let openssl = |arguments: &[&str]| {
         let mut command = Command::new("openssl");
         command.current_dir(directory.path()).args(arguments);
-        let output = command.output().unwrap();
+        let output = command.output().expect("failed to run openssl");
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         let erred = String::from_utf8_lossy(&output.stderr).into_owned();
         assert!(output.status.success(), "{arguments:?}: {said}{erred}");

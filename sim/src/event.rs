@@ -120,6 +120,8 @@ pub(crate) struct Copy {
     pub(crate) number: u64,
     /// FIFO: its group.
     pub(crate) group: Option<u64>,
+    /// FIFO: its sequence number in the queue.
+    pub(crate) sequence: u64,
     /// The claim.
     pub(crate) receipt: Receipt,
 }

@@ -39,7 +39,7 @@ impl Invariant for Deduplication {
             Event::Received { copies, .. } => copies
                 .iter()
                 .filter(|copy| copy.group.is_some())
-                .try_for_each(|copy| self.is_at(copy.number, copy.receipt.position)),
+                .try_for_each(|copy| self.is_at(copy.number, copy.sequence)),
             _ => Ok(()),
         }
     }

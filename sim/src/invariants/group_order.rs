@@ -49,7 +49,7 @@ impl GroupOrder {
         let mut came = BTreeSet::new();
         for copy in copies {
             let Some(group) = copy.group else { continue };
-            let position = copy.receipt.position;
+            let position = copy.sequence;
             let earlier = self.waiting.get(&(queue, group)).and_then(|waiting| {
                 waiting
                     .range(..position)
@@ -85,7 +85,7 @@ impl Invariant for GroupOrder {
                 if let Some(group) = copy.group {
                     self.deleting.insert(copy.number);
                     if let Some(waiting) = self.waiting.get_mut(&(*queue, group)) {
-                        waiting.remove(&copy.receipt.position);
+                        waiting.remove(&copy.sequence);
                     }
                 }
                 Ok(())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use levada_broker::{Queue, ReceiveOptions, ReceivedMessage};
 use levada_engine::proto::DeleteResult;
 
-use super::{Plan, Shared};
+use super::{Plan, Shared, spread_fifo};
 use crate::event::{Copy, Event};
 use crate::random::Random;
 use crate::trace;
@@ -72,17 +72,21 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
         wait_ms: random.within(0..=1) * random.within(0..=WAIT_MS_MAX),
     };
     let machine = random.index(shared.access.machines());
-    let queue = queue.clone();
+    let source = queue.clone();
     let answer = shared
         .access
         .call(machine, move |broker| async move {
-            broker.receive(&queue, options).await
+            broker.receive(&source, options).await
         })
         .await;
     let Some(Ok(received)) = answer else {
         return Claims::default();
     };
-    let copies: Vec<Copy> = received.messages.iter().filter_map(copy).collect();
+    let copies: Vec<Copy> = received
+        .messages
+        .iter()
+        .filter_map(|m| copy(queue, m))
+        .collect();
     if !copies.is_empty() {
         shared.note(Event::Received {
             queue: plan.name,
@@ -98,11 +102,12 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
     }
 }
 
-fn copy(message: &ReceivedMessage) -> Option<Copy> {
+fn copy(queue: &Queue, message: &ReceivedMessage) -> Option<Copy> {
     let (number, _) = message.record.payload.split_first_chunk::<8>()?;
     Some(Copy {
         number: u64::from_be_bytes(*number),
-        group: message.record.group.parse().ok(),
+        group: spread_fifo::group_number(&message.record.group),
+        sequence: queue.sequence(message.receipt.partition, message.receipt.position),
         receipt: message.receipt,
     })
 }

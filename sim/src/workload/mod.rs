@@ -9,6 +9,7 @@ mod keys;
 mod leases;
 mod mover;
 mod producer;
+mod spread_fifo;
 pub(crate) mod stream;
 mod topics;
 
@@ -51,7 +52,9 @@ pub(crate) struct Plan {
 }
 
 /// Every queue, dead-letter queues before those that name them.
-pub(crate) const PLANS: [Plan; 4] = [
+pub(crate) const PLANS: [Plan; 6] = [
+    spread_fifo::SWITCHED,
+    spread_fifo::CONTENDED,
     Plan {
         name: "orders",
         fifo: false,
@@ -203,6 +206,7 @@ pub(crate) fn begin(shared: &Arc<Shared>, clients: &Stepped) {
                 tokio::spawn(consumer::run(shared.clone(), plan, queue.clone(), random));
             }
         }
+        spread_fifo::start(&shared);
         tokio::spawn(keys::run(shared.clone()));
         tokio::spawn(stream::run(shared.clone()));
         tokio::spawn(leases::run(shared.clone()));
@@ -216,6 +220,9 @@ async fn create(shared: &Shared, plan: Plan) -> Arc<Queue> {
     let mut attributes = BTreeMap::new();
     if plan.fifo {
         attributes.insert("FifoQueue".to_owned(), "true".to_owned());
+    }
+    if [spread_fifo::SWITCHED.name, spread_fifo::CONTENDED.name].contains(&plan.name) {
+        attributes.extend(spread_fifo::mode(true));
     }
     if let Some(dead) = plan.dead {
         let (region, account) = (Region::us_east_1(), AccountId::DEFAULT);

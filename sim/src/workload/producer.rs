@@ -13,7 +13,7 @@ use crate::random::Random;
 use crate::trace;
 
 /// Groups of a FIFO queue that one producer sends to.
-const GROUPS: u64 = 2;
+const GROUPS: u64 = 4;
 /// Pauses between sends, in milliseconds.
 const PAUSE_MS_MAX: u64 = 120;
 /// Of a thousand messages so many are large, so that some leave memory for blocks.
@@ -72,7 +72,7 @@ pub(super) async fn run(
     }
 }
 
-async fn send(
+pub(super) async fn send(
     shared: &Shared,
     plan: Plan,
     queue: &Arc<Queue>,
@@ -109,7 +109,12 @@ async fn send(
     true
 }
 
-fn message(random: &mut Random, number: u64, group: Option<u64>, bytes: usize) -> NewMessage {
+pub(super) fn message(
+    random: &mut Random,
+    number: u64,
+    group: Option<u64>,
+    bytes: usize,
+) -> NewMessage {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&random.within(0..=u64::MAX).to_be_bytes());
     id[8..].copy_from_slice(&number.to_be_bytes());

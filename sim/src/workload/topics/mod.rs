@@ -98,9 +98,10 @@ pub(crate) fn topic_of(queue: &str) -> Option<&'static str> {
 pub(super) async fn run(shared: Arc<Shared>) {
     let mut queues: Vec<(&'static str, Arc<Queue>)> = Vec::new();
     for plan in PLANS {
-        for name in plan.queues {
+        for (index, name) in plan.queues.iter().enumerate() {
             let fifo = plan.fifo.then(|| ("FifoQueue".into(), "true".into()));
-            let attributes = fifo.into_iter().collect();
+            let mode = plan.fifo.then(|| super::spread_fifo::mode(index % 2 == 0));
+            let attributes = mode.into_iter().flatten().chain(fifo).collect();
             queues.push((name, create_queue(&shared, name, &attributes).await));
         }
         create(&shared, plan).await;

@@ -312,15 +312,12 @@ impl Router {
 
     /// Spawns a task that is cancelled when the node stops.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn_until(self.stop(), task);
+        self.spawn_until(self.stop(), Box::pin(task));
     }
 
     /// Spawns a task that is cancelled by `stop`, a child of [`Self::stop`].
-    pub fn spawn_until(
-        &self,
-        stop: &CancellationToken,
-        task: impl Future<Output = ()> + Send + 'static,
-    ) {
+    /// The task is boxed so that Tokio's task code is compiled only once.
+    pub fn spawn_until(&self, stop: &CancellationToken, task: BoxFuture<'static, ()>) {
         let stop = stop.clone();
         self.shared.tasks.spawn(async move {
             tokio::select! {

@@ -55,7 +55,7 @@ pub enum SigningError {
     Uncertified(#[from] rcgen::Error),
 }
 
-/// A string could not be signed, which happens only if the system provides no random bytes.
+/// A string could not be signed, because the system provided no random bytes or the result failed verification.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("failed to sign the SNS message")]
 pub struct Unsigned;
@@ -125,7 +125,7 @@ impl Signer {
         })
     }
 
-    /// The signature of a string, in base64. It takes about half a millisecond of CPU time; ADR 32 has the figures.
+    /// The signature of a string, in base64. It takes milliseconds of CPU time (ADR 72).
     pub fn sign(&self, text: &str, version: SignatureVersion) -> Result<String, Unsigned> {
         let signature = match version {
             SignatureVersion::V1 => self.sha1.sign(text.as_bytes()).ok_or(Unsigned)?,

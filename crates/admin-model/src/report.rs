@@ -49,6 +49,9 @@ pub struct Health {
     pub clock_skewed: bool,
     #[serde(default)]
     pub disk_stalled: bool,
+    /// The recent utilization of its SNS signing threads.
+    #[serde(default)]
+    pub signing_percent: u32,
     #[serde(default)]
     pub clock_ahead_ms: i64,
     #[serde(default)]

@@ -1,8 +1,8 @@
 //! This node as a member of the cluster: what it knows of its own membership, and what it does for the others.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use levada_router::{AskSpace, CatalogChange, Duties, Router, Watcher, method};
@@ -38,6 +38,8 @@ pub struct State {
     pub(crate) backup_runs: incremental::Runs,
     /// The node was started with its service workers paused.
     pub(crate) workers_paused: AtomicBool,
+    /// Reads the utilization of the node's signing threads.
+    pub(crate) signing_percent: OnceLock<Box<dyn Fn() -> u32 + Send + Sync>>,
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
     /// Asks how much free space the directory's file system has.
@@ -57,6 +59,7 @@ impl State {
             backups: Sessions::default(),
             backup_runs: incremental::Runs::default(),
             workers_paused: AtomicBool::new(false),
+            signing_percent: OnceLock::new(),
             data_dir,
             space,
             health: Health::new(repair_after),
@@ -105,6 +108,11 @@ impl Cluster {
     /// `router` must have been given the duties of `state`.
     pub fn new(router: Router, state: Arc<State>) -> Self {
         Self { router, state }
+    }
+
+    /// Includes the utilization of the signing threads in this node's reports.
+    pub fn report_signing_percent(&self, read: impl Fn() -> u32 + Send + Sync + 'static) {
+        self.state.signing_percent.get_or_init(|| Box::new(read));
     }
 
     /// Includes in this node's reports that its service workers are paused.

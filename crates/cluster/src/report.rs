@@ -58,6 +58,8 @@ pub struct NodeReport {
     pub dropped: Vec<proto::DroppedRecords>,
     /// Whether its service workers are paused.
     pub workers_paused: bool,
+    /// The recent utilization of its SNS signing threads.
+    pub signing_percent: u32,
     /// Free bytes of the file system that has its data.
     pub disk_free_bytes: u64,
     /// Size of that file system, in bytes.
@@ -204,6 +206,7 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
         format: levada_engine::FORMAT,
         dropped: recently_dropped(router),
         workers_paused: state.workers_paused.load(Ordering::Relaxed),
+        signing_percent: state.signing_percent.get().map_or(0, |read| read()),
         ..clocks_of_this_node(router)
     }
 }
@@ -352,6 +355,7 @@ fn add_reply(
         clock_error_ms,
         dropped: reply.dropped,
         workers_paused: reply.workers_paused,
+        signing_percent: reply.signing_percent,
         clock_skewed: reply.clock_skewed,
         disk_stalled: reply.disk_stalled,
         disk_free_bytes: reply.disk_free_bytes,

@@ -64,6 +64,11 @@ impl Node {
         self.broker.clone()
     }
 
+    /// Includes the utilization of the signing threads in this node's reports.
+    pub fn report_signing_percent(&self, read: impl Fn() -> u32 + Send + Sync + 'static) {
+        self.cluster.report_signing_percent(read);
+    }
+
     /// Includes in this node's reports that its service workers are paused.
     pub fn report_workers_paused(&self) {
         self.cluster.report_workers_paused();

@@ -230,6 +230,8 @@ pub struct ReportReply {
     pub disk_slow: bool,
     #[prost(bool, tag = "13")]
     pub disk_stalled: bool,
+    #[prost(uint32, tag = "14")]
+    pub signing_percent: u32,
     #[prost(message, optional, tag = "20")]
     pub health: ::core::option::Option<HealthGossip>,
 }

@@ -257,6 +257,7 @@ fn health(report: &NodeReport) -> report::Health {
         version: report.version.clone(),
         dropped: dropped.collect(),
         workers_paused: report.workers_paused,
+        signing_percent: report.signing_percent,
         clock_skewed: report.clock_skewed,
         disk_stalled: report.disk_stalled,
         clock_ahead_ms: report.clock_ahead_ms,

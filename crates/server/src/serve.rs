@@ -259,6 +259,7 @@ async fn run(
     pages.set_template_pending(config.template.is_some());
     let services = services::build(services::Setup {
         config,
+        node: &node,
         broker: broker.clone(),
         signer,
         stacks: stacks.clone(),

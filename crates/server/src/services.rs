@@ -24,6 +24,7 @@ use crate::topology::TopologyAdmin;
 /// What services are built from.
 pub(crate) struct Setup<'a> {
     pub(crate) config: &'a Config,
+    pub(crate) node: &'a levada_node::Node,
     pub(crate) broker: Broker,
     pub(crate) signer: NodeSigner,
     pub(crate) stacks: Arc<levada_cloudformation::CloudFormation>,
@@ -70,12 +71,19 @@ pub(crate) fn build(mut setup: Setup<'_>) -> Vec<Arc<dyn Service>> {
 }
 
 fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {
-    Arc::new(levada_sns::Sns::new(levada_sns::SnsOptions {
+    let sns = Arc::new(levada_sns::Sns::new(levada_sns::SnsOptions {
         signer: Arc::new(setup.signer.clone()),
         signs_for_queues: setup.config.delivery.sign_for_queues,
         has_peers: setup.config.peers.is_some(),
         exit: setup.exit,
-    }))
+    }));
+    // A strong reference would form a cycle through the service's broker.
+    let weak = Arc::downgrade(&sns);
+    setup.node.report_signing_percent(move || {
+        weak.upgrade()
+            .map_or(0, |sns| (sns.signing_utilization() * 100.0) as u32)
+    });
+    sns
 }
 
 fn firehose(setup: &mut Setup<'_>) -> Arc<dyn Service> {

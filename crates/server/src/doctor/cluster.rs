@@ -13,6 +13,8 @@ const LAG_MAX: u64 = 1_000;
 const CLOCK_SKEW_MAX_MS: u64 = 500;
 /// Beyond this, in milliseconds, a clock is wrong and not just drifting.
 const CLOCK_WRONG_MS: u64 = 10_000;
+/// From this utilization on, the signing threads use more of their cores than all other work.
+const SIGNING_BOTTLENECK_PERCENT: u32 = 50;
 
 /// What is found in a running cluster, good and bad, by the documents of `/_levada/status` and `/_levada/report`. `report` is None if it
 /// is not available.
@@ -133,6 +135,12 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
             "the disk of {node} has stalled, so the node cannot store writes; check the device and the kernel log. The node resumes when the disk responds"
         )));
     }
+    if health.signing_percent >= SIGNING_BOTTLENECK_PERCENT {
+        findings.push(Finding::warning(format!(
+            "signing SNS notifications is the bottleneck on {node}: its signing threads are {}% busy. Set SignatureVersion to 2 on busy topics, enable RawMessageDelivery, or add CPU cores; if queue consumers do not verify signatures, set sns.sign_for_queues = false",
+            health.signing_percent
+        )));
+    }
     if health.workers_paused {
         findings.push(Finding::warning(format!(
             "service workers are paused on {node}, while retention periods keep running; restart it without --pause-workers"
@@ -234,6 +242,17 @@ mod tests {
     #[test]
     fn a_well_cluster_is_fine() {
         assert_eq!(worst(|_, _| {}).0, Severity::Note);
+    }
+
+    #[test]
+    fn busy_signing_threads_are_reported() {
+        let at = |percent: u32| {
+            worst(|_, report| report["members"][1]["signing_percent"] = json!(percent))
+        };
+        assert_eq!(at(49).0, Severity::Note);
+        let (severity, text) = at(50);
+        assert_eq!(severity, Severity::Warning);
+        assert!(text.contains("bottleneck on n2"), "{text}");
     }
 
     #[test]

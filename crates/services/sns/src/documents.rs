@@ -2,15 +2,17 @@
 //! an attempt. So a publisher waits for no signature, and what nobody reads costs none.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use levada_types::boxed;
 use levada_wire::sqs::StoredMessage;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
+use tokio::time::Instant;
 
 use crate::limits::{SIGNATURES_KEPT, SIGNING_CORES_DIVISOR};
 use crate::signer::MessageSigner;
+use crate::signing_load::SigningLoad;
 
 /// The version of a signature and the digest of what is signed.
 type Key = (u8, [u8; 32]);
@@ -24,6 +26,8 @@ pub(crate) struct DocumentSigner {
     signer: Arc<dyn MessageSigner>,
     turns: Arc<Semaphore>,
     recent: Mutex<Recent>,
+    threads: usize,
+    load: Mutex<SigningLoad>,
 }
 
 /// The latest signatures, in two halves: when one is full, the older one is dropped.
@@ -63,7 +67,23 @@ impl DocumentSigner {
             signer,
             turns: Arc::new(Semaphore::new(turns)),
             recent: Mutex::default(),
+            threads: turns,
+            load: Mutex::default(),
         }
+    }
+
+    fn load(&self) -> MutexGuard<'_, SigningLoad> {
+        self.load.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number of signatures computed, excluding cache hits.
+    pub(crate) fn signatures(&self) -> u64 {
+        self.load().signatures
+    }
+
+    /// The recent utilization of the signing threads, from 0 to 1.
+    pub(crate) fn utilization(&self) -> f64 {
+        (self.load().busy_threads(Instant::now()) / self.threads as f64).min(1.0)
     }
 
     /// Signs a message if its receiver gets a document that has no signature yet. It stays unsigned if that fails.
@@ -101,11 +121,15 @@ impl DocumentSigner {
             let turn = Arc::clone(&self.turns).acquire_owned().await;
             let signer = Arc::clone(&self.signer);
             let signed = levada_pipeline::compute(move || {
+                let started = Instant::now();
                 let signature = signer.sign(&text, version);
+                let elapsed = started.elapsed();
                 drop(turn);
-                signature
+                (signature, elapsed)
             });
-            signed.await.ok().flatten().ok_or(())
+            let (signature, elapsed) = signed.await.map_err(drop)?;
+            self.load().record(Instant::now(), elapsed);
+            signature.ok_or(())
         };
         // What failed is tried again by the next who asks.
         made.get_or_try_init(make).await.ok().cloned()

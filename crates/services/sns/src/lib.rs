@@ -23,6 +23,7 @@ mod replays;
 mod resource_types;
 mod service;
 mod signer;
+mod signing_load;
 mod sms;
 mod state;
 mod subscription_arn;

@@ -34,6 +34,7 @@ pub struct Sns {
     state: State,
     /// Set if envelopes for queues are signed.
     envelope_signer: Option<DocumentSigner>,
+    endpoint_signer: Arc<DocumentSigner>,
     has_peers: bool,
 }
 
@@ -44,6 +45,7 @@ impl Sns {
             envelope_signer: options
                 .signs_for_queues
                 .then(|| DocumentSigner::for_receivers(Arc::clone(&options.signer))),
+            endpoint_signer: Arc::new(DocumentSigner::for_endpoints(Arc::clone(&options.signer))),
             has_peers: options.has_peers,
             state: State {
                 signer: options.signer,
@@ -51,6 +53,17 @@ impl Sns {
                 denied_by_queues: AtomicU64::new(0),
             },
         }
+    }
+
+    /// The recent utilization of the signing threads for queues or of those for endpoints, whichever is higher, from 0 to 1.
+    pub fn signing_utilization(&self) -> f64 {
+        self.signers()
+            .map(DocumentSigner::utilization)
+            .fold(0.0, f64::max)
+    }
+
+    fn signers(&self) -> impl Iterator<Item = &DocumentSigner> {
+        self.envelope_signer.iter().chain([&*self.endpoint_signer])
     }
 }
 
@@ -125,10 +138,22 @@ impl Service for Sns {
 
     fn write_metrics(&self, page: &mut Page) {
         self.state.write_metrics(page);
+        page.single(
+            "levada_sns_signatures_total",
+            "counter",
+            "RSA signatures computed for SNS notifications",
+            self.signers().map(DocumentSigner::signatures).sum::<u64>(),
+        );
+        page.single(
+            "levada_sns_signing_utilization",
+            "gauge",
+            "Recent utilization of the SNS signing threads, from 0 to 1",
+            format!("{:.3}", self.signing_utilization()),
+        );
     }
 
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
-        Box::pin(self.state.deliveries.run(host, &self.state.signer))
+        Box::pin(self.state.deliveries.run(host, &self.endpoint_signer))
     }
 
     fn on_ready<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, ()> {
@@ -152,7 +177,7 @@ impl Service for Sns {
 pub struct SnsOptions {
     /// This node's signing key.
     pub signer: Arc<dyn MessageSigner>,
-    /// Whether envelopes for queues are signed. A signature takes about a millisecond of CPU time.
+    /// Whether envelopes for queues are signed. A signature takes milliseconds of CPU time.
     pub signs_for_queues: bool,
     /// Whether other nodes need this node's certificate.
     pub has_peers: bool,

@@ -35,6 +35,7 @@ pub(crate) use self::phones::{PhoneMessage, PushOutcome};
 pub use self::signer::NodeSigner;
 use self::statuses::Statuses;
 use crate::certificates;
+use crate::documents::DocumentSigner;
 use crate::replays::carry_out_replays;
 use crate::signer::MessageSigner;
 
@@ -63,11 +64,7 @@ impl Deliveries {
     }
 
     /// Delivers messages, replays archives and expires the outbox, until it is dropped or [stopped](Self::stop).
-    pub(crate) async fn run(
-        &self,
-        host: &Arc<Host>,
-        signer: &Arc<dyn MessageSigner>,
-    ) -> Infallible {
+    pub(crate) async fn run(&self, host: &Arc<Host>, signer: &Arc<DocumentSigner>) -> Infallible {
         let (broker, exit) = (host.broker().clone(), self.exit(host).clone());
         let courier = NodeCourier::new(Arc::clone(host), exit.clone(), Arc::clone(signer));
         let stop = self.stop.child_token();

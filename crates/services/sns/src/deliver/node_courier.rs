@@ -8,7 +8,6 @@ use levada_service::Host;
 use super::exit::Exit;
 use super::outbound_message::OutboundMessage;
 use crate::documents::DocumentSigner;
-use crate::signer::MessageSigner;
 
 /// The attribute that names a subscription's dead-letter queue.
 const REDRIVE_POLICY: &str = "RedrivePolicy";
@@ -17,16 +16,12 @@ const REDRIVE_POLICY: &str = "RedrivePolicy";
 pub(super) struct NodeCourier {
     host: Arc<Host>,
     exit: Exit,
-    signer: DocumentSigner,
+    signer: Arc<DocumentSigner>,
 }
 
 impl NodeCourier {
-    pub(super) fn new(host: Arc<Host>, exit: Exit, signer: Arc<dyn MessageSigner>) -> Self {
-        Self {
-            host,
-            exit,
-            signer: DocumentSigner::for_endpoints(signer),
-        }
+    pub(super) fn new(host: Arc<Host>, exit: Exit, signer: Arc<DocumentSigner>) -> Self {
+        Self { host, exit, signer }
     }
 }
 

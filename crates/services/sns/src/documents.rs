@@ -39,13 +39,14 @@ struct Recent {
 
 impl Recent {
     fn get(&mut self, key: Key) -> Made {
-        if let Some(made) = self.new.get(&key) {
+        // A hit is not promoted: a lagging consumer would evict the signatures that it needs next.
+        if let Some(made) = self.new.get(&key).or_else(|| self.old.get(&key)) {
             return Arc::clone(made);
         }
         if self.new.len() >= SIGNATURES_KEPT / 2 {
             self.old = std::mem::take(&mut self.new);
         }
-        let made = self.old.remove(&key).unwrap_or_default();
+        let made = Made::default();
         self.new.insert(key, Arc::clone(&made));
         made
     }
@@ -199,16 +200,15 @@ mod tests {
         assert_eq!(raw, message(0, ""));
     }
 
-    #[tokio::test]
-    async fn what_is_kept_is_bounded_and_what_is_used_stays() {
-        let counting = Arc::new(Counting::default());
-        let signer = DocumentSigner::for_receivers(counting.clone());
-        for id in 1..=2 * SIGNATURES_KEPT {
-            signer.sign(&mut message(id, "a")).await;
-            signer.sign(&mut message(0, "a")).await;
+    #[test]
+    fn the_cache_is_bounded_and_serves_a_lagging_consumer() {
+        let key = |id: usize| -> Key { (1, Sha256::digest(id.to_le_bytes()).into()) };
+        let mut recent = Recent::default();
+        for id in 0..2 * SIGNATURES_KEPT {
+            recent.get(key(id)).set(String::new()).unwrap();
+            let lagging = id.saturating_sub(SIGNATURES_KEPT / 2);
+            assert!(recent.get(key(lagging)).initialized(), "{id}");
         }
-        assert_eq!(counting.0.load(Ordering::Relaxed), 2 * SIGNATURES_KEPT + 1);
-        let recent = signer.recent.lock().unwrap();
         assert!(recent.new.len() + recent.old.len() <= SIGNATURES_KEPT);
     }
 }

@@ -10,7 +10,8 @@ pub(crate) const PUBLISH_ATTEMPTS_MAX: usize = 16;
 /// At most 1/`SIGNING_CORES_DIVISOR` of a node's cores sign for endpoints at one time.
 pub(crate) const SIGNING_CORES_DIVISOR: usize = 2;
 /// Limit of signatures that are kept for further receivers of the same messages, of half a KiB each.
-pub(crate) const SIGNATURES_KEPT: usize = 4_096;
+/// Consumers share signatures while they are at most half this many messages apart.
+pub(crate) const SIGNATURES_KEPT: usize = 32_768;
 /// Limit of replays that a node carries out at one time: each reads up to a MiB at once. Others wait.
 pub(crate) const REPLAYS_AT_ONCE_MAX: usize = 32;
 

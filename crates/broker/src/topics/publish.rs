@@ -2,6 +2,7 @@
 //! a majority.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::proto::{
@@ -12,12 +13,19 @@ use levada_engine::{EncodedCommand, topic_config_of};
 use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{NodeId, PartitionId, boxed};
 use thiserror::Error;
+use tokio::time::Instant;
 
 use super::Topic;
 use crate::{Broker, Queue};
 
 /// Attempts at one publish, between which its part is configured with the topic's version.
 const ATTEMPTS_MAX: usize = 3;
+/// A publish to a standard topic with more destinations is split into commands of this many, of under 500 bytes each.
+const CHUNK_DESTINATIONS_MAX: usize = 16_384;
+/// The largest command. A log entry that exceeds one peer message could never be replicated.
+const COMMAND_BYTES_MAX: usize = levada_rpc::limits::BODY_BYTES_MAX / 8 * 7;
+/// The pause before a chunk is retried while the outboxes are full.
+const CHUNK_RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// A message, in all the forms in which it is to be delivered.
 #[derive(Clone, Debug)]
@@ -51,7 +59,7 @@ pub struct Destination {
     pub numbered: bool,
 }
 
-/// Why nothing was published, as far as this node knows.
+/// Why a publish failed. Nothing was published, unless the error is [`Self::Route`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PublishError {
     /// The topic has changed. This node has the newer version now: choose the destinations anew from
@@ -61,14 +69,21 @@ pub enum PublishError {
     /// Too many published messages wait to be shipped to their queues.
     #[error("too many published messages are awaiting delivery")]
     Full,
+    /// The messages have too many destinations for one command, and the topic does not allow splitting it.
+    #[error(
+        "the request matches too many subscriptions; publish smaller batches or use a standard topic"
+    )]
+    TooLarge,
     /// It was not carried out, or its outcome is not known.
     #[error(transparent)]
     Route(#[from] RouteError),
 }
 
 impl Broker {
-    /// Publishes messages to a topic, all or none. `topic` must be the version that their destinations were chosen
+    /// Publishes messages to a topic. `topic` must be the version that their destinations were chosen
     /// from. Returns a result for each message, in order.
+    ///
+    /// The publish is atomic, unless the topic is a standard topic and the destinations require several commands.
     #[boxed]
     pub async fn publish(
         &self,
@@ -77,8 +92,78 @@ impl Broker {
     ) -> Result<Vec<Published>, PublishError> {
         // Once a part may have the messages, the publish is finished there, as a send is.
         let part = self.router.part_for_send(topic.partitions())?;
+        if needs_chunks(topic, messages) {
+            return Box::pin(self.publish_in_chunks(topic, part, messages)).await;
+        }
+        self.publish_atomically(topic, part, messages).await
+    }
+
+    /// Commits one command for each chunk of a message's destinations. The first command validates the topic's version.
+    async fn publish_in_chunks(
+        &self,
+        topic: &Topic,
+        part: PartitionId,
+        messages: &[Outgoing],
+    ) -> Result<Vec<Published>, PublishError> {
+        let mut results = Vec::with_capacity(messages.len());
+        for message in messages {
+            // A message without destinations also needs a result.
+            for start in (0..message.destinations.len().max(1)).step_by(CHUNK_DESTINATIONS_MAX) {
+                let end = message
+                    .destinations
+                    .len()
+                    .min(start + CHUNK_DESTINATIONS_MAX);
+                let chunk = [Outgoing {
+                    group: message.group.clone(),
+                    variants: message.variants.clone(),
+                    destinations: message.destinations[start..end].to_vec(),
+                    ..*message
+                }];
+                let published = if results.is_empty() {
+                    self.publish_atomically(topic, part, &chunk).await?
+                } else {
+                    self.publish_later_chunk(topic.row.topic, part, &chunk)
+                        .await?
+                };
+                if start == 0 {
+                    results.extend(published);
+                }
+            }
+        }
+        Ok(results)
+    }
+
+    /// Retries a chunk under the topic's latest version. Restarting the publish would duplicate the earlier chunks.
+    async fn publish_later_chunk(
+        &self,
+        topic: u64,
+        part: PartitionId,
+        chunk: &[Outgoing],
+    ) -> Result<Vec<Published>, PublishError> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        while Instant::now() < deadline {
+            let latest = self.topic(topic).ok_or(RouteError::NoSuchTopic)?;
+            match self.publish_atomically(&latest, part, chunk).await {
+                Err(PublishError::Stale) => {}
+                Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_PAUSE).await,
+                result => return result,
+            }
+        }
+        Err(RouteError::Unavailable.into())
+    }
+
+    async fn publish_atomically(
+        &self,
+        topic: &Topic,
+        part: PartitionId,
+        messages: &[Outgoing],
+    ) -> Result<Vec<Published>, PublishError> {
         let publish = self.publish_command(topic, part, messages);
-        let done = self.publish_at(part, publish).await?;
+        let command = EncodedCommand::from(command::Kind::Publish(publish));
+        if command.size() > COMMAND_BYTES_MAX {
+            return Err(PublishError::TooLarge);
+        }
+        let done = self.publish_at(topic.row.topic, part, command).await?;
         match done.status() {
             PublishStatus::Done => Ok(done.published),
             PublishStatus::Full => Err(PublishError::Full),
@@ -98,6 +183,10 @@ impl Broker {
         message: &Outgoing,
     ) -> Result<Vec<Published>, PublishError> {
         let messages = std::slice::from_ref(message);
+        if message.destinations.len() > CHUNK_DESTINATIONS_MAX {
+            // Only a single command can be deduplicated.
+            return self.publish(topic, messages).await;
+        }
         // The part that remembers it must be the same for every node.
         let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
         self.router.check_capacity(part)?;
@@ -144,11 +233,10 @@ impl Broker {
 
     async fn publish_at(
         &self,
+        topic: u64,
         part: PartitionId,
-        publish: Publish,
+        command: EncodedCommand,
     ) -> Result<PublishOutcome, RouteError> {
-        let topic = publish.topic;
-        let command = EncodedCommand::from(command::Kind::Publish(publish));
         for _ in 0..ATTEMPTS_MAX {
             let (answer, _) = self.router.write(part, command.clone()).await?;
             match answer.kind {
@@ -222,4 +310,10 @@ impl Broker {
             replay: to.replay,
         })
     }
+}
+
+/// A FIFO topic deduplicates, orders and archives whole commands, so its publishes are never split.
+fn needs_chunks(topic: &Topic, messages: &[Outgoing]) -> bool {
+    let destinations = messages.iter().map(|message| message.destinations.len());
+    !topic.is_fifo() && destinations.sum::<usize>() > CHUNK_DESTINATIONS_MAX
 }

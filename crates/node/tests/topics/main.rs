@@ -1,6 +1,7 @@
 //! Topics on three nodes in one process, over real sockets and disks: every subscription gets everything that is
 //! published after it was acknowledged, exactly once, whichever nodes are asked and lead.
 
+mod large;
 mod replays;
 mod rig;
 

@@ -119,7 +119,7 @@ async fn admit(quotas: &Quotas, topic: &Topic, messages: &[Outgoing]) -> Result<
 }
 
 impl Publisher<'_> {
-    /// Publishes messages to a topic, all or none. Returns a result for each. They go to the subscriptions that the
+    /// Publishes messages to a topic. Returns a result for each. They go to the subscriptions that the
     /// topic has when its part takes them: if this node's version of the topic was older, the destinations are found
     /// again.
     ///

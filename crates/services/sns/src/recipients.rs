@@ -15,6 +15,9 @@ use crate::cross_account::VerdictCache;
 use crate::forms::{Forms, TextFor};
 use crate::subscription_arn;
 
+/// Subscriptions resolved between yields, so that a large topic does not block a runtime thread.
+const SUBSCRIPTIONS_PER_YIELD: usize = 1_024;
+
 /// The key of a queue.
 type QueueKey = (AccountId, Region, QueueName);
 
@@ -100,11 +103,11 @@ pub(crate) async fn of(
     attributes: usize,
     forms: &mut Forms<'_>,
 ) -> Result<Found, RouteError> {
-    let mut found = find(broker, audience, attributes, forms);
+    let mut found = find(broker, audience, attributes, forms).await;
     if found.missing + found.refused > 0 {
         // Before a queue counts as missing or closed, this node's catalog must have caught up.
         broker.catch_up_catalog().await?;
-        found = find(broker, audience, attributes, forms);
+        found = find(broker, audience, attributes, forms).await;
     }
     Ok(found)
 }
@@ -125,10 +128,18 @@ pub(crate) struct Found {
     pub(crate) redriven: usize,
 }
 
-fn find(broker: &Broker, audience: &Audience, attributes: usize, forms: &mut Forms<'_>) -> Found {
+async fn find(
+    broker: &Broker,
+    audience: &Audience,
+    attributes: usize,
+    forms: &mut Forms<'_>,
+) -> Found {
     let mut found = Found::default();
     let (topic, now_ms) = (&audience.topic, broker.now_ms());
-    for subscription in &audience.subscriptions {
+    for (index, subscription) in audience.subscriptions.iter().enumerate() {
+        if (index + 1).is_multiple_of(SUBSCRIPTIONS_PER_YIELD) {
+            tokio::task::yield_now().await;
+        }
         let recipient = subscription.derived(|row| Recipient::of(topic, row));
         let Some((recipient, target)) = recipient.and_then(|of| Some((of, of.target.as_ref()?)))
         else {

@@ -21,7 +21,7 @@ pub(super) fn answer(topic: &Topic, published: &Published) -> (String, Option<St
     )
 }
 
-/// Publishes messages to a topic that the caller may publish to: all or none. Returns a result for each.
+/// Publishes messages to a topic that the caller may publish to. Returns a result for each.
 pub(super) async fn publish(
     cx: &Context<'_>,
     arn: &TopicArn,
@@ -45,6 +45,9 @@ pub(super) async fn publish(
                 return Ok(published);
             }
             Err(PublishError::Stale | PublishError::Full) => break,
+            Err(error @ PublishError::TooLarge) => {
+                return Err(SnsError::invalid_because("TopicArn", error).into());
+            }
             Err(PublishError::Route(RouteError::NoSuchTopic)) => {
                 // The topic was deleted. Another one may have its name by now.
                 cx.broker.catch_up_catalog().await?;

@@ -13,6 +13,9 @@ use crate::Broker;
 
 /// Limit of subscriptions that are cached for publishing, of all topics; at the limit the cache is emptied.
 const CACHED_MAX: usize = 262_144;
+/// A topic counts as at most this many subscriptions. Otherwise a very large topic and any other would evict each other
+/// on every publish.
+const WEIGHT_MAX: usize = CACHED_MAX / 16;
 /// Subscriptions that are read from the catalog under one lock, so that nothing waits long for it.
 const READ_MAX: usize = 4_096;
 /// Attempts to read the subscriptions in pages, each of which fails if the topic changes between two pages. After them
@@ -59,6 +62,11 @@ pub struct Audience {
 }
 
 impl Audience {
+    /// Its share of [`CACHED_MAX`]. A topic without subscriptions counts too.
+    fn weight(&self) -> usize {
+        (self.subscriptions.len() + 1).min(WEIGHT_MAX)
+    }
+
     /// A value that the caller keeps for the topic. It is handed on from version to version as long as the topic stays
     /// cached; `None` if it was first made as another type.
     pub fn kept<T: Clone + Default + Send + Sync + 'static>(&self) -> Option<T> {
@@ -88,11 +96,12 @@ impl Audiences {
         by_topic.get(&topic).cloned()
     }
 
-    fn put(&self, audience: Arc<Audience>) {
+    fn put(&self, audience: Arc<Audience>, exists: impl Fn(u64) -> bool) {
         let mut by_topic = self.by_topic.write().unwrap_or_else(|e| e.into_inner());
-        // Plus one, so that a topic without subscriptions counts, too.
-        let others = by_topic.values().map(|a| a.subscriptions.len() + 1);
-        if others.sum::<usize>() + audience.subscriptions.len() >= CACHED_MAX {
+        // A deleted topic must not retain more memory than its weight accounts for.
+        by_topic.retain(|topic, cached| cached.weight() < WEIGHT_MAX || exists(*topic));
+        let others = by_topic.values().map(|cached| cached.weight());
+        if others.sum::<usize>() + audience.weight() > CACHED_MAX {
             by_topic.clear();
         }
         let topic = audience.topic.row.topic;
@@ -120,7 +129,8 @@ impl Broker {
             topic: Arc::new(Topic::from_row(row)?),
             kept: before.map_or_else(Arc::default, |before| before.kept.clone()),
         });
-        audiences.put(audience.clone());
+        let exists = |topic| catalog.read(|catalog| catalog.topic(topic).is_some());
+        audiences.put(audience.clone(), exists);
         Some(audience)
     }
 }

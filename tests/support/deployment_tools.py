@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from support.backups import small_cluster
+from support.guarded import User, may
+from support.keys import ROOT
 from support.nodes import Node
 
 GUIDE = Path(__file__).resolve().parents[2] / "docs/guides/sam-and-cdk.md"
@@ -23,9 +25,12 @@ OFFLINE = {
 
 
 @contextmanager
-def hosting_node() -> Iterator[Node]:
+def hosting_node(auth: str) -> Iterator[Node]:
     """A node that runs uploaded functions."""
-    with small_cluster(1, {"LEVADA_RUN_FUNCTIONS": "true", "LEVADA_DOWNLOAD_SDKS": "false"}) as cluster:
+    environment = {"LEVADA_RUN_FUNCTIONS": "true", "LEVADA_DOWNLOAD_SDKS": "false"}
+    if auth != "open":
+        environment |= {"LEVADA_AUTH": auth, "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
+    with small_cluster(1, environment) as cluster:
         yield cluster.nodes[0]
 
 
@@ -44,6 +49,11 @@ def run_documented(prefix: str, node: Node, directory: Path) -> None:
     }
     # A request for any other host fails at the node instead of leaving the machine.
     environment |= {"https_proxy": node.endpoint, "http_proxy": node.endpoint, "no_proxy": "127.0.0.1"}
+    if node.environment.get("LEVADA_AUTH") == "enforce":
+        # Once the account is bootstrapped, the CDK needs only the roles of the bootstrap stack.
+        uses_roles = prefix in ("cdk deploy", "cdk destroy")
+        key = User(node, may("sts:AssumeRole", on="arn:aws:iam::*:role/cdk-*") if uses_roles else may("*")).key
+        setup += f"export AWS_ACCESS_KEY_ID={key[0]} AWS_SECRET_ACCESS_KEY={key[1]}\n"
     script = setup.replace("http://127.0.0.1:4566", node.endpoint) + command
     done = subprocess.run(
         ["bash", "-euc", script], cwd=directory, env=environment, capture_output=True, text=True, timeout=TIMEOUT_S

@@ -5,20 +5,21 @@ from pathlib import Path
 
 import pytest
 from support.aws import receive_all
-from support.boto import client
 from support.deployment_tools import hosting_node, run_documented
+from support.keys import client
 
 HERE = Path(__file__).parent
 
 
-@pytest.fixture
-def node():
-    with hosting_node() as node:
+@pytest.fixture(params=["open", "enforce"])
+def node(request):
+    with hosting_node(request.param) as node:
         yield node
 
 
-def test_create_update_and_delete(node, sqs, tmp_path):
-    s3, stacks = client("s3", node.endpoint), client("cloudformation", node.endpoint)
+def test_create_update_and_delete(node, tmp_path):
+    sqs = client(node, "sqs")
+    s3, stacks = client(node, "s3"), client(node, "cloudformation")
 
     def upload(key):
         (stack,) = stacks.describe_stacks(StackName="Uploads")["Stacks"]
@@ -44,4 +45,4 @@ def test_create_update_and_delete(node, sqs, tmp_path):
     run_documented("cdk destroy", node, app)
     assert [stack["StackName"] for stack in stacks.describe_stacks()["Stacks"]] == ["CDKToolkit"]
     assert not sqs.list_queues().get("QueueUrls")
-    assert client("lambda", node.endpoint).list_functions()["Functions"] == []
+    assert client(node, "lambda").list_functions()["Functions"] == []

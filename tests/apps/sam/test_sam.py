@@ -9,24 +9,26 @@ from samtranslator.parser.parser import Parser
 from samtranslator.translator.translator import Translator
 from samtranslator.yaml_helper import yaml_parse
 from support.aws import receive_all
-from support.boto import client
 from support.deployment_tools import hosting_node, run_documented
 from support.functions import package
+from support.keys import client
 
 HERE = Path(__file__).parent
 
 
-@pytest.fixture
-def node():
-    with hosting_node() as node:
+@pytest.fixture(params=["open", "enforce"])
+def node(request):
+    with hosting_node(request.param) as node:
         yield node
 
 
-def test_create_update_and_delete(node, sqs, tmp_path):
+def test_create_update_and_delete(node, tmp_path):
+    sqs = client(node, "sqs")
+
     def invoice():
         order = {"EventBusName": "shop", "Source": "web", "DetailType": "Order placed", "Detail": '{"total": 25}'}
-        client("events", node.endpoint).put_events(Entries=[order])
-        url = client("ssm", node.endpoint).get_parameter(Name="/shop/invoices")["Parameter"]["Value"]
+        client(node, "events").put_events(Entries=[order])
+        url = client(node, "ssm").get_parameter(Name="/shop/invoices")["Parameter"]["Value"]
         return [message["Body"] for message in receive_all(sqs, url, 1, timeout_s=120)]
 
     app = shutil.copytree(HERE, tmp_path / "app")
@@ -38,8 +40,8 @@ def test_create_update_and_delete(node, sqs, tmp_path):
     assert invoice() == ["25 CHF"]
     run_documented("sam delete", node, app)
     assert not sqs.list_queues().get("QueueUrls")
-    assert client("lambda", node.endpoint).list_functions()["Functions"] == []
-    assert client("events", node.endpoint).list_event_buses(NamePrefix="shop")["EventBuses"] == []
+    assert client(node, "lambda").list_functions()["Functions"] == []
+    assert client(node, "events").list_event_buses(NamePrefix="shop")["EventBuses"] == []
 
 
 def comparable(resource):
@@ -56,7 +58,7 @@ def comparable(resource):
 
 def test_the_transform_agrees_with_the_translator(node, monkeypatch):
     text = (HERE / "features.yaml").read_text()
-    s3, stacks = client("s3", node.endpoint), client("cloudformation", node.endpoint)
+    s3, stacks = client(node, "s3"), client(node, "cloudformation")
     s3.create_bucket(Bucket="sam-features")
     s3.put_object(Bucket="sam-features", Key="code.zip", Body=package())
     stacks.create_stack(

@@ -33,7 +33,7 @@ pub use dropped::{
     EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
 };
 pub use homes::{HomeAnswer, HomeKind};
-pub use levada_router::{Change, DropReason, Dropped, RouteError, tier};
+pub use levada_router::{Change, DropReason, Dropped, RouteError, tier, with_write_expiry};
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
     DeadLetters, DeliveryFailure, PEEKED_MAX, PartHolds, Peek, PeekedMessage, Queue, QueueCounts,

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Queue, ReceiveOptions, ReceivedMessage, StreamRecord};
+use levada_broker::{
+    Broker, Queue, ReceiveOptions, ReceivedMessage, RouteError, StreamRecord, with_write_expiry,
+};
 use levada_engine::proto::{CreateQueue, NewMessage, StreamRow, StreamStatus};
 use levada_node::{Node, NodeOptions, PartitionStatus};
 use levada_types::{AccountId, NodeId, Region};
@@ -392,4 +394,33 @@ async fn a_copy_that_is_behind_hides_no_record_from_who_must_miss_nothing() {
             assert_eq!((read.records.len(), read.next), (records, position + 1));
         }
     }
+}
+
+/// One node leads the catalog, and the others forward their proposals.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_leader_discards_expired_writes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let nodes = start_all(&dir, &free_addresses(3)).await;
+    for (index, broker) in nodes.iter().map(Node::broker).enumerate() {
+        for (expires_at_ms, error) in [(1, Some(RouteError::Unavailable)), (u64::MAX, None)] {
+            let (region, name) = (Region::us_east_1(), format!("q{index}"));
+            let mut write = Box::pin(broker.create_queue(CreateQueue {
+                account: account().to_string(),
+                region: region.to_string(),
+                name: name.clone(),
+                ..CreateQueue::default()
+            }));
+            let result = std::future::poll_fn(|cx| {
+                with_write_expiry(expires_at_ms, || write.as_mut().poll(cx))
+            })
+            .await;
+            assert_eq!(result.err(), error);
+            broker.catch_up_catalog().await.expect("a leader");
+            assert_eq!(
+                broker.queues(account(), &region, &name, None, 1).is_empty(),
+                error.is_some()
+            );
+        }
+    }
+    futures::future::join_all(nodes.into_iter().map(Node::shutdown)).await;
 }

@@ -187,6 +187,11 @@ impl Group {
         self.applied.now(self.clock.now().unwrap_or_default())
     }
 
+    /// This node's cluster time, which can be behind the partition's time.
+    pub fn cluster_time(&self) -> Timestamp {
+        self.clock.now_or_wall()
+    }
+
     /// The last applied entry.
     pub fn applied_index(&self) -> u64 {
         self.applied.last_index().unwrap_or(0)

@@ -11,6 +11,9 @@ pub struct ProposeRequest {
     pub claims_from: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint32, tag = "3")]
     pub commands: u32,
+    /// The cluster time after which the leader discards the proposal and returns no outcomes.
+    #[prost(uint64, optional, tag = "4")]
+    pub expires_at_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProposeReply {

@@ -52,6 +52,7 @@ async fn propose(router: &Router, question: Question) -> Result<Bytes, RemoteErr
         joins: request.claims_from.is_empty(),
         claims_from: request.claims_from,
         count: request.commands as usize,
+        expires_at_ms: request.expires_at_ms,
     };
     let answer = propose_at_leader(&group, router.records(), &encoded).await;
     match answer {

@@ -46,6 +46,7 @@ struct Job {
     /// Not zero: the command only claims from this queue.
     claims_from: u64,
     deadline: Instant,
+    expires_at_ms: Option<u64>,
     reply: oneshot::Sender<Result<(Outcome, u64), RouteError>>,
 }
 
@@ -78,6 +79,7 @@ impl Lane {
             command,
             claims_from,
             deadline: Instant::now() + timeout,
+            expires_at_ms: crate::expiry::current(),
             reply,
         };
         self.jobs
@@ -262,6 +264,7 @@ fn append_standing_claims(proposer: &Proposer, jobs: &mut Vec<Job>) {
             claims_from: queue.0,
             // The sends determine the proposal's deadline.
             deadline: Instant::now(),
+            expires_at_ms: None,
             reply: offer.reply,
         }));
     }
@@ -282,6 +285,7 @@ fn propose(
         .map(|job| job.deadline)
         .max()
         .unwrap_or_else(Instant::now);
+    let expires_at_ms = jobs.iter().filter_map(|job| job.expires_at_ms).min();
     let count = jobs.len();
     let mut commands = Vec::with_capacity(count);
     let mut replies = Vec::with_capacity(count);
@@ -308,6 +312,7 @@ fn propose(
         },
         joins: !only_claims && !proposer.is_alone(),
         count,
+        expires_at_ms,
     };
     async move {
         let abandoned = || only_claims && replies.iter().all(oneshot::Sender::is_closed);
@@ -372,6 +377,7 @@ mod tests {
             command: send(bytes.saturating_sub(framing)),
             claims_from: 0,
             deadline: Instant::now(),
+            expires_at_ms: None,
             reply,
         }
     }

@@ -223,6 +223,7 @@ impl Route {
             claims_from: Vec::new(),
             count: 1,
             joins: false,
+            expires_at_ms: crate::expiry::current(),
         };
         let deadline = Instant::now() + timeout;
         let mut answered = self.proposer.propose(&encoded, deadline, &|| false).await?;

@@ -56,6 +56,8 @@ pub(crate) struct EncodedProposal {
     pub(crate) count: usize,
     /// The leader may batch it with small proposals of other lanes, for which it waits a moment.
     pub(crate) joins: bool,
+    /// The cluster time after which the leader discards the proposal and returns no outcomes.
+    pub(crate) expires_at_ms: Option<u64>,
 }
 
 impl EncodedProposal {
@@ -103,6 +105,10 @@ impl Proposer {
                 None => Err(NoAnswer),
             };
             match attempt {
+                // The proposal has expired. An earlier attempt may have been applied.
+                Ok((outcomes, _)) if outcomes.is_empty() && encoded.expires_at_ms.is_some() => {
+                    return Err(RouteError::Unavailable);
+                }
                 Ok((outcomes, applied_index)) => {
                     return Ok(Answered {
                         outcomes,
@@ -157,6 +163,7 @@ impl Proposer {
             proposal: encoded.proposal.clone(),
             claims_from: encoded.claims_from.clone(),
             commands: encoded.count as u32,
+            expires_at_ms: encoded.expires_at_ms,
         };
         let timeout = ATTEMPT_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let body = request.encode_to_vec().into();
@@ -194,6 +201,12 @@ pub(crate) async fn propose_at_leader(
 ) -> Result<(Vec<Outcome>, u64), ProposeError> {
     if !encoded.claims_from.is_empty() && is_empty(group, &encoded.claims_from).await {
         return Ok((vec![nothing(); encoded.count], 0));
+    }
+    if encoded
+        .expires_at_ms
+        .is_some_and(|at_ms| at_ms < group.cluster_time().as_millis())
+    {
+        return Ok((Vec::new(), 0));
     }
     let mut outcomes = group
         .propose(encoded.proposal.clone(), encoded.joins)

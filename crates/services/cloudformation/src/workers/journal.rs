@@ -2,6 +2,7 @@
 //!
 //! Concurrent steps share transactions. Each transaction renews the lease and is conditional on it, so a former owner cannot
 //! store anything. The operation is polled only while the lease is valid, so a former owner cannot start requests either.
+//! Writes that it had already started expire before another node can take over.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -9,7 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Before, RouteError, StackWrite};
+use levada_broker::{Before, RouteError, StackWrite, with_write_expiry};
 use levada_service::stacks::invalid;
 use levada_service::{Failure, Host, Pending};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -22,6 +23,8 @@ use crate::store::table::{Group, Store, encode};
 
 /// How long the owner may continue after it sent its last successful transaction.
 pub(super) const LEASE_TIME: Duration = Duration::from_secs(4);
+/// How long after that transaction leaders accept the owner's writes to other services.
+pub(super) const WRITE_EXPIRY_MS: u64 = 12_000;
 const RENEW_INTERVAL: Duration = Duration::from_secs(1);
 const QUEUED_ENTRIES_MAX: usize = 64;
 /// A transaction accepts no further entries once it has this size.
@@ -31,6 +34,14 @@ struct Entry {
     writes: Vec<StackWrite>,
     events: Vec<Event>,
     reply: oneshot::Sender<bool>,
+}
+
+#[derive(Clone, Copy)]
+struct Expiry {
+    /// When the operation is suspended.
+    lease: Instant,
+    /// The cluster time at which its writes in flight expire.
+    writes_ms: u64,
 }
 
 pub(super) struct Journal(mpsc::Sender<Entry>);
@@ -61,7 +72,7 @@ pub(super) struct Writer<'a> {
     store: Store,
     lease: Lease,
     stored: Bytes,
-    expiry: watch::Sender<Instant>,
+    expiry: watch::Sender<Expiry>,
     entries: mpsc::Receiver<Entry>,
     /// The stack when the lease was acquired, for its topics and client token.
     stack: Option<Stack>,
@@ -83,7 +94,10 @@ pub(super) async fn acquire<'a>(
         },
         store,
         stored,
-        expiry: watch::Sender::new(Instant::now()),
+        expiry: watch::Sender::new(Expiry {
+            lease: Instant::now(),
+            writes_ms: 0,
+        }),
         entries,
         stack: None,
         event_count: 0,
@@ -106,9 +120,9 @@ impl Writer<'_> {
         let expiry = self.expiry.subscribe();
         // A renewal completes in this task, so the suspended work needs no waker.
         let fenced = poll_fn(|cx| {
-            let is_valid = Instant::now() < *expiry.borrow();
-            if is_valid {
-                work.as_mut().poll(cx)
+            let Expiry { lease, writes_ms } = *expiry.borrow();
+            if Instant::now() < lease {
+                with_write_expiry(writes_ms, || work.as_mut().poll(cx))
             } else {
                 Poll::Pending
             }
@@ -168,11 +182,14 @@ impl Writer<'_> {
 
     async fn commit(&mut self, mut writes: Vec<StackWrite>) -> Result<bool, Failure> {
         self.lease.version += 1;
-        let (key, renewed, sent) = (
+        let (key, renewed) = (
             lease_key(&self.lease.stack, self.lease.operation),
             encode(&self.lease),
-            Instant::now(),
         );
+        let expiry = Expiry {
+            lease: Instant::now() + LEASE_TIME,
+            writes_ms: self.host.now_ms() + WRITE_EXPIRY_MS,
+        };
         writes.push(Group::leases().write(
             &key,
             Some(renewed.clone()),
@@ -181,7 +198,7 @@ impl Writer<'_> {
         let is_committed = self.store.commit(&writes).await?;
         if is_committed {
             self.stored = renewed;
-            self.expiry.send_replace(sent + LEASE_TIME);
+            self.expiry.send_replace(expiry);
         }
         Ok(is_committed)
     }

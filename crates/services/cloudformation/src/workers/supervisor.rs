@@ -15,7 +15,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::journal::{self, LEASE_TIME};
+use super::journal::{self, LEASE_TIME, WRITE_EXPIRY_MS};
 use super::{notifications, phases};
 use crate::errors::reason;
 use crate::state::State;
@@ -25,6 +25,9 @@ use crate::store::table::{Group, Store, decode};
 const SCAN_INTERVAL: Duration = Duration::from_secs(2);
 /// Exceeds the 10 s for which the router retries a write, even after its caller has gone.
 const WRITE_DRAIN_TIME: Duration = Duration::from_secs(11);
+// The difference allows for nodes whose cluster times differ.
+const _: () =
+    assert!(WRITE_EXPIRY_MS < (LEASE_TIME.as_secs() + WRITE_DRAIN_TIME.as_secs()) * 1_000);
 /// Operations that one node runs at a time. Further ones wait, or move to another node.
 const OPERATIONS_MAX: usize = 64;
 /// The share of one account, whose custom resources can wait for an hour.

@@ -3,11 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::join_all;
 use levada_replica::Group;
 use levada_types::{LogId, PartitionId, QueueId, boxed};
 
 use crate::partition::Pending;
 use crate::{RouteError, Router};
+
+/// Corrections that are proposed concurrently, so that they share a log entry and a sync.
+const CORRECTIONS_IN_FLIGHT_MAX: usize = 64;
 
 impl Router {
     /// At the leader: compares the partition with the catalog, in full or where the catalog has changed, and corrects
@@ -20,8 +24,15 @@ impl Router {
             pending.numbers.clone()
         };
         let mut done = true;
-        for number in numbers {
-            done &= self.bring_number_up(group, number).await;
+        let numbers = Vec::from_iter(numbers);
+        for chunk in numbers.chunks(CORRECTIONS_IN_FLIGHT_MAX) {
+            let results = join_all(
+                chunk
+                    .iter()
+                    .map(|number| self.bring_number_up(group, *number)),
+            )
+            .await;
+            done &= !results.contains(&false);
         }
         done
     }

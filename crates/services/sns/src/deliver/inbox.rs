@@ -19,14 +19,15 @@ use levada_engine::Subscription;
 use levada_pipeline::Settled;
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
 use levada_wire::sns::SubscriptionAttributes;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::endpoint_shown;
-use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, LINGER};
+use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN};
 use super::outbound_message::{OutboundMessage, asks_to_confirm};
 use super::settings::Settings;
+use super::wakeup::Wakeup;
 
 /// A part of a delivery queue.
 pub(super) struct PartInbox {
@@ -38,7 +39,7 @@ pub(super) struct PartInbox {
     known: Mutex<Known>,
     /// Number of claimed messages whose outcome the queue does not have yet.
     under_way: AtomicUsize,
-    wake: Arc<Notify>,
+    wake: Wakeup,
     stop: CancellationToken,
 }
 
@@ -83,7 +84,7 @@ impl PartInbox {
         broker: Broker,
         queue: Arc<Queue>,
         partition: PartitionId,
-        wake: Arc<Notify>,
+        wake: Wakeup,
         stop: CancellationToken,
     ) -> Result<Option<Self>, RouteError> {
         let Some(number) = queue.subscription else {
@@ -318,7 +319,7 @@ impl Inbox for PartInbox {
                 match self.end().await {}
             };
             // Enabled before the claim, so that a wake in between is not missed.
-            let mut woken = std::pin::pin!(self.wake.notified());
+            let mut woken = std::pin::pin!(self.wake.messages.notified());
             woken.as_mut().enable();
             match self.receive(max).await {
                 Ok(messages) if !messages.is_empty() => return Ok(self.claimed(&known, messages)),
@@ -326,7 +327,12 @@ impl Inbox for PartInbox {
                 Err(RouteError::NoSuchQueue) => match self.end().await {},
                 Err(error) => return Err(failed(error)),
             }
-            if tokio::time::timeout(LINGER, woken).await.is_err() {
+            let is_idle = tokio::select! {
+                biased;
+                () = woken => false,
+                () = self.wake.idle_timeout() => true,
+            };
+            if is_idle {
                 if self.under_way.load(Ordering::Relaxed) == 0 {
                     match self.end().await {}
                 }

@@ -14,6 +14,7 @@ mod phones;
 mod settings;
 mod signer;
 mod statuses;
+mod wakeup;
 mod workers;
 
 use std::convert::Infallible;

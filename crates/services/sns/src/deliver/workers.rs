@@ -1,14 +1,14 @@
 //! Runs a worker for each part of a delivery queue that this node leads and in which messages wait.
 //!
 //! When a worker has ended its part is checked again, so that messages that came meanwhile are not forgotten. Beyond
-//! [`WORKERS_MAX`] parts wait, and the workers that have run longest are stopped to make room.
+//! [`WORKERS_MAX`] parts wait, idle workers exit early, and the workers that have run longest are stopped to make room.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use levada_broker::{Broker, Queue};
 use levada_types::{PartitionId, QueueId};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +18,7 @@ use super::inbox::PartInbox;
 use super::limits::{TURN, TURN_CHECK_EVERY, WORKERS_MAX};
 use super::node_courier::NodeCourier;
 use super::statuses::Statuses;
+use super::wakeup::Wakeup;
 
 /// A part of a queue.
 type Key = (QueueId, PartitionId);
@@ -39,6 +40,7 @@ pub(super) async fn run(
         tasks: JoinSet::new(),
         waiting: VecDeque::new(),
         is_waiting: BTreeSet::new(),
+        is_contended: watch::Sender::new(false),
     };
     // This future is never dropped before it is ready, or the parts that it has taken off the list would be lost.
     let mut ready = Box::pin(broker.next_deliveries());
@@ -80,6 +82,7 @@ struct Workers {
     /// Parts that wait for a worker, each once.
     waiting: VecDeque<Key>,
     is_waiting: BTreeSet<Key>,
+    is_contended: watch::Sender<bool>,
 }
 
 impl Workers {
@@ -113,6 +116,9 @@ impl Workers {
                 self.start(key, queue);
             }
         }
+        let is_contended = !self.waiting.is_empty();
+        self.is_contended
+            .send_if_modified(|value| std::mem::replace(value, is_contended) != is_contended);
     }
 
     fn start(&mut self, key: Key, queue: Arc<Queue>) {
@@ -127,7 +133,10 @@ impl Workers {
             key.1,
             Arc::clone(&self.courier),
             Arc::clone(&self.statuses),
-            Arc::clone(&running.wake),
+            Wakeup {
+                messages: Arc::clone(&running.wake),
+                is_contended: self.is_contended.subscribe(),
+            },
             running.stop.clone(),
         );
         let task = self.tasks.spawn(work);
@@ -153,7 +162,7 @@ async fn work(
     partition: PartitionId,
     courier: Arc<NodeCourier>,
     statuses: Arc<Statuses>,
-    wake: Arc<Notify>,
+    wake: Wakeup,
     stop: CancellationToken,
 ) {
     let clock = broker.clock();

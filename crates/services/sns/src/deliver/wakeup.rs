@@ -1,0 +1,44 @@
+//! The signals that an idle delivery worker waits for.
+
+use std::sync::Arc;
+
+use tokio::sync::{Notify, watch};
+
+use super::limits::{CONTENDED_LINGER, LINGER};
+
+/// Signals from the worker pool to one worker.
+pub(super) struct Wakeup {
+    /// Notified when the worker's part has messages.
+    pub(super) messages: Arc<Notify>,
+    /// True while parts wait for a worker.
+    pub(super) is_contended: watch::Receiver<bool>,
+}
+
+impl Wakeup {
+    /// Resolves when a worker that has been idle since this call should exit.
+    pub(super) async fn idle_timeout(&self) {
+        tokio::time::sleep(CONTENDED_LINGER).await;
+        let mut is_contended = self.is_contended.clone();
+        let contended = async { is_contended.wait_for(|value| *value).await.is_ok() };
+        let _ = tokio::time::timeout(LINGER - CONTENDED_LINGER, contended).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_worker_exits_early_only_under_contention() {
+        for (value, expected) in [(false, LINGER), (true, CONTENDED_LINGER)] {
+            let (_pool, is_contended) = watch::channel(value);
+            let wakeup = Wakeup {
+                messages: Arc::default(),
+                is_contended,
+            };
+            let started = tokio::time::Instant::now();
+            wakeup.idle_timeout().await;
+            assert_eq!(started.elapsed().as_secs(), expected.as_secs());
+        }
+    }
+}

@@ -11,6 +11,8 @@ LITTLE_BYTES = 128 << 20
 # More than a log has preallocated.
 FLOOD_BODY_BYTES, FLOOD_MESSAGES_MAX = 1 << 20, 300
 FLOOD_CALL_TIMEOUT_S = 5
+# Once the node has reported its low space, sends are rejected, and more attempts would only prolong the fault.
+FLOOD_FAILURES_MAX = 10
 # A process that has met the full disk just before there was room again is gone by then.
 ENDING_S = 1
 
@@ -58,8 +60,8 @@ class Full(Fault):
         client = Client(others[0].endpoint, timeout_s=FLOOD_CALL_TIMEOUT_S)
         url = client.call("CreateQueue", QueueName="flood")["QueueUrl"]
         body, sent = "x" * FLOOD_BODY_BYTES, 0
-        for _ in range(FLOOD_MESSAGES_MAX):
-            if not self.node.alive():
+        for attempts in range(FLOOD_MESSAGES_MAX):
+            if not self.node.alive() or attempts - sent >= FLOOD_FAILURES_MAX:
                 break
             try:
                 client.call("SendMessage", QueueUrl=url, MessageBody=body)

@@ -17,9 +17,6 @@ from support.sqs import ACCESS_KEY, REGION, SECRET_KEY, Client, ServiceError, Un
 from chaos.world import DIES_WITH_US
 
 HANDLER = Path(__file__).with_name("handler.py")
-NAME = "handled"
-QUEUE_ARN = f"arn:aws:sqs:{REGION}:000000000000:{NAME}"
-STREAM_ARN = f"arn:aws:kinesis:{REGION}:000000000000:stream/{NAME}"
 SOURCES = ("queue", "stream", "event", "failing-event")
 THINK_S = 0.1
 CALL_TIMEOUT_S = 10
@@ -47,37 +44,52 @@ def call_lambda(endpoint, method, path, document, headers=None):
 class Functions:
     """The function's supervisor and one producer per node. Use as a context; `count` judges at the end."""
 
+    name = "handled"
+
     def __init__(self, endpoints, directory, slowdown=1):
         self.think_s = THINK_S * slowdown
         self.endpoints, self.directory = list(endpoints), Path(directory)
-        self.handled = self.directory / "handled"
+        self.handled = self.directory / self.name
+        self.worker_options = ["--concurrency=2", *(f"--endpoint={endpoint}" for endpoint in self.endpoints)]
         self.numbers, self.acknowledged = itertools.count(), set()
         self.stopping, self.crashed = threading.Event(), []
         self.threads = [threading.Thread(target=self._produce, args=(each,), daemon=True) for each in self.endpoints]
 
     def __enter__(self):
         self.handled.touch()
-        self.queue_url = Client(self.endpoints[0]).call("CreateQueue", QueueName=NAME)["QueueUrl"]
-        Client(self.endpoints[0], service="kinesis").call("CreateStream", StreamName=NAME, ShardCount=2)
-        command = [*DIES_WITH_US, str(binary()), "functions", "run", NAME, "--concurrency", "2"]
-        command += [word for endpoint in self.endpoints for word in ("--endpoint", endpoint)]
-        command += ["--", sys.executable, str(HANDLER), str(self.handled)]
-        keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_REGION": REGION}
-        with open(self.directory / "function.log", "wb") as log:
-            self.supervisor = subprocess.Popen(command, env=os.environ | keys, stdout=log, stderr=log)
-        self._configure("PUT", f"/2015-03-31/functions/{NAME}/configuration", DeadLetterConfig={"TargetArn": QUEUE_ARN})
-        self._configure("PUT", f"/2019-09-25/functions/{NAME}/event-invoke-config", MaximumRetryAttempts=0)
+        queue_arn = f"arn:aws:sqs:{REGION}:000000000000:{self.name}"
+        stream_arn = f"arn:aws:kinesis:{REGION}:000000000000:stream/{self.name}"
+        self.queue_url = Client(self.endpoints[0]).call("CreateQueue", QueueName=self.name)["QueueUrl"]
+        Client(self.endpoints[0], service="kinesis").call("CreateStream", StreamName=self.name, ShardCount=2)
+        self.start_worker()
+        self._configure("PUT", f"/2015-03-31/functions/{self.name}/configuration", DeadLetterConfig={"TargetArn": queue_arn})
+        self._configure("PUT", f"/2019-09-25/functions/{self.name}/event-invoke-config", MaximumRetryAttempts=0)
         mappings = "/2015-03-31/event-source-mappings"
-        self._configure("POST", mappings, FunctionName=NAME, EventSourceArn=QUEUE_ARN)
-        self._configure("POST", mappings, FunctionName=NAME, EventSourceArn=STREAM_ARN, StartingPosition="TRIM_HORIZON")
+        self._configure("POST", mappings, FunctionName=self.name, EventSourceArn=queue_arn)
+        self._configure("POST", mappings, FunctionName=self.name, EventSourceArn=stream_arn, StartingPosition="TRIM_HORIZON")
         for thread in self.threads:
             thread.start()
         return self
 
     def __exit__(self, *_):
         self._stop_producers()
-        self.supervisor.kill()
-        self.supervisor.wait()
+        self.kill_worker()
+
+    def start_worker(self):
+        command = [*DIES_WITH_US, str(binary()), "functions", *self._worker_arguments()]
+        keys = {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY, "AWS_REGION": REGION}
+        with open(self.directory / f"{self.name}.log", "ab") as log:
+            self.worker = subprocess.Popen(command, env=os.environ | keys, stdout=log, stderr=log)
+
+    def kill_worker(self):
+        self.worker.kill()
+        self.worker.wait()
+
+    def _worker_arguments(self):
+        return ["run", self.name, *self.worker_options, "--", sys.executable, str(HANDLER), str(self.handled)]
+
+    def _payload(self, source):
+        return {"id": f"{source}-{next(self.numbers)}", "fail": source == "failing-event"}
 
     def _stop_producers(self):
         self.stopping.set()
@@ -100,15 +112,15 @@ class Functions:
         for source in itertools.cycle(SOURCES):
             if self.stopping.wait(self.think_s):
                 return
-            payload = {"id": f"{source}-{next(self.numbers)}", "fail": source == "failing-event"}
+            payload = self._payload(source)
             try:
                 if source == "queue":
                     sqs.call("SendMessage", QueueUrl=self.queue_url, MessageBody=json.dumps(payload))
                 elif source == "stream":
                     data = base64.b64encode(json.dumps(payload).encode()).decode()
-                    kinesis.call("PutRecord", StreamName=NAME, PartitionKey=payload["id"], Data=data)
+                    kinesis.call("PutRecord", StreamName=self.name, PartitionKey=payload["id"], Data=data)
                 else:
-                    path = f"/2015-03-31/functions/{NAME}/invocations"
+                    path = f"/2015-03-31/functions/{self.name}/invocations"
                     call_lambda(endpoint, "POST", path, payload, {"X-Amz-Invocation-Type": "Event"})
                 self.acknowledged.add(payload["id"])
             except (ServiceError, Unknown):

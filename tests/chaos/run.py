@@ -66,11 +66,12 @@ class Run:
             self._objects(slowdown, load) as objects,
             Deliveries(endpoints, self.world.bucket, self.world.directory, self.seed, slowdown, objects) as deliveries,
             Functions(endpoints, self.world.directory, slowdown) as functions,
+            self._hosted(slowdown, load) as hosted,
             Events(endpoints, slowdown) as events,
             TieredStream(self.world, load, slowdown) if self.world.s3 else nullcontext() as tiered,
             Probe(self.world.directory / "probe", self.history) as self.probe,
         ):
-            self.world.tiered_stream = tiered
+            self.world.tiered_stream, self.world.hosted_function = tiered, hosted
             time.sleep(CALM_S)
             self._see_fifo_partition(load)
             since, until = time.monotonic() - CALM_S + 1, time.monotonic()
@@ -94,6 +95,8 @@ class Run:
                     self._handle(functions)
                 if not self.wrong:
                     self._verify_events(events)
+                if not self.wrong and hosted:
+                    self._verify_hosted(hosted)
                 if not self.wrong and objects:
                     self._verify_objects(objects)
                 if not self.wrong and tiered:
@@ -136,6 +139,19 @@ class Run:
         self.wrong, expected, found = events.count()
         self.history.mark("events", kept=expected, found=found, wrong=self.wrong)
         self.say(f"rules and log filters: {expected} deliveries expected, {found} found, {len(self.wrong)} wrong")
+
+    def _hosted(self, slowdown, load):
+        if not self.world.has_host:
+            return nullcontext()
+        from chaos.hosted import HostedFunction  # only this option needs boto3
+
+        return HostedFunction(self.world.endpoints, self.world.directory, slowdown, load.crashed)
+
+    def _verify_hosted(self, hosted):
+        self.say("waiting for the hosted function")
+        result = hosted.verify()
+        self.wrong = result["wrong"]
+        self.history.mark("hosted", **result)
 
     def _objects(self, slowdown, load):
         if not self.world.has_buckets:

@@ -12,7 +12,7 @@ STALL_S = 0.3
 # Of the many clients one always ends a call within this, be it in vain: else nothing ran here at all.
 SILENCE_S = 5.0
 # What is counted once, at the end.
-COUNTED = ("cellar", "deliveries", "events", "functions", "objects", "tiering")
+COUNTED = ("cellar", "deliveries", "events", "functions", "hosted", "objects", "tiering")
 
 
 class Verdict:
@@ -114,6 +114,8 @@ class Verdict:
             lines.append(f"delivery stream: {delivered['kept']} records acknowledged, {delivered['found']} in the bucket")
         if handled := self.counted.get("functions"):
             lines.append(f"function: {handled['kept']} records acknowledged, {handled['found']} handled")
+        if hosted := self.counted.get("hosted"):
+            lines.append("hosted function: {kept} records acknowledged, {found} handled; {updates} code updates".format_map(hosted))
         if routed := self.counted.get("events"):
             lines.append("rules and log filters: {kept} deliveries expected, {found} found".format_map(routed))
         if objects := self.counted.get("objects"):

@@ -33,16 +33,16 @@ DIES_WITH_US = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv
 class World(Cluster):
     """A cluster to torment. Use as a context."""
 
-    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False, partitions=None, buckets=False):
+    def __init__(self, directory, namespaces=True, loop_disks=True, disk_bytes=disks.DISK_BYTES, count=3, tiering=False, partitions=None, buckets=False, hosted=False):
         os.makedirs(directory, exist_ok=True)
         self.count = count
         self.settings = {"LEVADA_PARTITIONS": str(partitions)} if partitions else {}
-        self.has_buckets = buckets
+        self.has_buckets, self.has_host = buckets, hosted
         self.settings |= {"LEVADA_S3_BUILT_IN": "true"} if buckets else {}
         self.lacking = {}
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at
-        self.fifo_partition = self.tiered_stream = None  # known once there is load
+        self.fifo_partition = self.tiered_stream = self.hosted_function = None  # known once there is load
         self.network = self.library = self.s3 = None
         self.disks, self.shims = {}, {}
         if why := network.why_not() if namespaces else "not asked for":
@@ -140,7 +140,7 @@ class World(Cluster):
 
     def has(self, needs):
         """Whether faults that need these can be done."""
-        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None}
+        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None, "function host": self.has_host}
         return all(need not in self.lacking and options.get(need, True) for need in needs)
 
     def missing(self):

@@ -232,3 +232,9 @@ def test_a_shifted_clock_and_a_slow_sync_are_what_they_say(tmp_path):
 def test_built_in_buckets_survive_faults(tmp_path):
     output = chaos(tmp_path, "--loopback", "--buckets", "--partitions", "4", "--think-ms", "250", "--faults", "2", "--seed", "1", "--only", "kill")
     assert "writes acknowledged" in output
+
+
+@pytest.mark.slow
+def test_hosted_functions_survive_faults(tmp_path):
+    output = chaos(tmp_path, "--loopback", "--hosted", "--partitions", "4", "--think-ms", "250", "--faults", "2", "--seed", "1", "--even", "--only", "hosting")
+    assert "code updates" in output

@@ -10,10 +10,10 @@ SOURCE = Path(__file__).with_name("shim.c")
 CONTROL = struct.Struct("qq")
 
 
-def build(directory):
+def build(directory, source=SOURCE):
     """Compiles the library and gives its path; OSError says why not."""
     library = Path(directory) / "shim.so"
-    command = [os.environ.get("CC", "cc"), "-O2", "-Wall", "-Werror", "-shared", "-fPIC", str(SOURCE)]
+    command = [os.environ.get("CC", "cc"), "-O2", "-Wall", "-Werror", "-shared", "-fPIC", str(source)]
     done = subprocess.run([*command, "-o", str(library), "-ldl"], capture_output=True, text=True)
     if done.returncode:
         raise OSError(f"{' '.join(command)}: {done.stderr.strip()}")

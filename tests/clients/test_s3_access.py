@@ -1,7 +1,9 @@
 """Signatures, policies and the configuration of built-in buckets, with authentication enforced."""
 
 import json
+import socket
 import tomllib
+from contextlib import ExitStack
 from urllib.parse import urlsplit
 
 import pytest
@@ -162,3 +164,15 @@ def test_unsupported_features_are_named(s3, bucket):
     for words, options in (("storage classes", {"StorageClass": "GLACIER"}), ("object tags", {"Tagging": "a=b"})):
         with refused("NotImplemented", words, 501):
             s3.put_object(Bucket=bucket, Key="k", **options)
+
+
+def test_an_upload_is_authorized_before_it_waits_for_a_transfer_slot(node, s3, bucket):
+    url = urlsplit(s3.generate_presigned_url("put_object", {"Bucket": bucket, "Key": "k"}))
+    head = f"PUT {url.path}?{url.query} HTTP/1.1\r\nHost: {url.netloc}\r\nContent-Length: 100000\r\nExpect: 100-continue\r\n\r\n"
+    with ExitStack() as uploads:
+        for _ in range(64):  # All slots of the account.
+            upload = uploads.enter_context(socket.create_connection((url.hostname, url.port), timeout=60))
+            upload.sendall(head.encode())
+            assert b"100 Continue" in upload.recv(100)
+        with denied("s3:PutObject"):
+            User(node)("s3").put_object(Bucket=bucket, Key="k", Body=bytes(100_000))

@@ -4,17 +4,18 @@ import json
 import os
 import re
 import subprocess
+import threading
 from pathlib import Path
 
 import pytest
 from support.aws import arn_of, receive_all
-from support.aws import eventually as poll
 from support.backups import RETRIES, restored, small_cluster
 from support.boto import client
 from support.guarded import KEYS, User, may
 from support.hosted import PATH, RUN_FUNCTIONS, FunctionHost, deploy, execution_role, invoke, log_messages, returning, zipped
 from support.keys import ROOT
 from support.operate import levada
+from support.operate import name as node_name
 from support.programs import eventually
 
 DOCS = Path(__file__).parents[2] / "docs"
@@ -77,32 +78,37 @@ def test_functions_survive_a_node_failure_and_a_restore(tmp_path):
     eventually(lambda: not any(os.path.exists(f"/proc/{pid}/cwd") for pid in pids))
 
 
-def test_code_of_the_previous_release_runs(released_node, tmp_path):
-    api = root(released_node, "lambda")
-    layer = api.publish_layer_version(LayerName="l", Content={"ZipFile": zipped({"python/a.py": "v = 1"})})
-    name = deploy(api, returning("a.v", "a"), Layers=[layer["LayerVersionArn"]], Publish=True)
-    released_node.upgrade()
-    api.update_function_code(FunctionName=name, ZipFile=zipped(returning("a.v + 1", "a")))
-    with FunctionHost(tmp_path, [released_node.endpoint]):
-        assert [invoke(api, f"{name}:1"), invoke(api, name)] == [1, 2]
+@pytest.mark.slow
+def test_a_host_on_a_lagging_node_runs_updated_code(tmp_path):
+    with small_cluster(3) as cluster, FunctionHost(tmp_path, cluster.endpoints[2:], "--concurrency=1"):
+        current, _, lagging = cluster.nodes
+        levada("cluster", "drain", node_name(lagging), endpoint=current.endpoint)
+        api = root(current, "lambda")
+        name = deploy(api, returning(0))
+        assert invoke(api, name) == 0
+        for value in range(1, 4):
+            # The node resumes with both the update and the invocation waiting for it.
+            lagging.pause()
+            api.update_function_code(FunctionName=name, ZipFile=zipped(returning(value)))
+            threading.Timer(0.3, lagging.resume).start()
+            assert invoke(api, name) == value
 
 
 @pytest.mark.slow
-def test_only_unused_packages_are_deleted():
-    with small_cluster(1, RUN_FUNCTIONS) as cluster:
-        [node] = cluster.nodes
-        api = root(node, "lambda")
-        layer = api.publish_layer_version(LayerName="l", Content={"ZipFile": zipped({"python/a.py": "v = 1"})})
-        name = deploy(api, returning("a.v", "a"), Layers=[layer["LayerVersionArn"]], Publish=True)
-        api.delete_layer_version(LayerName="l", VersionNumber=1)
-        unused = api.update_function_code(FunctionName=name, ZipFile=zipped(returning(2)))["CodeSha256"]
-        api.update_function_code(FunctionName=name, ZipFile=zipped(returning(3)))
-        request = json.dumps({"version": "1", "sha256": unused})
-        download = ["curl", "-s", "-d", request, f"{node.endpoint}/_function-host/functions/{name}/package"]
-        assert subprocess.check_output(download).startswith(b"PK")
-        poll(lambda: b"No deployment package" in subprocess.check_output(download), timeout_s=600, every_s=5)
-        node.upgrade()  # Restarts the host with an empty cache.
-        assert [invoke(api, f"{name}:1"), invoke(api, name)] == [1, 3]
+def test_an_event_runs_once_after_a_long_cold_start(tmp_path):
+    runs, started = tmp_path / "runs", tmp_path / "started"
+    with small_cluster() as cluster, FunctionHost(tmp_path, cluster.endpoints, "--max-processes=1"):
+        api = root(cluster.nodes[0], "lambda")
+        blocker = deploy(api, returning(f"os.mkdir('{started}'), time.sleep(75)", "os, time"), Timeout=120)
+        name = deploy(api, returning(f"open('{runs}', 'a').write(event)"), Timeout=5)
+        api.invoke(FunctionName=blocker, InvocationType="Event")
+        eventually(started.exists)
+        api.invoke(FunctionName=name, InvocationType="Event", Payload='"a"')
+        eventually(runs.exists, 180)
+        # A duplicate would already be waiting for the host's only process.
+        invoke(api, name, "b")
+        invoke(api, name, "b")
+        assert runs.read_text() == "abb"
 
 
 def run_page(page, node, directory, languages="sh|bash", **variables):

@@ -12,10 +12,12 @@ use crate::api::EXTENSION_PREFIX;
 use crate::error::{check_revision, invalid, not_found, resource_not_found};
 use crate::format::{new_id, offset_time, to_json};
 use crate::limits::LAYER_VERSIONS_MAX;
+use crate::model::function::Function;
 use crate::model::layer::{LayerCounter, LayerVersion};
 use crate::model::name::ResourceKey;
 use crate::model::policy::{Policy, Statement, policy_not_found};
 use crate::model::rows_under;
+use crate::model::version::Version;
 use crate::packages::legacy::PackageKey;
 use crate::shapes::{
     AddLayerVersionPermissionRequest, AddLayerVersionPermissionResponse, Architecture,
@@ -256,11 +258,60 @@ pub(super) async fn list(
     })
 }
 
+/// Earlier releases recorded only the ARNs of a function's layers. The function needs the hash to retain a deleted layer's content.
+async fn record_missing_hashes(
+    call: &Call<'_>,
+    layer: &ResourceKey,
+    number: u64,
+) -> Result<(), Failure> {
+    let stored = call
+        .find::<LayerVersion>(&layer.version_row(number))
+        .await?;
+    let Some(stored) = stored.filter(|stored| stored.code_bytes > 0) else {
+        return Ok(());
+    };
+    let arn = version_arn(layer, number);
+    let lacks_hash = |settings: &FunctionSettings| {
+        settings
+            .layers
+            .as_ref()
+            .is_some_and(|layers| layers.contains(&arn))
+            && settings
+                .layer_hashes
+                .as_ref()
+                .is_none_or(|hashes| !hashes.contains_key(&arn))
+    };
+    let record = |settings: &mut FunctionSettings| -> Result<(), Failure> {
+        if lacks_hash(settings) {
+            let hashes = settings.layer_hashes.get_or_insert_default();
+            hashes.insert(arn.clone(), stored.code_sha256.clone());
+        }
+        Ok(())
+    };
+    let prefix = format!("{}/{}/", layer.account, layer.region);
+    for (row, function) in call.broker.documents::<Function>(&prefix) {
+        if lacks_hash(&function.settings) {
+            call.update::<Function>(row, &|function| record(&mut function.settings))
+                .await?;
+        }
+    }
+    for (row, version) in call.broker.documents::<Version>(&prefix) {
+        if lacks_hash(&version.function.settings) {
+            call.update::<Version>(row, &|version| record(&mut version.function.settings))
+                .await?;
+        }
+    }
+    Ok(())
+}
+
 pub(super) async fn delete(
     call: &Call<'_>,
     input: DeleteLayerVersionRequest,
 ) -> Result<(), Failure> {
     let (layer, number) = authorize_version(call, &input.layer_name, input.version_number)?;
+    if call.broker.has_blob_stores() {
+        record_missing_hashes(call, &layer, number).await?;
+    }
     call.replace::<LayerVersion>(layer.version_row(number), None)
         .await?;
     let legacy = PackageKey::layer(&layer, number);

@@ -4,7 +4,6 @@ import itertools
 import random
 import threading
 import time
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -63,11 +62,16 @@ class HostedFunction(Functions):
         for generation, api in enumerate(itertools.cycle(self.clients), 1):
             if self.stopping.wait(UPDATE_INTERVAL_S):
                 return
-            with suppress(BotoCoreError, ClientError):
+            try:
                 # The revision prevents an update that timed out from replacing a later one.
                 revision = api.get_function_configuration(FunctionName=self.name)["RevisionId"]
                 api.update_function_code(FunctionName=self.name, ZipFile=zipped(package(generation)), RevisionId=revision)
                 self.generations.append(generation)
+            except (BotoCoreError, ClientError):
+                continue
+            except Exception as error:
+                self.crashed.append(f"hosted functions: {error!r}")
+                return
 
     def wait_for_invocation(self) -> bool:
         """Returns true as soon as an invocation starts, or false after a timeout."""

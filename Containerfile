@@ -1,7 +1,7 @@
 # A minimal image with a static binary. It has no shell or libc, and runs as a non-root user.
 #
-#   podman build -t levada .
-#   podman run -e LEVADA_AUTH=open -p 127.0.0.1:4566:4566 -v levada:/data levada
+#   podman build -t localhost/levada .
+#   podman run -e LEVADA_AUTH=open -p 127.0.0.1:4566:4566 -v levada:/data localhost/levada
 #
 # Without LEVADA_AUTH, clients need an access key; create one with `podman exec CONTAINER /levada auth root-key`.
 # For a cluster, also set LEVADA_PEERS_LISTEN=0.0.0.0:7100 and LEVADA_PEERS_MEMBERS.

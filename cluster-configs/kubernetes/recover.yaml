@@ -45,7 +45,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: recover
-          image: "levada:0.2.0"
+          image: "registry.example.com/levada:0.2.0"
           args:
             - recover
             - /survivor/node

@@ -2,7 +2,7 @@
 <!-- ElasticMQ's server, as published: tests/support/elsewhere.py starts it. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.levada</groupId>
+  <groupId>levada</groupId>
   <artifactId>elasticmq</artifactId>
   <version>1</version>
   <dependencies>

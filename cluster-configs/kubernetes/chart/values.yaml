@@ -13,8 +13,8 @@ founders: 3
 partitions: 24
 
 image:
-  # Image repository. Build the image from the Containerfile and push it to your registry.
-  repository: levada
+  # A placeholder: there is no public image. Build one from the Containerfile, push it and specify it here.
+  repository: registry.example.com/levada
   # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent

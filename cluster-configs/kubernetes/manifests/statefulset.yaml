@@ -63,7 +63,7 @@ spec:
               app.kubernetes.io/instance: levada
       containers:
         - name: levada
-          image: "levada:0.2.0"
+          image: "registry.example.com/levada:0.2.0"
           imagePullPolicy: IfNotPresent
           args: [serve]
           # The root access key and other secrets, such as LEVADA_ENCRYPTION_KEY. Without this Secret, a node generates
@@ -154,7 +154,7 @@ spec:
             - name: data
               mountPath: /data
         - name: members
-          image: "levada:0.2.0"
+          image: "registry.example.com/levada:0.2.0"
           imagePullPolicy: IfNotPresent
           args: [kubernetes, members]
           env:

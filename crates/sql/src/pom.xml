@@ -3,7 +3,7 @@
      `mvn -f FILE package` downloads them from Maven Central to ~/.cache/levada/flink. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.levada</groupId>
+  <groupId>levada</groupId>
   <artifactId>flink</artifactId>
   <version>1.20.3</version>
   <packaging>pom</packaging>

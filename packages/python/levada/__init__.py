@@ -37,7 +37,7 @@ def program() -> Path:
     found = shutil.which("levada")
     if found:
         return Path(found)
-    raise FileNotFoundError("the `levada` binary was not found; run `pip install levada`, or set LEVADA_BIN")
+    raise FileNotFoundError("the `levada` binary was not found; install the wheel that `scripts/package wheel` builds, or set LEVADA_BIN")
 
 
 class Broker:

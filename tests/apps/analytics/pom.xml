@@ -2,7 +2,7 @@
 <!-- A Flink that runs applications: its job manager, task manager and SQL gateway, and the connector for streams. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.levada.apps</groupId>
+  <groupId>levada.apps</groupId>
   <artifactId>analytics</artifactId>
   <version>1</version>
   <properties>

@@ -1,4 +1,4 @@
-module levada.dev/apps/argo-events
+module levada.test/apps/argo-events
 
 go 1.26.0
 

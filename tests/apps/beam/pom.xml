@@ -1,7 +1,7 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.levada.apps</groupId>
+  <groupId>levada.apps</groupId>
   <artifactId>beam</artifactId>
   <version>1</version>
   <properties>

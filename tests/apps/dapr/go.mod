@@ -1,4 +1,4 @@
-module levada.dev/apps/dapr
+module levada.test/apps/dapr
 
 go 1.26.3
 

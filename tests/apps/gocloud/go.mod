@@ -1,4 +1,4 @@
-module levada.dev/apps/gocloud
+module levada.test/apps/gocloud
 
 go 1.26.0
 

@@ -1,4 +1,4 @@
-module levada.dev/apps/keda
+module levada.test/apps/keda
 
 go 1.26.0
 

@@ -6,7 +6,7 @@
     <artifactId>micronaut-parent</artifactId>
     <version>4.10.8</version>
   </parent>
-  <groupId>dev.levada.apps</groupId>
+  <groupId>levada.apps</groupId>
   <artifactId>micronaut</artifactId>
   <version>1</version>
   <properties>

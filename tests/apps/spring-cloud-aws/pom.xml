@@ -6,7 +6,7 @@
     <artifactId>spring-boot-starter-parent</artifactId>
     <version>3.5.16</version>
   </parent>
-  <groupId>dev.levada.apps</groupId>
+  <groupId>levada.apps</groupId>
   <artifactId>spring-cloud-aws</artifactId>
   <version>1</version>
   <properties>

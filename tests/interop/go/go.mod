@@ -1,4 +1,4 @@
-module levada.dev/interop
+module levada.test/interop
 
 go 1.26
 

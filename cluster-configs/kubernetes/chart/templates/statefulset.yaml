@@ -30,7 +30,7 @@ spec:
       {{- if or .Values.podAnnotations .Values.config }}
       annotations:
         {{- with .Values.config }}
-        levada.dev/config: {{ sha256sum . }}
+        checksum/config: {{ sha256sum . }}
         {{- end }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
       {{- end }}

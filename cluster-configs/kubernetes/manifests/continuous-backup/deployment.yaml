@@ -38,7 +38,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backup
-          image: "levada:0.2.0"
+          image: "registry.example.com/levada:0.2.0"
           imagePullPolicy: IfNotPresent
           args:
             - backup

@@ -2,7 +2,7 @@
 <!-- Amazon's client and producer libraries for Kinesis, as published. `-Pkcl2` has the client library of the line before. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.levada</groupId>
+  <groupId>levada</groupId>
   <artifactId>interop-kinesis</artifactId>
   <version>1</version>
   <properties>

@@ -1,4 +1,4 @@
-"""Checks links in Markdown files, documentation paths in all files, and the endpoints of AWS CLI examples."""
+"""Checks links in Markdown files, documentation paths and public names in all files, and the endpoints of AWS CLI examples."""
 
 import functools
 import re
@@ -12,6 +12,7 @@ from urllib.parse import unquote, urlsplit
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
+from .check_ownership import unowned_names
 from .markdown import anchor
 
 # A path from the repository root, possibly after `../` or a variable. It does not match inside a URL.
@@ -90,7 +91,9 @@ def commands_without_endpoint(path: Path) -> Iterator[Problem]:
 def check(root: Path, path: Path) -> Iterator[Problem]:
     content = path.read_bytes()
     if b"\0" not in content:
-        yield from broken_paths(root, content.decode(errors="replace"))
+        text = content.decode(errors="replace")
+        yield from broken_paths(root, text)
+        yield from unowned_names(text)
     if path.suffix == ".md":
         yield from broken_links(root, path)
         yield from commands_without_endpoint(path)

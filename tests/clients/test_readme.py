@@ -20,7 +20,7 @@ BLOCK = re.compile(r"^```(sh|python)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 def moved(text):
     """The block with other ports, and with the binary under test."""
     text = re.sub(r"127\.0\.0\.1:(456[678])", lambda m: f"127.0.0.1:{int(m[1]) + PORT_OFFSET}", text)
-    return text.replace("cargo run --release --quiet --", '"$LEVADA_BIN"')
+    return text.replace("target/quick/levada", '"$LEVADA_BIN"')
 
 
 def run(script, tmp_path):
@@ -51,17 +51,17 @@ def follow(page, tmp_path):
     """Starts the page's node, runs its other blocks in order, and returns their output."""
     if os.environ.get("LEVADA_TEST_ENDPOINT"):
         pytest.skip("starts its own nodes")
-    (_, start), *rest = BLOCK.findall((ROOT / page).read_text())
-    command = start.split("#")[0].strip()
-    assert command == "cargo run --release -- serve"
+    blocks = BLOCK.findall((ROOT / page).read_text())
+    # Earlier commands install the prerequisites.
+    (start,) = (index for index, (_, text) in enumerate(blocks) if re.search(r"^cargo quick serve *(#|$)", text, re.MULTILINE))
     script = [
         f'"$LEVADA_BIN" serve --port {4566 + PORT_OFFSET} --data "{tmp_path}/data" 2>"{tmp_path}/log" &',
         "node=$!",
         "trap 'kill $node 2>/dev/null && wait $node || true' EXIT",
         f"until curl -fs http://127.0.0.1:{4566 + PORT_OFFSET}/health/ready; do kill -0 $node; sleep 0.1; done",
     ]
-    for language, text in rest:
-        if text == "scripts/test\n":
+    for language, text in blocks[start + 1 :]:
+        if "scripts/test" in text:
             continue  # That command runs this test.
         if "scripts/cluster up" in text:
             script.append("trap - EXIT; kill $node; wait $node || true")

@@ -2,19 +2,21 @@
 
 import json
 import os
+import re
 import subprocess
 import sys
-import tarfile
 import textwrap
+import time
 from pathlib import Path
 
 import pytest
-from support import nodes
+from support import nodes, panics
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
 COMMAND_TIMEOUT_S = 300
+BUILD_TIMEOUT_S = 3600
 
 
 def run(*command, **options):
@@ -32,7 +34,7 @@ def packages(tmp_path_factory):
     if os.environ.get("LEVADA_TEST_ENDPOINT"):
         pytest.skip("packs a binary of ours")
     to = tmp_path_factory.mktemp("packages")
-    run(ROOT / "scripts" / "package", "--program", nodes.binary(), "--to", to, "archive", "debian", "wheel", "npm")
+    run(ROOT / "scripts" / "package", "--program", nodes.binary(), "--to", to, "archive", "debian", "wheel", "npm", timeout=BUILD_TIMEOUT_S)
     return to
 
 
@@ -42,16 +44,58 @@ def only(directory, pattern):
     return found
 
 
+def run_readme_example(binary, directory):
+    """Starts the installed binary in `directory` and runs the README's first example against it."""
+    (port,) = nodes.free_ports(1)
+    example = re.search(r"```sh\n([^`]*aws sqs send-message[^`]*)```", (ROOT / "README.md").read_text())[1]
+    example = example.replace("127.0.0.1:4566", f"127.0.0.1:{port}")
+    assert f"--endpoint-url http://127.0.0.1:{port}" in example
+    options = {"cwd": directory, "env": {"HOME": str(directory), "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}}
+    log = panics.watch(directory / "log")
+    with log.open("w") as stderr, subprocess.Popen([binary, "serve", "--port", str(port)], stderr=stderr, **options) as node:
+        try:
+            deadline = time.monotonic() + COMMAND_TIMEOUT_S
+            while subprocess.run(["curl", "-fsm5", f"http://127.0.0.1:{port}/health/ready"], check=False, **options).returncode:
+                assert node.poll() is None and time.monotonic() < deadline, log.read_text()
+                time.sleep(0.1)
+            assert '"Body": "hello"' in run("bash", "-euc", example, **options)
+        finally:
+            node.kill()
+    assert (directory / "levada-data").is_dir()
+
+
+def test_cargo_installs_from_a_git_url(tmp_path):
+    """Builds the last commit with the settings of `cargo quick`, to reuse its compiled dependencies."""
+    if os.environ.get("LEVADA_TEST_ENDPOINT"):
+        pytest.skip("builds its own binary")
+    toolchain = run("rustup", "show", "active-toolchain", cwd=ROOT).split()[0]
+    install = ["cargo", f"+{toolchain}", "install", "--locked", "--git", ROOT.as_uri(), "levada", "--root", tmp_path]
+    quick = ["--profile", "quick", "--no-default-features", "--config", ROOT / ".cargo/config.toml"]
+    target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+    run(*install, *quick, "--target-dir", target, cwd=tmp_path, timeout=BUILD_TIMEOUT_S)
+    run_readme_example(tmp_path / "bin/levada", tmp_path)
+
+
+def test_dpkg_installs_the_debian_package(packages, tmp_path):
+    """Skips the configuration step, which needs root privileges to create the service's user."""
+    package = only(packages, "levada_*.deb")
+    assert "Inst levada" in run("apt-get", "install", "--simulate", "--reinstall", package)
+    root = tmp_path / "root"
+    (root / "var/lib/dpkg").mkdir(parents=True)
+    run("dpkg", f"--root={root}", f"--log={os.devnull}", "--force-not-root,bad-path", "--unpack", package)
+    run_readme_example(root / "usr/bin/levada", tmp_path)
+
+
 def test_the_archive_runs_where_it_is_unpacked(packages, tmp_path):
     archive = only(packages, "levada-*-linux-x86_64.tar.gz")
-    with tarfile.open(archive) as files:
-        files.extractall(tmp_path, filter="data")
+    run("tar", "-xzf", archive, cwd=tmp_path)
     (tree,) = tmp_path.iterdir()
     assert run(tree / "bin" / "levada", "version").startswith("levada 0.")
     assert ".TH levada-serve 1" in (tree / "share/man/man1/levada-serve.1").read_text()
     run("bash", "-n", tree / "share/bash-completion/completions/levada")
     configuration = tree / "etc/levada/levada.toml"
     assert "/var/lib/levada" in configuration.read_text()
+    run_readme_example(tree / "bin/levada", tmp_path)
 
 
 def test_the_debian_package_is_a_service_that_keeps_its_data(packages):
@@ -68,6 +112,7 @@ def test_a_test_of_pytest_gets_a_broker_of_its_own(packages, tmp_path):
     run(sys.executable, "-m", "venv", "--system-site-packages", tmp_path / "venv")
     python = tmp_path / "venv" / "bin" / "python"
     run(python, "-m", "pip", "install", "--no-index", "--no-deps", only(packages, "levada-*.whl"))
+    run_readme_example(tmp_path / "venv/bin/levada", tmp_path)
     outer = next(path for path in sys.path if path.endswith("site-packages"))
     (tmp_path / "test_orders.py").write_text(
         textwrap.dedent("""
@@ -93,6 +138,7 @@ def test_a_test_of_pytest_gets_a_broker_of_its_own(packages, tmp_path):
 def test_a_program_of_node_gets_a_broker_of_its_own(packages, tmp_path):
     (tmp_path / "package.json").write_text('{"type": "module"}')
     run("npm", "install", "--offline", "--no-audit", "--no-fund", only(packages, "levada-*.tgz"), cwd=tmp_path)
+    run_readme_example(tmp_path / "node_modules/.bin/levada", tmp_path)
     (tmp_path / "orders.js").write_text(
         textwrap.dedent("""
             import { start } from "levada";

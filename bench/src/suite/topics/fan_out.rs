@@ -3,12 +3,13 @@
 
 use std::process::Command;
 
-use super::{create, subscribe_queue};
+use super::{call, create, subscribe_queue};
 use crate::http::Api;
 use crate::load::{Plan, steady};
 use crate::suite::server::{Server, stdout_of};
 use crate::suite::throughput::median;
 use crate::suite::{Bench, create as create_queue};
+use crate::template::topic_arn;
 
 pub(super) const QUEUES: usize = 10;
 
@@ -40,31 +41,41 @@ pub(in crate::suite) async fn fan_out(bench: &mut Bench) -> Result<(), String> {
     let default_node = [bench.node("fan-out/default").await?];
     let settings = [("LEVADA_SNS_SIGN_FOR_QUEUES", "false")];
     let unsigned_node = [bench.node_with("fan-out/unsigned", &settings).await?];
-    let (mut raw, mut unsigned, mut signed) = (Vec::new(), Vec::new(), Vec::new());
+    let forms = [
+        ("raw", &default_node, true, "1"),
+        ("unsigned", &unsigned_node, false, "1"),
+        ("signed", &default_node, false, "1"),
+        ("signed-v2", &default_node, false, "2"),
+    ];
+    let mut rounds = forms.map(|_| Vec::new());
     for round in 0..bench.rounds() {
-        for (form, node, is_raw, reports) in [
-            ("raw", &default_node, true, &mut raw),
-            ("unsigned", &unsigned_node, false, &mut unsigned),
-            ("signed", &default_node, false, &mut signed),
-        ] {
+        for ((form, node, is_raw, version), reports) in forms.into_iter().zip(&mut rounds) {
             let fan_out = FanOut::create(&node[0], format!("{form}-{round}"), is_raw).await?;
+            let arn = topic_arn(&fan_out.topic);
+            let fields = [
+                ("TopicArn", arn.as_str()),
+                ("AttributeName", "SignatureVersion"),
+                ("AttributeValue", version),
+            ];
+            call(&node[0].http, "SetTopicAttributes", &fields).await?;
             let plan = Plan {
                 api: Api::Sns,
                 receivers: 4,
                 window: 1_000,
-                duration: bench.seconds(3, 2),
+                duration: bench.seconds(2, 1),
                 ..bench.plan(&format!("consumed fan-out, {form}"), node, &fan_out.topic)
             };
             reports.push(steady::fan_out(&plan, &fan_out.queues).await.checked()?);
         }
     }
-    let [raw, unsigned, signed] = [raw, unsigned, signed].map(median);
+    let [raw, unsigned, signed, signed_v2] = rounds.map(median);
     // All queues share a message's signature.
     let limit_per_s = signatures_per_s * QUEUES as f64;
     let limit = format!("{QUEUES} times OpenSSL's {signatures_per_s:.0} signatures/s");
     bench.rate_ratio(&signed, (&limit, limit_per_s), SIGNED_TARGET);
+    bench.rate_ratio(&signed_v2, (&limit, limit_per_s), SIGNED_TARGET);
     bench.rate_ratio(&unsigned, ("raw", raw.messages_per_s), UNSIGNED_TARGET);
-    for report in [raw, unsigned, signed] {
+    for report in [raw, unsigned, signed, signed_v2] {
         bench.table.load(report);
     }
     Ok(())

@@ -1,4 +1,4 @@
-module levada.dev/bench/peers
+module levada.test/bench/peers
 
 go 1.26.0
 

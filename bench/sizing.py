@@ -22,7 +22,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests"))
-from support.nodes import Cluster, Node, binary  # noqa: E402
+from support.nodes import Cluster, Node, binary  # type: ignore[import-not-found]  # noqa: E402
 
 KIB, MIB = 2**10, 2**20
 CONNECTIONS = 256

@@ -19,7 +19,7 @@ exit "$DOWNLOAD_STATUS"
 @pytest.fixture
 def run(tmp_path):
     """Runs a script with all tools of the `unit` suite but FFmpeg."""
-    for name in f"{BASE} cargo cc env kill make openssl pgrep ps".split():
+    for name in f"{BASE} cargo cc env kill make openssl pgrep ps readelf".split():
         (tmp_path / name).symlink_to(require(name))
 
     def run(script, *arguments, **variables):

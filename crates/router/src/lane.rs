@@ -161,25 +161,25 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
     loop {
         let overlap = gathers && proposer.is_alone() && pace.overlaps();
         tokio::select! {
-                    Some(sequence) = in_flight.next() => {
-                        if let Some(flight) = numbers.in_flight.remove(&sequence) {
-                            let took = flight.sent.elapsed();
-                            pace.committed(flight.bytes, took);
-                            if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
-                                pace.answered(flight.commands, queue.len(), took);
-                            }
-                        }
+            Some(sequence) = in_flight.next() => {
+                if let Some(flight) = numbers.in_flight.remove(&sequence) {
+                    let took = flight.sent.elapsed();
+                    pace.committed(flight.bytes, took);
+                    if !overlap && !flight.is_bulk() && numbers.in_flight.is_empty() {
+                        pace.answered(flight.commands, queue.len(), took);
                     }
-                    has_job = queue.holds(1), if numbers.has_room(overlap) => {
-                        if !has_job {
-                            break;
-                        }
-                        if gathers {
-                            let wait = pace.wait(overlap);
-                            let landed = |sequence| {
-                                numbers.in_flight.remove(&sequence);
-                            };
-                            if wait.is_light() {
+                }
+            }
+            has_job = queue.holds(1), if numbers.has_room(overlap) => {
+                if !has_job {
+                    break;
+                }
+                if gathers {
+                    let wait = pace.wait(overlap);
+                    let landed = |sequence| {
+                        numbers.in_flight.remove(&sequence);
+                    };
+                    if wait.is_light() {
                         // Requests that have already arrived join the proposal, without the delay of a timer.
                         tokio::task::yield_now().await;
                     }
@@ -187,22 +187,22 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
                         gather(&mut queue, wait, &mut in_flight, landed).await;
                         backoff.record(wait, queue.len());
                     }
-                        }
-                        let mut batch = queue.take(commands_max);
-                        pace.gathered(batch.len(), numbers.commands_in_flight());
-                        // The callers of these have gone away. A claim above all would hide messages for nothing.
-                        batch.retain(|job| !job.reply.is_closed());
-                        // Claims go last, so that they find the messages that this batch sends or unblocks.
+                }
+                let mut batch = queue.take(commands_max);
+                pace.gathered(batch.len(), numbers.commands_in_flight());
+                // The callers of these have gone away. A claim above all would hide messages for nothing.
+                batch.retain(|job| !job.reply.is_closed());
+                // Claims go last, so that they find the messages that this batch sends or unblocks.
                 batch.sort_by_key(|job| job.claims_from != 0);
                 if batch.is_empty() {
-                            continue;
-                        }
-                        for mut jobs in split(batch) {
-        append_standing_claims(&proposer, &mut jobs);
-                            in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
-                        }
-                    }
+                    continue;
                 }
+                for mut jobs in split(batch) {
+                    append_standing_claims(&proposer, &mut jobs);
+                    in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
+                }
+            }
+        }
     }
     while in_flight.next().await.is_some() {}
 }

@@ -266,7 +266,8 @@ impl Server {
         Ok(())
     }
 
-    fn quote(&self) -> String {
+    /// The last lines of the log.
+    pub(super) fn quote(&self) -> String {
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(LOG_LINES_QUOTED)..].join("\n")

@@ -163,7 +163,7 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
         command
     };
     // A quorum queue has replicas only on the nodes that have joined when it is declared.
-    wait_for_ports(&clients)?;
+    wait_for_ports(&nodes)?;
     stdout_of(control().args(["await_online_nodes", "3", "-t", "60"]))?;
     Ok(Cluster {
         name: format!("RabbitMQ {}", version(control().arg("version"))?),
@@ -174,12 +174,12 @@ pub(super) fn rabbitmq(home: &Path) -> Result<Cluster, String> {
     })
 }
 
-fn wait_for_ports(addresses: &[String]) -> Result<(), String> {
+fn wait_for_ports(nodes: &[Server]) -> Result<(), String> {
     let started = Instant::now();
-    for address in addresses {
-        while let Err(error) = TcpStream::connect(address) {
+    for node in nodes {
+        while let Err(error) = TcpStream::connect(&node.http) {
             if started.elapsed() > READY_MAX {
-                return Err(format!("RabbitMQ did not start on {address}: {error}"));
+                return Err(format!("RabbitMQ did not start: {error}\n{}", node.quote()));
             }
             std::thread::sleep(Duration::from_millis(200));
         }

@@ -16,7 +16,7 @@ const (
 	amqpInFlightPerConnection = 64
 	// The consumer acknowledges after this many messages or this much time.
 	amqpAckBatch    = 100
-	amqpAckInterval = 50 * time.Millisecond
+	amqpAckInterval = 20 * time.Millisecond
 )
 
 type amqpBroker struct {
@@ -104,7 +104,8 @@ func (b *amqpBroker) receive(deliveries <-chan amqp.Delivery, ledger *ledger) er
 		if err := b.consumer.Ack(lastTag, true); err != nil {
 			return err
 		}
-		ledger.acknowledge(int(b.unacknowledged.Swap(0)))
+		ledger.acknowledge()
+		b.unacknowledged.Store(0)
 	}
 }
 

@@ -26,7 +26,8 @@ type result struct {
 	// All messages of the run, including the warm-up.
 	Messages   int `json:"messages"`
 	Duplicates int `json:"duplicates"`
-	// Messages acknowledged by consumers during the measurement.
+	// From the first send to the last acknowledgement. The queue is empty at both times, so bursts
+	// cannot distort the rate.
 	MessagesPerS float64 `json:"messages_per_s"`
 	// From the due time to the first receipt.
 	Latency    latency `json:"latency"`
@@ -54,10 +55,10 @@ type ledger struct {
 	// In a closed loop, holds one token for each message that is not yet received.
 	window chan struct{}
 
-	mutex                                         sync.Mutex
-	start                                         time.Time
-	messages                                      []message
-	confirmed, received, duplicates, acknowledged int
+	mutex                           sync.Mutex
+	start, lastAcknowledged         time.Time
+	messages                        []message
+	confirmed, received, duplicates int
 }
 
 func newLedger(o options) *ledger {
@@ -121,12 +122,10 @@ func (l *ledger) receive(body []byte) {
 	}
 }
 
-func (l *ledger) acknowledge(count int) {
+func (l *ledger) acknowledge() {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	if l.isMeasured(time.Since(l.start)) {
-		l.acknowledged += count
-	}
+	l.lastAcknowledged = time.Now()
 }
 
 func (l *ledger) isMeasured(at time.Duration) bool {
@@ -167,7 +166,7 @@ func (l *ledger) result() result {
 	return result{
 		Messages:     len(l.messages),
 		Duplicates:   l.duplicates,
-		MessagesPerS: float64(l.acknowledged) / seconds,
+		MessagesPerS: float64(len(l.messages)) / l.lastAcknowledged.Sub(l.start).Seconds(),
 		Latency:      latency{quantile(0.5), quantile(0.99), quantile(0.999), quantile(1)},
 		Overloaded:   delivered < math.Floor(sustainedShare*float64(l.options.rate)*seconds),
 	}

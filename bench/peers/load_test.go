@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -22,7 +23,7 @@ func (b *fakeBroker) producer(int) (func([]byte) error, error) {
 		n++
 		return b.handle(n, body, func() {
 			b.ledger.receive(body)
-			b.ledger.acknowledge(1)
+			b.ledger.acknowledge()
 		})
 	}, nil
 }
@@ -62,7 +63,7 @@ func TestOnlyRatesAboveCapacityAreOverloaded(t *testing.T) {
 			deliver()
 			return nil
 		})
-		if err != nil || r.MessagesPerS != expected || r.Overloaded != (offered > 100) {
+		if err != nil || math.Round(r.MessagesPerS) != expected || r.Overloaded != (offered > 100) {
 			t.Errorf("rate %d: %+v, %v", offered, r, err)
 		}
 	}

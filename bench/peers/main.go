@@ -68,7 +68,7 @@ func run() error {
 	endpoints := flag.String("endpoints", "", "comma-separated HOST:PORT of every node")
 	flag.IntVar(&o.inFlight, "in-flight", 256, "maximum number of unconfirmed sends")
 	flag.IntVar(&o.rate, "rate", 0, "offered messages per second; 0 measures the maximum rate")
-	flag.DurationVar(&o.warmup, "warmup", time.Second, "time excluded from the result")
+	flag.DurationVar(&o.warmup, "warmup", time.Second, "time excluded from the latencies")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "measurement time")
 	flag.Parse()
 	connect, found := protocols[*protocol]

@@ -103,7 +103,7 @@ func (b *natsBroker) consume(ledger *ledger, fail func(error)) error {
 			fail(err)
 			return
 		}
-		ledger.acknowledge(1)
+		ledger.acknowledge()
 	}, jetstream.PullMaxMessages(b.pullBatch))
 	return err
 }

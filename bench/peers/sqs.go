@@ -78,7 +78,7 @@ func (b *sqsBroker) receive(connection *sqsConnection, ledger *ledger) error {
 		if failed := gjson.GetBytes(response, "Failed.0"); failed.Exists() {
 			return fmt.Errorf("failed to delete a message: %s", failed.Raw)
 		}
-		ledger.acknowledge(len(messages))
+		ledger.acknowledge()
 	}
 }
 

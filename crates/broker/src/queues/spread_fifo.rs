@@ -14,14 +14,14 @@ use levada_engine::proto::{
 };
 use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, boxed};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{Queue, ReceiveOptions, by_partition};
 use crate::Broker;
 
 /// The first partition format whose nodes all route sends by group.
 const FORMAT: u32 = 5;
-/// Limits of the random backoff between sends that compete for a deduplication id. It starts at about one commit.
+/// Limits of the random backoff between sends that compete for a deduplication id.
 const BACKOFF_MIN: Duration = Duration::from_millis(4);
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
 /// How long a receive waits for a part that may have its attempt: long enough for an election.
@@ -109,6 +109,7 @@ impl Broker {
     ) -> Result<Vec<Sent>, RouteError> {
         let (mut fence, mut backoff) = (0_u64, BACKOFF_MIN);
         loop {
+            let started = Instant::now();
             // Any token is safe. The time is likely to exceed the fences of earlier sends.
             let token = self.now_ms().max(fence.saturating_add(1));
             let duplicates = self
@@ -130,8 +131,9 @@ impl Broker {
                 }
                 Stored::Fenced(highest) => fence = highest,
             }
+            // The winner needs as long as this attempt took, and an earlier retry would fence it off.
+            backoff = (backoff.max(started.elapsed()) * 2).min(BACKOFF_MAX);
             sleep(backoff.mul_f64(rand::random())).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
         }
     }
 

@@ -8,6 +8,7 @@ import json
 import tarfile
 
 import pytest
+from support import format_5_fixture
 from support.nodes import ROOT, Node, free_ports
 from support.sqs import Client
 
@@ -45,6 +46,16 @@ def test_what_a_released_version_wrote_is_found(found):
         node.kill()
     node.start()
     use_up(Client(node.endpoint, timeout_s=30), expected)
+
+
+def test_stored_data_of_partition_format_5_is_readable(tmp_path):
+    node = Node(tmp_path / "n1", free_ports(1)[0])
+    with tarfile.open(ROOT / "tests/fixtures/partition-format-5/data.tar.xz") as archive:
+        archive.extractall(node.directory, filter="data")
+    try:
+        format_5_fixture.check(node.start())
+    finally:
+        node.kill()
 
 
 def url(client, name):

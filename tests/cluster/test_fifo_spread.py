@@ -8,7 +8,7 @@ from support.aws import arn_of, attributes, client, receive_none, sqs_client
 from support.backups import restored
 from support.fifo import GROUPS, HIGH_THROUGHPUT, QUEUE_SCOPE, bodies_by_group, create, drain, entries, parts, send_to_all
 from support.nodes import Cluster
-from support.operate import eventually, levada, name, status
+from support.operate import eventually, levada, name
 
 DECLARED = """
 [[queues]]
@@ -157,13 +157,23 @@ def test_a_queue_is_not_spread_while_an_old_node_could_misroute(released_binary)
         assert_each_group_has(old, url, "a")
 
 
+def replica_sets(cluster, count):
+    """The voters of each data partition, or None while replicas are still being placed."""
+    settled = {
+        each["partition"]: set(each["set"])
+        for status in (node.document("/_levada/status") for node in cluster.nodes)
+        for each in status["partitions"]
+        if each["leader"] == status["node"] and len(each["set"]) == 3 and set(each["voters"] or ()) == set(each["set"])
+    }
+    return settled if settled.keys() >= set(range(1, count + 1)) else None
+
+
 @pytest.mark.slow
 def test_a_batch_fails_only_for_the_groups_of_an_unavailable_part():
     with Cluster(5, partitions=6) as cluster:
         first = cluster.nodes[0]
-        eventually(lambda: all(len(partition["voters"]) == 3 for partition in status(first)["partitions"][1:]), 120)
+        placed = eventually(lambda: replica_sets(cluster, 6), 120)
         url = create(sqs_client(first.endpoint), "partial")
-        placed = {partition["partition"]: set(partition["set"]) for partition in first.document("/_levada/status")["partitions"]}
         sets = [placed[part["partition"]] for part in parts(first, url)]
         nodes = {name(node): node for node in cluster.nodes}
         lost = next({a, b} for a in nodes for b in nodes if a != b and 0 < sum({a, b} <= each for each in sets) < 3)

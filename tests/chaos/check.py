@@ -4,7 +4,7 @@ and the leases by porcupine.
 
     tests/chaos/check.py target/chaos/SEED/history.jsonl
 
-Exit status 0: every promise was kept; 1: one was broken.
+Requires Go. The exit status is 1 if an invariant was violated or the linearizability checker could not be built.
 """
 
 import argparse
@@ -24,13 +24,14 @@ REGISTERS_TIMEOUT_S = 900
 
 
 def judge_registers(history):
-    """The lines that say how the catalog and the leases did, and whether any was found wrong. Without Go nobody says."""
+    """The lines that say how the catalog and the leases did, and whether any was found wrong."""
     if not shutil.which("go"):
-        return ["CATALOG AND LEASES NOT JUDGED: there is no `go` here to run porcupine with"], False
+        sys.exit("check: the linearizability checker requires Go; add `go` to PATH")
     binary = Path(history).parent.resolve() / "linearizable"
-    built = subprocess.run(["go", "build", "-o", str(binary), "."], cwd=PORCUPINE, capture_output=True, text=True)
+    # VCS stamping fails when root builds in another user's checkout.
+    built = subprocess.run(["go", "build", "-buildvcs=false", "-o", str(binary), "."], cwd=PORCUPINE, capture_output=True, text=True)
     if built.returncode:
-        return [f"CATALOG AND LEASES NOT JUDGED: {built.stderr.strip()}"], False
+        sys.exit(f"check: failed to build the linearizability checker:\n{built.stderr.strip()}")
     done = subprocess.run(
         [str(binary), "-pictures", str(Path(history).parent), str(history)],
         capture_output=True,

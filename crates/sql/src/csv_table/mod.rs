@@ -66,6 +66,16 @@ pub(crate) fn parse(
     for field in layout.fields {
         let cells = cells(field.index);
         let numbers = if has_decimal_points && !cells.contain(',') {
+            if delimiter != b',' && numbers == Some(Format::DecimalComma) && cells.contain('.') {
+                let message = format!(
+                    "points in column {} are not read as thousands separators, although the file has decimal commas; set 'csv.decimal-separator' to choose",
+                    field.name
+                );
+                warnings.push(Diagnostic::new(
+                    rows.first().map_or(1, |row| row.line),
+                    message,
+                ));
+            }
             Some(Format::DecimalPoint)
         } else {
             numbers

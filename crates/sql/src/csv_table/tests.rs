@@ -4,6 +4,21 @@ use proptest::prelude::*;
 
 use super::{Options, Type, parse};
 
+#[test]
+fn points_beside_decimal_commas_cause_a_warning() {
+    let options = Options {
+        delimiter: Some(b';'),
+        ..Options::default()
+    };
+    let table = parse(b"weight;price\n1.200;3,5\n", &options, &[]).unwrap();
+    assert!(
+        table
+            .warnings
+            .iter()
+            .any(|warning| warning.message.contains("points in column weight"))
+    );
+}
+
 proptest! {
     #[test]
     fn values_survive_every_delimiter(

@@ -265,11 +265,11 @@ impl Group {
         own.is_some() && self.applied.last_vote() == own
     }
 
-    /// Waits until the entries that are now in the log are applied. Returns false on timeout.
-    #[boxed]
-    pub async fn wait_log_applied(&self, timeout: Duration) -> bool {
+    /// Whether nothing in the log waits to be applied. A follower may apply an entry before its leader
+    /// does, so a leader that has yet to apply some does not know what another node has seen already.
+    pub fn has_applied_its_log(&self) -> bool {
         let last = self.raft.metrics().borrow_watched().last_log_index;
-        self.wait_applied(last.unwrap_or(0), timeout).await
+        self.applied.last_index() >= last
     }
 
     /// The leader that this replica knows.

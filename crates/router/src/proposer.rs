@@ -24,8 +24,6 @@ use crate::standing::StandingClaims;
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two attempts at the same leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
-/// How long a claim on an empty queue waits for the entries in flight before it is proposed.
-const APPLY_WAIT_MAX: Duration = Duration::from_millis(50);
 /// Limit of bytes of stream records that are read from disk into one answer; the caller reads the rest itself. A single
 /// record may be this large.
 const ATTACHED_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -199,7 +197,13 @@ pub(crate) async fn propose_at_leader(
     records: &Records,
     encoded: &EncodedProposal,
 ) -> Result<(Vec<Outcome>, u64), ProposeError> {
-    if !encoded.claims_from.is_empty() && is_empty(group, &encoded.claims_from).await {
+    if !encoded.claims_from.is_empty()
+        && group.leads_with_all_applied()
+        // A follower may apply an entry first and wake a poll for it, which would get nothing here and not be woken
+        // again.
+        && group.has_applied_its_log()
+        && !any_claimable(group, &encoded.claims_from)
+    {
         return Ok((vec![nothing(); encoded.count], 0));
     }
     if encoded
@@ -213,14 +217,6 @@ pub(crate) async fn propose_at_leader(
         .await?;
     attach_records(group, records, &mut outcomes).await;
     Ok((outcomes, group.applied_index()))
-}
-
-/// Whether the leader can report, without writing an entry, that the queues have nothing to claim.
-async fn is_empty(group: &Group, queues: &[u64]) -> bool {
-    let is_empty_now = || group.leads_with_all_applied() && !any_claimable(group, queues);
-    // A follower may apply an entry first and wake a poll for it. That poll is not woken again, so the entries in
-    // flight must be applied here before the result is final.
-    is_empty_now() && group.wait_log_applied(APPLY_WAIT_MAX).await && is_empty_now()
 }
 
 /// A queue that this replica does not know counts as claimable: the claim must go through Raft, to be answered

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::{Fuse, FusedFuture as _, FutureExt as _};
 use levada_replica::{Group, Lead, Pending};
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, Timestamp};
 use tokio::time::Instant;
 
 use crate::partition::Route;
@@ -36,7 +36,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
         tokio::select! {
             pending = group.events().next() => {
                 for (queue, count) in &pending.wake {
-                    router.waiters().wake(*queue, still_ready(&group, *queue, *count));
+                    router.waiters().wake(*queue, *count);
                     if leading {
                         for watcher in router.watchers() {
                             watcher.claimable(&router, *queue, partition);
@@ -86,13 +86,6 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
             }
         }
     }
-}
-
-/// Limits a count of new messages to those that have not been claimed since.
-fn still_ready(group: &Group, queue: QueueId, count: u32) -> u32 {
-    let view = group.read(|partition| partition.queue(queue));
-    view.and_then(|view| u32::try_from(view.counts.ready).ok())
-        .map_or(count, |ready| ready.min(count))
 }
 
 /// Sleeps until the partition's time reaches `due`; for ever without one.

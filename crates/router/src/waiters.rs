@@ -19,8 +19,6 @@ pub struct Waiters {
 struct Queue {
     notify: Arc<Notify>,
     count: u32,
-    /// The smallest number of messages that a poll has requested since this entry was created.
-    batch_min: Option<u32>,
     /// For listeners, all of which hear of every wake.
     heard: Arc<Notify>,
     listeners: u32,
@@ -40,22 +38,18 @@ pub struct ParkedPoll<'a> {
     queue: QueueId,
     /// Woken when it is this poll's turn.
     pub notify: Arc<Notify>,
-    /// If the poll is dropped while this is set, the next poll is woken for the remaining messages.
-    pub is_claiming: bool,
 }
 
 impl Waiters {
-    /// Parks a poll for up to `messages_max` messages, behind those that are there.
-    pub fn park(&self, queue: QueueId, messages_max: u32) -> ParkedPoll<'_> {
+    /// Parks a poll on a queue, behind those that are there.
+    pub fn park(&self, queue: QueueId) -> ParkedPoll<'_> {
         let mut queues = self.lock();
         let parked = queues.entry(queue).or_default();
         parked.count += 1;
-        parked.batch_min = Some(messages_max.clamp(1, parked.batch_min.unwrap_or(u32::MAX)));
         ParkedPoll {
             waiters: self,
             queue,
             notify: parked.notify.clone(),
-            is_claiming: false,
         }
     }
 
@@ -71,15 +65,14 @@ impl Waiters {
         }
     }
 
-    /// Wakes as many polls as are needed to receive the messages, the longest parked first.
+    /// Wakes as many polls as there are messages for, the longest parked first.
     pub fn wake(&self, queue: QueueId, messages: u32) {
         let queues = self.lock();
         let Some(parked) = queues.get(&queue) else {
             return;
         };
         parked.heard.notify_waiters();
-        let polls = messages.div_ceil(parked.batch_min.unwrap_or(1));
-        for _ in 0..polls.min(parked.count) {
+        for _ in 0..messages.min(parked.count) {
             parked.notify.notify_one();
         }
     }
@@ -121,9 +114,6 @@ impl Waiters {
 
 impl Drop for ParkedPoll<'_> {
     fn drop(&mut self) {
-        if self.is_claiming {
-            self.waiters.wake_another(self.queue);
-        }
         self.waiters.leave(self.queue, |parked| parked.count -= 1);
     }
 }
@@ -145,7 +135,7 @@ mod tests {
     async fn one_message_wakes_one_poll_and_a_lost_wake_is_passed_on() {
         let waiters = Waiters::default();
         let queue = QueueId(1);
-        let (a, b) = (waiters.park(queue, 1), waiters.park(queue, 1));
+        let (a, b) = (waiters.park(queue), waiters.park(queue));
         let mut first = Box::pin(a.notify.notified());
         let mut second = Box::pin(b.notify.notified());
         assert!((&mut first).now_or_never().is_none() && (&mut second).now_or_never().is_none());
@@ -161,7 +151,7 @@ mod tests {
     async fn a_listener_hears_and_takes_no_turn() {
         let waiters = Waiters::default();
         let queue = QueueId(1);
-        let (poll, listener) = (waiters.park(queue, 1), waiters.listen(queue));
+        let (poll, listener) = (waiters.park(queue), waiters.listen(queue));
         let mut woken = Box::pin(poll.notify.notified());
         let mut heard = Box::pin(listener.heard.notified());
         assert!((&mut woken).now_or_never().is_none() && (&mut heard).now_or_never().is_none());
@@ -171,19 +161,5 @@ mod tests {
         assert!(!waiters.any(queue) && !waiters.lock().is_empty());
         drop(listener);
         assert!(waiters.lock().is_empty());
-    }
-
-    #[test]
-    fn one_batch_wakes_one_poll_and_a_cancelled_claim_wakes_the_next() {
-        let waiters = Waiters::default();
-        let queue = QueueId(1);
-        let (mut a, b) = (waiters.park(queue, 10), waiters.park(queue, 10));
-        let [mut first, mut second] = [(); 2].map(|()| Box::pin(b.notify.notified()));
-        assert!(!first.as_mut().enable() && !second.as_mut().enable());
-        waiters.wake(queue, 10);
-        assert!(first.as_mut().enable() && !second.as_mut().enable());
-        a.is_claiming = true;
-        drop(a);
-        assert!(second.as_mut().enable());
     }
 }

@@ -23,7 +23,7 @@ impl Broker {
         wait: Duration,
     ) -> Result<(), RouteError> {
         let deadline = Instant::now() + wait;
-        let parked = self.router.waiters().park(queue.id, 1);
+        let parked = self.router.waiters().park(queue.id);
         let parts = queue.parts();
         self.watch_remote_parts(&parts)?;
         loop {

@@ -38,6 +38,8 @@ pub struct ParkedPoll<'a> {
     queue: QueueId,
     /// Woken when it is this poll's turn.
     pub notify: Arc<Notify>,
+    /// If the poll is dropped while this is set, the next poll is woken for the remaining messages.
+    pub is_claiming: bool,
 }
 
 impl Waiters {
@@ -50,6 +52,7 @@ impl Waiters {
             waiters: self,
             queue,
             notify: parked.notify.clone(),
+            is_claiming: false,
         }
     }
 
@@ -114,6 +117,9 @@ impl Waiters {
 
 impl Drop for ParkedPoll<'_> {
     fn drop(&mut self) {
+        if self.is_claiming {
+            self.waiters.wake_another(self.queue);
+        }
         self.waiters.leave(self.queue, |parked| parked.count -= 1);
     }
 }
@@ -161,5 +167,17 @@ mod tests {
         assert!(!waiters.any(queue) && !waiters.lock().is_empty());
         drop(listener);
         assert!(waiters.lock().is_empty());
+    }
+
+    #[test]
+    fn a_cancelled_claim_wakes_the_next_poll() {
+        let waiters = Waiters::default();
+        let queue = QueueId(1);
+        let (mut cancelled, next) = (waiters.park(queue), waiters.park(queue));
+        let mut woken = Box::pin(next.notify.notified());
+        assert!(!woken.as_mut().enable());
+        cancelled.is_claiming = true;
+        drop(cancelled);
+        assert!(woken.as_mut().enable());
     }
 }

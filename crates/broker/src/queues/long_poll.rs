@@ -37,7 +37,7 @@ impl Broker {
             Some(Instant::now() + QUERY_LEADERS_AFTER).filter(|at| may_defer && *at < deadline);
         let mut skip_empty = query_at.is_some();
         let id = source.parts().id;
-        let parked = self.router.waiters().park(id);
+        let mut parked = self.router.waiters().park(id);
         let mut late = Vec::new();
         let claims = self.router.standing_claims();
         let ticket = claims.ticket(id);
@@ -47,12 +47,13 @@ impl Broker {
             // Enabled before the claim, so that a wake-up in between is not missed.
             let mut notified = pin!(parked.notify.notified());
             notified.as_mut().enable();
+            parked.is_claiming = true;
             let round = self.claim(source, parts, options, skip_empty, &mut late);
             let mut messages = round.await?.messages;
             if !messages.is_empty() {
-                self.router.waiters().wake_another(id);
                 return Ok(received(messages));
             }
+            parked.is_claiming = false;
 
             let woken = timeout_at(query_at.unwrap_or(deadline), notified);
 

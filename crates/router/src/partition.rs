@@ -195,7 +195,7 @@ impl Route {
     /// Whether a claim should share an entry with sends and deletes. A claim from a backlog would delay them by its disk
     /// reads, and on a single node an entry costs less than the wait for it.
     fn shares_entry(&self, queue: QueueId) -> bool {
-        let Some(group) = self.led_group().filter(|_| !self.proposer.is_alone()) else {
+        let Some(group) = self.serving_group().filter(|_| !self.proposer.is_alone()) else {
             return false;
         };
         let view = group.read(|partition| partition.queue(queue));

@@ -15,9 +15,10 @@ use crate::standard::StandardQueue;
 use crate::view::{Counts, QueueView, Waiting};
 
 /// The two kinds of index; they have the same methods.
+#[expect(clippy::large_enum_variant, reason = "most queues are standard")]
 pub(super) enum Index {
     Standard(StandardQueue),
-    Fifo(FifoQueue),
+    Fifo(Box<FifoQueue>),
 }
 
 /// A queue's part in a partition.
@@ -62,7 +63,7 @@ impl Queue {
     pub(super) fn new(config: QueueConfig, format: Format) -> Self {
         let log = Log::new(QueueId(config.queue));
         let index = if config.fifo {
-            Index::Fifo(FifoQueue::default())
+            Index::Fifo(Box::default())
         } else {
             Index::Standard(StandardQueue::default())
         };

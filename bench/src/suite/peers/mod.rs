@@ -78,11 +78,16 @@ pub(super) async fn peers(bench: &mut Bench) -> Result<(), String> {
         }
         results.measure(bench, loads, rounds).await?;
         let name = format!("p99 at {rate} messages/s, {share} of the peer's maximum");
-        match (results.p99_us(levada, rate), results.p99_us(peer, rate)) {
-            (Some(ours), Some(theirs)) => bench.slower(name, ours, (&peer.name, theirs), 1.0),
-            _ => bench
-                .table
-                .failure(&name, "a broker did not sustain the rate"),
+        match (results.median(levada, rate), results.median(peer, rate)) {
+            // The latency of an overloaded peer is a lower bound, so the comparison still holds.
+            (Some(ours), Some(theirs)) if !ours.overloaded => {
+                let theirs = (peer.name.as_str(), theirs.latency.p99_us);
+                bench.slower(name, ours.latency.p99_us, theirs, 1.0);
+            }
+            _ => bench.table.failure(
+                &name,
+                "Levada was overloaded, or every round of a broker failed",
+            ),
         }
     }
     for share in OWN_SHARES {
@@ -186,10 +191,9 @@ impl Results {
         })
     }
 
-    /// `None` if the cluster did not sustain the rate.
-    fn p99_us(&self, cluster: &Cluster, rate: u64) -> Option<u64> {
-        let median = self.points_at(cluster, Some(rate)).next()?.median;
-        (!median.overloaded).then_some(median.latency.p99_us)
+    /// `None` if every round at this rate failed.
+    fn median(&self, cluster: &Cluster, rate: u64) -> Option<Round> {
+        Some(self.points_at(cluster, Some(rate)).next()?.median)
     }
 }
 

@@ -243,7 +243,7 @@ def measure_topics(sizes: Sequence[int]) -> dict[str, Column]:
 
 def print_table(title: str, columns: dict[str, Column]) -> None:
     def cell(value: float | None) -> str:
-        return "" if value is None else f"{float(f'{value:.2g}'):,.10g}"
+        return "" if value is None else f"{float(f'{round(value, 3):.2g}'):,.10g}"
 
     print(f"| {title} | {' | '.join(columns)} |\n|---|{'--:|' * len(columns)}")
     for name in next(iter(columns.values())):

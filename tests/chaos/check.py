@@ -19,7 +19,7 @@ from chaos.verdict import Verdict  # noqa: E402
 
 PORCUPINE = Path(__file__).with_name("linearizable")
 SHOWN_MAX = 50
-LINEARIZABLE, NOT_LINEARIZABLE = 0, 1
+LINEARIZABLE, INCONCLUSIVE = 0, 3
 REGISTERS_TIMEOUT_S = 900
 
 
@@ -40,7 +40,7 @@ def judge_registers(history):
     )
     binary.unlink()
     lines = (done.stdout + done.stderr).strip().splitlines()
-    return lines, done.returncode not in (LINEARIZABLE, 2)
+    return lines, done.returncode not in (LINEARIZABLE, INCONCLUSIVE)
 
 
 def main():

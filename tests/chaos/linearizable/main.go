@@ -1,8 +1,8 @@
 // Command linearizable judges the parts of a chaos history that are of registers, with porcupine: the names of queues
 // in the catalog, and the leases of a table.
 //
-// Each is a register that is absent or holds one value, see register.go. Exit status: 0 linearizable, 1 not, 2 cannot
-// say.
+// Each is a register that is absent or holds one value, see register.go. Exit status: 0 linearizable, 1 not, 2 error,
+// 3 inconclusive.
 package main
 
 import (
@@ -124,6 +124,6 @@ func main() {
 	case bad > 0:
 		os.Exit(1)
 	case unsure > 0:
-		os.Exit(2)
+		os.Exit(3)
 	}
 }

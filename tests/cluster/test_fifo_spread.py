@@ -7,6 +7,7 @@ import pytest
 from support.aws import arn_of, attributes, client, receive_none, sqs_client
 from support.backups import restored
 from support.fifo import GROUPS, HIGH_THROUGHPUT, QUEUE_SCOPE, bodies_by_group, create, drain, entries, parts, send_to_all
+from support.functions import Running, lambda_client, wanted
 from support.nodes import Cluster
 from support.operate import eventually, levada, name
 
@@ -14,6 +15,21 @@ DECLARED = """
 [[queues]]
 name = "declared.fifo"
 attributes = { FifoQueue = true, DeduplicationScope = "messageGroup", FifoThroughputLimit = "perMessageGroupId" }
+"""
+FAILS_B_ONCE = """
+import json
+
+def handler(event, context):
+    blocked, failures = set(), []
+    for record in event["Records"]:
+        attributes = record["attributes"]
+        if attributes["MessageGroupId"] in blocked or (record["body"], attributes["ApproximateReceiveCount"]) == ("b", "1"):
+            blocked.add(attributes["MessageGroupId"])
+            failures.append({"itemIdentifier": record["messageId"]})
+        else:
+            with open("seen", "a") as seen:
+                print(json.dumps({"Body": record["body"], "Attributes": attributes}), file=seen)
+    return {"batchItemFailures": failures}
 """
 
 
@@ -133,6 +149,27 @@ def test_published_dead_and_redriven_messages_join_their_groups(cluster, sqs):
     sqs.start_message_move_task(SourceArn=arn_of(sqs, dead), DestinationArn=arn_of(sqs, url))
     eventually(lambda: count(url) == 40)
     assert_each_group_has(sqs, url, "abcd")
+
+
+def test_a_function_retries_partial_failures_in_group_order(cluster, sqs, tmp_path):
+    url = create(sqs, "mapped", VisibilityTimeout="3")
+    for body in "abc":
+        send_to_all(sqs, url, body)
+    functions = lambda_client(cluster.endpoints[1])
+    functions.create_function(**wanted("consumer"))
+    app = Running(tmp_path, cluster.endpoints[2], "consumer")
+    (tmp_path / "app.py").write_text(FAILS_B_ONCE)
+    with app:
+        functions.create_event_source_mapping(
+            FunctionName="consumer", EventSourceArn=arn_of(sqs, url), BatchSize=4, FunctionResponseTypes=["ReportBatchItemFailures"]
+        )
+
+        def processed():
+            # On a busy machine, a visibility timeout can expire and repeat a message.
+            return {group: "".join(dict.fromkeys(bodies)) for group, bodies in bodies_by_group(app.seen()).items()}
+
+        eventually(lambda: sum(map(len, processed().values())) == 30)
+        assert processed() == dict.fromkeys(GROUPS, "abc")
 
 
 def test_a_backup_restores_the_parts_on_one_node(cluster, sqs, tmp_path):

@@ -1,6 +1,7 @@
 """High-throughput FIFO queues are spread over partitions by message group."""
 
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -10,6 +11,7 @@ from support.fifo import GROUPS, HIGH_THROUGHPUT, QUEUE_SCOPE, bodies_by_group, 
 from support.functions import Running, lambda_client, wanted
 from support.nodes import Cluster
 from support.operate import eventually, levada, name
+from support.shop import admin
 
 DECLARED = """
 [[queues]]
@@ -170,6 +172,27 @@ def test_a_function_retries_partial_failures_in_group_order(cluster, sqs, tmp_pa
 
         eventually(lambda: sum(map(len, processed().values())) == 30)
         assert processed() == dict.fromkeys(GROUPS, "abc")
+
+
+def test_selected_messages_are_deleted_redriven_and_resent_in_every_part(cluster, sqs):
+    node, source, target = cluster.nodes[1], create(sqs, "selected"), create(sqs, "target")
+    for body in "bcx":
+        send_to_all(sqs, source, body * 40, body * 128)
+    send_to_all(sqs, target, "a")
+
+    def search(body):
+        return admin(node, "queues/search", name="selected.fifo", text=body * 40)[1]["matches"]
+
+    for operation, body in [("delete", "x"), ("redrive", "b")]:
+        selectors = ["{partition}:{position}:{id}".format(**match) for match in search(body)]
+        response = admin(node, f"queues/{operation}-messages", name="selected.fifo", to="target.fifo", messages=selectors)
+        assert response == (200, {"removed": 10, "missing": 0})
+    assert_each_group_has(sqs, target, ["a", "b" * 40])
+    for match in search("c"):
+        page = node.text("/console/queues/selected.fifo/messages/{partition}:{position}".format(**match))
+        ((group, deduplication),) = re.findall(r"--message-group-id (\w+) --message-deduplication-id ([\w-]+)", page)
+        sqs.send_message(QueueUrl=source, MessageBody="resent", MessageGroupId=group, MessageDeduplicationId=deduplication)
+    assert_each_group_has(sqs, source, ["c" * 40, "resent"])
 
 
 def test_a_backup_restores_the_parts_on_one_node(cluster, sqs, tmp_path):

@@ -249,9 +249,11 @@ fn command(view: &View<'_>, queue: &str, message: &Message) -> String {
         words.extend(["--message-group-id", group]);
     }
     let deduplication = message.deduplication_id.as_deref().unwrap_or_default();
-    let anew = format!("{deduplication}-again");
+    // The original deduplication ID can be too long for a suffix.
+    let message_id = message.message_id.as_deref().unwrap_or_default();
+    let resend_id = format!("{message_id}-resend");
     if !deduplication.is_empty() {
-        words.extend(["--message-deduplication-id", &anew]);
+        words.extend(["--message-deduplication-id", &resend_id]);
     }
     view.aws(&words)
 }

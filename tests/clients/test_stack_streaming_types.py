@@ -200,6 +200,24 @@ def test_delivery_stream_with_a_glue_table(stack, endpoint):
         glue.get_database(Name=refs["Database"])
 
 
+@pytest.mark.parametrize(("kind", "default_interval"), [("S3", 300), ("ExtendedS3", 300), ("Splunk", 60)])
+def test_omitted_buffering_hint_gets_its_default(stack, endpoint, kind, default_interval):
+    firehose = client("firehose", endpoint)
+    for hints in [{"IntervalInSeconds": 0}, {"SizeInMBs": 2}]:
+        settings = {"BucketARN": "arn:aws:s3:::logs", "RoleARN": ROLE, "BufferingHints": hints}
+        if kind == "Splunk":
+            collector = {"HECEndpoint": endpoint, "HECEndpointType": "Raw", "HECToken": "token"}
+            settings = collector | {"BufferingHints": hints, "S3Configuration": settings}
+        stream = resource("KinesisFirehose::DeliveryStream", **{f"{kind}DestinationConfiguration": settings})
+        response = firehose.describe_delivery_stream(DeliveryStreamName=stack.deploy(Stream=stream)["Stream"])
+        destination = response["DeliveryStreamDescription"]["Destinations"][0][f"{kind}DestinationDescription"]
+        assert destination["BufferingHints"] == {"SizeInMBs": 5, "IntervalInSeconds": default_interval} | hints
+        if kind == "Splunk":
+            bucket = destination["S3DestinationDescription"]
+            assert bucket["BufferingHints"] == {"SizeInMBs": 5, "IntervalInSeconds": 300} | hints
+    stack.delete()
+
+
 @pytest.mark.parametrize("kind", ["HttpEndpoint", "Amazonopensearchservice", "Elasticsearch", "Splunk", "Redshift"])
 def test_other_destinations(stack, endpoint, kind):
     settings = {

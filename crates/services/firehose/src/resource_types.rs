@@ -7,14 +7,15 @@ use levada_service::stacks::{
 };
 use levada_shapes::Convert;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::actions::settings::{DESTINATION_ID, fill_defaults};
+use crate::destination::{INTERVAL_SECS_DEFAULT, SIZE_MIB_DEFAULT};
 use crate::ingest::find_buffer;
 use crate::model::destination::Kind;
 use crate::model::{self, StreamKey};
 use crate::service::API;
-use crate::shapes::{self, DestinationSettings, ErrorKind, S3DestinationUpdate};
+use crate::shapes::{self, BufferingHints, DestinationSettings, ErrorKind, S3DestinationUpdate};
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[Provider::of::<DeliveryStream>()];
@@ -71,7 +72,7 @@ struct KinesisSource {
 #[serde(rename_all = "PascalCase")]
 struct CreateInput<'a> {
     delivery_stream_name: &'a str,
-    tags: Option<serde_json::Value>,
+    tags: Option<Value>,
     #[serde(flatten)]
     properties: &'a DeliveryStream,
 }
@@ -161,6 +162,37 @@ impl DeliveryStream {
     }
 }
 
+fn default_hints(kind: Kind, mut settings: DestinationSettings) -> BufferingHints {
+    settings.buffering_hints = None;
+    fill_defaults(kind, &mut settings);
+    settings.buffering_hints.unwrap_or_default()
+}
+
+/// Completes the `BufferingHints` of a request's destination with `defaults`, and those of its nested buckets with S3's defaults.
+/// A template can specify one hint, but the API requires both.
+fn complete_hints(input: &mut Value, defaults: &BufferingHints) {
+    let Value::Object(members) = input else {
+        return;
+    };
+    let bucket_defaults = BufferingHints {
+        size_in_mbs: Some(SIZE_MIB_DEFAULT),
+        interval_in_seconds: Some(INTERVAL_SECS_DEFAULT),
+    };
+    for member in members.values_mut() {
+        if let Some(Value::Object(hints)) = member.get_mut("BufferingHints") {
+            for (name, default) in [
+                ("SizeInMBs", defaults.size_in_mbs),
+                ("IntervalInSeconds", defaults.interval_in_seconds),
+            ] {
+                if hints.get(name).is_none_or(Value::is_null) {
+                    hints.insert(name.to_owned(), json!(default));
+                }
+            }
+        }
+        complete_hints(member, &bucket_defaults);
+    }
+}
+
 async fn update_destination(
     cx: &StackContext<'_>,
     row: &model::DeliveryStream,
@@ -187,12 +219,13 @@ async fn update_destination(
         Kind::Redshift => "RedshiftDestinationUpdate",
         Kind::Splunk => "SplunkDestinationUpdate",
     };
-    let input = json!({
+    let mut input = json!({
         "DeliveryStreamName": row.name,
         "CurrentDeliveryStreamVersionId": row.version.to_string(),
         "DestinationId": DESTINATION_ID,
         member: update,
     });
+    complete_hints(&mut input, &default_hints(kind, update.settings));
     cx.call(&API, "UpdateDestination", input).await.map(drop)
 }
 
@@ -243,7 +276,11 @@ impl ResourceType for DeliveryStream {
             tags: self.tags.pairs(),
             properties: self,
         };
-        cx.call(&API, "CreateDeliveryStream", json!(input)).await?;
+        let mut input = json!(input);
+        if let Some((kind, settings)) = self.destination() {
+            complete_hints(&mut input, &default_hints(kind, settings));
+        }
+        cx.call(&API, "CreateDeliveryStream", input).await?;
         Ok(physical(&key))
     }
 

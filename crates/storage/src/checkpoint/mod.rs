@@ -12,6 +12,7 @@
 
 mod difference;
 mod row;
+mod sync;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -28,6 +29,7 @@ use sled::{Db, IVec, Tree};
 
 use difference::{Difference, Row, in_order};
 use row::{MANIFEST_KEY, Manifest, ROW_PREFIX, RowsCrc};
+use sync::DirectorySync;
 
 use crate::seal::{Seal, SealError};
 
@@ -60,18 +62,6 @@ fn wait_until_closed(dir: &Path) -> io::Result<()> {
             Err(TryLockError::Error(e)) => return Err(e),
         }
     }
-}
-
-/// Syncs what sled has written: its file, and the directories with the names of its files. sled has synced the files of
-/// large values in `blobs` itself.
-fn sync_files(dir: &Path) -> io::Result<()> {
-    for name in ["db", "blobs", ""] {
-        match File::open(dir.join(name)).and_then(|file| file.sync_all()) {
-            Err(e) if e.kind() == io::ErrorKind::NotFound => {}
-            synced => synced?,
-        }
-    }
-    Ok(())
 }
 
 /// What a checkpoint holds besides its rows.
@@ -162,6 +152,7 @@ pub struct CheckpointStore {
     failure: Mutex<String>,
     /// One save at a time: they share one disk, and sled.
     saving: Mutex<()>,
+    files: Mutex<DirectorySync>,
     /// What rows are encrypted with, if they are. Manifests are not: they hold numbers and members' addresses.
     seal: Option<Arc<Seal>>,
     /// Tree names of the generations that were found damaged. A save overwrites such a one before a whole one.
@@ -198,7 +189,8 @@ impl CheckpointStore {
         };
         wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
         // When sled recovers, it stores how far its file reaches. That must not be more than is durable.
-        sync_files(dir).map_err(|e| unusable(e.to_string()))?;
+        let mut files = DirectorySync::new(dir);
+        files.sync().map_err(|e| unusable(e.to_string()))?;
         // While it recovers, sled asserts things that a damaged file can make false.
         let db = catch_unwind(AssertUnwindSafe(|| config.open()))
             .map_err(|panic| unusable(crate::fatal::panic_text(&*panic)))?
@@ -208,6 +200,7 @@ impl CheckpointStore {
             db: RwLock::new(Some(db)),
             failure: Mutex::new(String::new()),
             saving: Mutex::new(()),
+            files: Mutex::new(files),
             seal: None,
             damaged: Mutex::default(),
         })
@@ -403,11 +396,11 @@ impl CheckpointStore {
         Ok(manifest.as_ref().map(Age::of))
     }
 
-    /// Makes everything durable. sled's own flush is `sync_file_range` on Linux, which leaves the length and the
-    /// extents of the file to the file system's next commit.
+    /// Makes everything durable, which sled's own flush does not.
     fn flush(&self, db: &Db) -> sled::Result<()> {
         db.flush()?;
-        sync_files(&self.path)?;
+        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        files.sync()?;
         Ok(())
     }
 

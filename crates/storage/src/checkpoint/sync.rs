@@ -1,0 +1,67 @@
+//! Makes sled's files durable.
+//!
+//! sled's flush does not sync the size and extents of `db`. It never syncs its configuration, or the files in `blobs`
+//! that hold large pages. Its recovery discards everything that was written after a lost blob.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// Syncs a sled directory.
+pub(super) struct DirectorySync {
+    dir: PathBuf,
+    /// The size and modification time of each existing blob when it was synced. A concurrent write changes them.
+    synced_blobs: BTreeMap<OsString, (u64, SystemTime)>,
+}
+
+impl DirectorySync {
+    pub(super) fn new(dir: &Path) -> Self {
+        Self {
+            dir: dir.to_owned(),
+            synced_blobs: BTreeMap::new(),
+        }
+    }
+
+    /// Syncs everything that sled has written. Blobs come first, because `db` refers to them.
+    pub(super) fn sync(&mut self) -> io::Result<()> {
+        self.sync_blobs()?;
+        ["blobs", "conf", "db", ""]
+            .into_iter()
+            .try_for_each(|name| sync_path(&self.dir.join(name)))
+    }
+
+    fn sync_blobs(&mut self) -> io::Result<()> {
+        let Some(entries) = if_exists(fs::read_dir(self.dir.join("blobs")))? else {
+            return Ok(());
+        };
+        let mut synced = BTreeMap::new();
+        for entry in entries {
+            let entry = entry?;
+            // sled removes obsolete blobs in the background.
+            let Some(metadata) = if_exists(entry.metadata())? else {
+                continue;
+            };
+            let (name, version) = (entry.file_name(), (metadata.len(), metadata.modified()?));
+            if self.synced_blobs.get(&name) != Some(&version) {
+                sync_path(&entry.path())?;
+            }
+            synced.insert(name, version);
+        }
+        self.synced_blobs = synced;
+        Ok(())
+    }
+}
+
+fn sync_path(path: &Path) -> io::Result<()> {
+    if_exists(File::open(path))?.map_or(Ok(()), |file| file.sync_all())
+}
+
+fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -195,6 +195,8 @@ impl CheckpointStore {
         let db = catch_unwind(AssertUnwindSafe(|| config.open()))
             .map_err(|panic| unusable(crate::fatal::panic_text(&*panic)))?
             .map_err(|e| unusable(e.to_string()))?;
+        #[cfg(target_os = "linux")]
+        sync::write_blobs_synchronously(dir);
         Ok(Self {
             path: dir.to_owned(),
             db: RwLock::new(Some(db)),

@@ -55,6 +55,25 @@ impl DirectorySync {
     }
 }
 
+/// Makes writes to new blobs synchronous, like `chattr +S`, if the file system supports it.
+///
+/// sled can delete a page's old blob in the middle of a save, so the new blob must already be durable by then.
+#[cfg(target_os = "linux")]
+pub(super) fn write_blobs_synchronously(dir: &Path) {
+    use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
+
+    let set_flag = || -> io::Result<()> {
+        let blobs = File::open(dir.join("blobs"))?;
+        Ok(ioctl_setflags(
+            &blobs,
+            ioctl_getflags(&blobs)? | IFlags::SYNC,
+        )?)
+    };
+    if let Err(error) = set_flag() {
+        tracing::info!(%error, "failed to enable synchronous writes for large checkpoint pages; use ext4 or XFS in production");
+    }
+}
+
 fn sync_path(path: &Path) -> io::Result<()> {
     if_exists(File::open(path))?.map_or(Ok(()), |file| file.sync_all())
 }

@@ -65,13 +65,14 @@ def run_readme_example(binary, directory):
 
 
 def test_cargo_installs_from_a_git_url(tmp_path):
-    """Builds the last commit with the settings of `cargo quick`, to reuse its compiled dependencies."""
+    """Builds the last commit with the settings of `cargo quick`."""
     if os.environ.get("LEVADA_TEST_ENDPOINT"):
         pytest.skip("builds its own binary")
     toolchain = run("rustup", "show", "active-toolchain", cwd=ROOT).split()[0]
     install = ["cargo", f"+{toolchain}", "install", "--locked", "--git", ROOT.as_uri(), "levada", "--root", tmp_path]
     quick = ["--profile", "quick", "--no-default-features", "--config", ROOT / ".cargo/config.toml"]
-    target = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
+    # In a shared directory, Cargo would install the artifacts of an earlier build, even of another commit.
+    target = tmp_path / "target"
     run(*install, *quick, "--target-dir", target, cwd=tmp_path, timeout=BUILD_TIMEOUT_S)
     run_readme_example(tmp_path / "bin/levada", tmp_path)
 

@@ -494,6 +494,10 @@ impl Pool {
         }
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().is_closed
+    }
+
     pub(crate) fn stats(&self) -> Stats {
         let state = self.lock();
         Stats {

@@ -262,8 +262,12 @@ async fn process(
     let visibility = job.timeout + VISIBILITY_GRACE;
     let outcome = tokio::select! {
         biased;
-        outcome = reservation.run(job) => outcome,
+        outcome = reservation.try_run(&job) => outcome,
         never = renew_visibility(broker, &received, visibility) => match never {},
+    };
+    // This was not an attempt. The function's workers may have moved to another node.
+    let Ok(outcome) = outcome else {
+        return received.hide_for(broker, PAUSE).await;
     };
     let event = &mut received.event;
     let outcome = outcome.unwrap_or_else(|| Outcome::timed_out(&event.id, secs));

@@ -209,7 +209,8 @@ impl Held {
                 tokio::select! {
                     biased;
                     failed = &mut invocation => break failed,
-                    () = sleep_until(self.renew_at), if !self.messages.is_empty() => self.renew(broker).await,
+                    // A closed pool gets no more workers, so the new owner must be able to receive the messages.
+                    () = sleep_until(self.renew_at), if !self.messages.is_empty() && !cx.pool.is_closed() => self.renew(broker).await,
                 }
             };
             if self.queue.settings.fifo && !failed.is_empty() && !self.messages.is_empty() {

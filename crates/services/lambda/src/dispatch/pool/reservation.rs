@@ -20,29 +20,42 @@ pub(crate) struct Reservation {
     pub(super) is_external: bool,
 }
 
+/// The reserved worker disconnected, or its pool was closed, before it received the job.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct WorkerLost;
+
 impl Reservation {
     /// Runs a job, on another worker if this one has disconnected. Returns `None` on a timeout.
     pub(crate) async fn run(mut self, job: Job) -> Option<Outcome> {
         let pool = Arc::clone(&self.pool);
-        let _running = RunningGuard::new(&pool);
         loop {
-            if let Some(external) = pool.external.as_ref().filter(|_| self.is_external) {
-                let started = Instant::now();
-                let outcome = external.run(job.qualifier.as_deref(), job.event).await;
-                pool.lock().count(outcome.is_error, started);
-                return Some(outcome);
+            match self.try_run(&job).await {
+                Ok(outcome) => return outcome,
+                Err(WorkerLost) => self = pool.reserve(&job.groups).await,
             }
-            if let Some((worker, start_max, completion)) = self.assign(&job) {
-                let _guard = AssignmentGuard {
-                    pool: &pool,
-                    worker: &worker,
-                    id: &job.id,
-                };
-                let outcome = timeout(start_max + job.timeout + TIMEOUT_GRACE, completion).await;
-                return outcome.ok().and_then(Result::ok);
-            }
-            self = pool.reserve(&job.groups).await;
         }
+    }
+
+    /// Runs a job on this worker only, so it never waits for another. Returns `Ok(None)` on a timeout.
+    pub(crate) async fn try_run(mut self, job: &Job) -> Result<Option<Outcome>, WorkerLost> {
+        let pool = Arc::clone(&self.pool);
+        let _running = RunningGuard::new(&pool);
+        if let Some(external) = pool.external.as_ref().filter(|_| self.is_external) {
+            let started = Instant::now();
+            let outcome = external
+                .run(job.qualifier.as_deref(), job.event.clone())
+                .await;
+            pool.lock().count(outcome.is_error, started);
+            return Ok(Some(outcome));
+        }
+        let (worker, start_max, completion) = self.assign(job).ok_or(WorkerLost)?;
+        let _guard = AssignmentGuard {
+            pool: &pool,
+            worker: &worker,
+            id: &job.id,
+        };
+        let outcome = timeout(start_max + job.timeout + TIMEOUT_GRACE, completion).await;
+        Ok(outcome.ok().and_then(Result::ok))
     }
 
     /// Returns the worker, its time for a cold start and its outcome, or `None` if it has disconnected.

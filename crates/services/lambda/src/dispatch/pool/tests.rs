@@ -244,3 +244,17 @@ async fn a_host_gets_jobs_only_after_the_supervisor_has_left() {
     assert_eq!(pool.stats().idle, 0);
     assert_eq!(pool.reserve(&[]).await.worker.as_deref(), Some("host"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn closing_the_pool_fails_a_reservation_without_an_invocation() {
+    let pool = Arc::new(Pool::default());
+    let worker = spawn_worker(&pool, "w");
+    let reserved = pool.reserve(&[]).await;
+    pool.close();
+    assert_eq!(
+        reserved.try_run(&job("1")).await,
+        Err(reservation::WorkerLost)
+    );
+    assert_eq!(worker.await.unwrap(), None);
+    assert_eq!(pool.stats(), Stats::default());
+}

@@ -162,6 +162,7 @@ def test_a_function_waits_for_its_broker(tmp_path):
             said = f"cannot reach a node at {node.endpoint}"
             eventually(lambda: said in running.log(), timeout_s=START_TIMEOUT_S)
             node.start()
+            running.wait_registered()
             assert invoke(node.endpoint, "early", "hello")[0] == "hello"
             node.stop()
             node.start()

@@ -246,12 +246,17 @@ impl Dispatcher {
                 ..Response::rejected()
             }
         };
-        let reservation = tokio::select! {
-            biased;
-            reservation = pool.reserve(&job.groups) => reservation,
-            response = rejection => return response,
-        };
-        Response::outcome(reservation.run(job).await)
+        let mut rejection = std::pin::pin!(rejection);
+        loop {
+            let reservation = tokio::select! {
+                biased;
+                reservation = pool.reserve(&job.groups) => reservation,
+                response = &mut rejection => return response,
+            };
+            if let Ok(outcome) = reservation.run(&job).await {
+                return Response::outcome(outcome);
+            }
+        }
     }
 
     /// Whether a function has uploaded code that neither a host nor a supervisor is expected to run.

@@ -25,7 +25,7 @@ use crate::limits::{
 use crate::model::name::ResourceKey;
 
 pub(crate) use self::groups::HOSTED;
-pub(crate) use self::reservation::Reservation;
+pub(crate) use self::reservation::{Reservation, WorkerLost};
 
 /// The result of a mapping whose last batch succeeded.
 pub(crate) const OK: &str = "OK";

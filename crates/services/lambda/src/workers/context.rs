@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::cross_account::authorize_source;
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Job, Pool, Reservation};
+use crate::dispatch::pool::{Job, Pool, Reservation, WorkerLost};
 use crate::format::new_id;
 use crate::limits::{MAPPING_BYTES_MAX, NODE_BYTES_MAX};
 use crate::model::function::Function;
@@ -185,20 +185,20 @@ impl MappingConfig {
         reservation: Reservation,
         groups: Vec<String>,
         event: Bytes,
-    ) -> (String, Option<Outcome>) {
-        let id = new_id();
+    ) -> Result<(String, Option<Outcome>), WorkerLost> {
         let published = Version::find(broker, &self.key, version_of(&groups));
         let function = published
             .as_ref()
             .map_or(&self.function, |version| &version.function);
         let job = Job {
-            id: id.clone(),
+            id: new_id(),
             event,
             timeout: Duration::from_secs(function.timeout_secs()),
             client_context: None,
             qualifier: self.mapping.qualifier.clone(),
             groups,
         };
-        (id, reservation.run(job).await)
+        let outcome = reservation.run(&job).await?;
+        Ok((job.id, outcome))
     }
 }

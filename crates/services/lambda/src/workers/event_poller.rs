@@ -262,7 +262,7 @@ async fn process(
     let visibility = job.timeout + VISIBILITY_GRACE;
     let outcome = tokio::select! {
         biased;
-        outcome = reservation.try_run(&job) => outcome,
+        outcome = reservation.run(&job) => outcome,
         never = renew_visibility(broker, &received, visibility) => match never {},
     };
     // This was not an attempt. The function's workers may have moved to another node.

@@ -19,7 +19,7 @@ use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
-use crate::dispatch::pool::Reservation;
+use crate::dispatch::pool::{Reservation, WorkerLost};
 use crate::format::millis;
 use crate::limits::BATCH_EVENT_BYTES_MAX;
 use crate::workers::batch_result::BatchResult;
@@ -203,19 +203,13 @@ impl Held {
             if batch.is_empty() {
                 continue;
             }
-            let mut invocation =
-                std::pin::pin!(invoke(&cx, &config, worker, batch, &deleter, &mut stats));
-            let failed = loop {
-                tokio::select! {
-                    biased;
-                    failed = &mut invocation => break failed,
-                    // A closed pool gets no more workers, so the new owner must be able to receive the messages.
-                    () = sleep_until(self.renew_at), if !self.messages.is_empty() && !cx.pool.is_closed() => self.renew(broker).await,
-                }
-            };
-            if self.queue.settings.fifo && !failed.is_empty() && !self.messages.is_empty() {
+            let invocation = invoke(&cx, &config, worker, &mut batch, &deleter, &mut stats);
+            if self.renew_during(&cx, invocation).await == Err(WorkerLost) {
+                self.messages.splice(..0, batch);
+                self.renew(broker).await;
+            } else if self.queue.settings.fifo && !batch.is_empty() && !self.messages.is_empty() {
                 // Later messages of a group must not overtake a failed one.
-                let groups: HashSet<_> = failed.iter().map(Message::group).collect();
+                let groups: HashSet<_> = batch.iter().map(Message::group).collect();
                 let blocked = self
                     .messages
                     .extract_if(.., |message| groups.contains(&message.group()));
@@ -226,6 +220,18 @@ impl Held {
         stats
     }
 
+    /// Keeps the waiting messages hidden until `work` completes or the function has a new owner.
+    async fn renew_during<T>(&mut self, cx: &WorkerContext, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                output = &mut work => return output,
+                () = sleep_until(self.renew_at), if !self.messages.is_empty() && !cx.pool.is_closed() => self.renew(&cx.broker).await,
+            }
+        }
+    }
+
     /// Waits for a worker and updates `config`. A stopped mapping finishes its messages if the function is still running.
     async fn wait_for_worker(
         &mut self,
@@ -234,7 +240,8 @@ impl Held {
         config: &mut Arc<MappingConfig>,
     ) -> Option<(Reservation, Vec<String>)> {
         let deadline = Instant::now() + WORKER_WAIT_MAX;
-        loop {
+        // A closed pool gets no more workers, so the new owner must be able to receive the messages.
+        while !cx.pool.is_closed() {
             let current = cx.current(updates);
             let is_stopped = current.is_none();
             if let Some(current) = current {
@@ -252,22 +259,23 @@ impl Held {
             }
             self.renew(&cx.broker).await;
         }
+        None
     }
 }
 
-/// Runs the function on a batch, deletes the messages that succeeded and returns the others.
+/// Runs the function on a batch, deletes the messages that succeeded and leaves the others in `batch`.
 async fn invoke(
     cx: &WorkerContext,
     config: &MappingConfig,
     (reservation, groups): (Reservation, Vec<String>),
-    mut batch: Vec<Message>,
+    batch: &mut Vec<Message>,
     deleter: &Deleter,
     stats: &mut BatchStats,
-) -> Vec<Message> {
+) -> Result<(), WorkerLost> {
     let since = Instant::now();
     let (_, outcome) = config
-        .run(&cx.broker, reservation, groups, event(&batch))
-        .await;
+        .run(&cx.broker, reservation, groups, event(batch))
+        .await?;
     stats.elapsed += since.elapsed();
     let (uuid, reports_failures) = (&config.mapping.uuid, config.mapping.reports_failures);
     let ids = batch.iter().map(|message| message.id.as_str());
@@ -286,11 +294,11 @@ async fn invoke(
             cx.pool.record_result(uuid, Some(reason));
             // As on AWS, errors do not lower the concurrency of a mapping with `ReportBatchItemFailures`.
             stats.has_failed = !reports_failures;
-            return batch;
+            return Ok(());
         }
     };
     let succeeded = batch.extract_if(.., |message| !failed.contains(&message.id));
     let succeeded = succeeded.map(|message| message.receipt).collect();
     deleter.add(succeeded, Settled::confirmed()).await;
-    batch
+    Ok(())
 }

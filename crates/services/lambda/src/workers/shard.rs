@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use tracing::warn;
 
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{PROBLEM, Reservation};
+use crate::dispatch::pool::{PROBLEM, Reservation, WorkerLost};
 use crate::format::to_json;
 use crate::limits::PAYLOAD_BYTES_MAX;
 use crate::metrics::Metric;
@@ -359,7 +359,9 @@ impl Shard {
             return Ok(Next::NotStarted);
         };
         let window = self.window_context(config).await;
-        let outcome = self.invoke(config, worker, batch, window).await;
+        let Ok(outcome) = self.invoke(config, worker, batch, window).await else {
+            return Ok(Next::NotStarted);
+        };
         let ids = batch.records.iter().map(|item| &*item.number);
         let mut result = BatchResult::new(outcome.as_ref(), mapping.reports_failures, ids);
         if !matches!(result, BatchResult::Failed(_))
@@ -442,14 +444,14 @@ impl Shard {
         Some((reservation, groups))
     }
 
-    /// Makes one attempt, and records it in `batch`. Returns `None` on a timeout.
+    /// Makes one attempt, and records it in `batch`. Returns `Ok(None)` on a timeout.
     pub(crate) async fn invoke(
         &self,
         config: &MappingConfig,
         (reservation, groups): (Reservation, Vec<String>),
         batch: &mut Batch,
         window: Option<WindowContext>,
-    ) -> Option<Outcome> {
+    ) -> Result<Option<Outcome>, WorkerLost> {
         version_of(&groups).clone_into(&mut batch.version);
         if let Some(last) = batch.records.last() {
             let age_ms = self.cx.broker.now_ms().saturating_sub(last.at_ms);
@@ -464,11 +466,11 @@ impl Shard {
         let event = to_json(&StreamEvent { records, window });
         let (id, outcome) = config
             .run(&self.cx.broker, reservation, groups, event.into())
-            .await;
+            .await?;
         batch.request_id = id;
         batch.is_function_error = outcome.as_ref().is_none_or(|outcome| outcome.is_error);
         batch.attempts += 1;
-        outcome
+        Ok(outcome)
     }
 
     /// Records why the shard is blocked, for `levada functions show`.

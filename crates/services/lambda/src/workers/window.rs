@@ -152,7 +152,9 @@ impl Shard {
                     is_window_terminated_early: is_early,
                     ..context
                 });
-            let outcome = self.invoke(&config, worker, &mut batch, window).await;
+            let Ok(outcome) = self.invoke(&config, worker, &mut batch, window).await else {
+                continue;
+            };
             let reason = match BatchResult::new(outcome.as_ref(), false, []) {
                 BatchResult::Failed(reason) => reason,
                 _ => break Settled::confirmed(),

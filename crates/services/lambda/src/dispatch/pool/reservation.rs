@@ -20,24 +20,13 @@ pub(crate) struct Reservation {
     pub(super) is_external: bool,
 }
 
-/// The reserved worker disconnected, or its pool was closed, before it received the job.
+/// The reserved worker disconnected, or its pool was closed, before it received the job. This is not a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct WorkerLost;
 
 impl Reservation {
-    /// Runs a job, on another worker if this one has disconnected. Returns `None` on a timeout.
-    pub(crate) async fn run(mut self, job: Job) -> Option<Outcome> {
-        let pool = Arc::clone(&self.pool);
-        loop {
-            match self.try_run(&job).await {
-                Ok(outcome) => return outcome,
-                Err(WorkerLost) => self = pool.reserve(&job.groups).await,
-            }
-        }
-    }
-
-    /// Runs a job on this worker only, so it never waits for another. Returns `Ok(None)` on a timeout.
-    pub(crate) async fn try_run(mut self, job: &Job) -> Result<Option<Outcome>, WorkerLost> {
+    /// Runs a job on the reserved worker. Returns `Ok(None)` on a timeout.
+    pub(crate) async fn run(mut self, job: &Job) -> Result<Option<Outcome>, WorkerLost> {
         let pool = Arc::clone(&self.pool);
         let _running = RunningGuard::new(&pool);
         if let Some(external) = pool.external.as_ref().filter(|_| self.is_external) {
@@ -88,6 +77,7 @@ impl Reservation {
         }
         state.busy -= 1;
         state.remove_if_gone(&name);
+        self.pool.wake(&state);
         None
     }
 }

@@ -35,12 +35,16 @@ fn spawn_worker(pool: &Arc<Pool>, name: &'static str) -> tokio::task::JoinHandle
     tokio::spawn(async move { pool.poll(poll(name, None, Intent::Work)).await.unwrap() })
 }
 
+fn spawn_job(reservation: Reservation, job: Job) -> tokio::task::JoinHandle<Option<Outcome>> {
+    tokio::spawn(async move { reservation.run(&job).await.unwrap() })
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_worker_receives_a_job_and_completes_it() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
     let reservation = pool.reserve(&[]).await;
-    let run = tokio::spawn(reservation.run(job("1")));
+    let run = spawn_job(reservation, job("1"));
     assert_eq!(worker.await.unwrap().unwrap().id, "1");
     assert_eq!(
         pool.poll(poll("w", completion("1", "done"), Intent::Leave))
@@ -59,7 +63,7 @@ async fn a_worker_receives_a_job_and_completes_it() {
 async fn polling_without_a_completion_redelivers_the_job() {
     let pool = Arc::new(Pool::default());
     let lost = spawn_worker(&pool, "w");
-    let run = tokio::spawn(pool.reserve(&[]).await.run(job("1")));
+    let run = spawn_job(pool.reserve(&[]).await, job("1"));
     lost.await.unwrap();
     let again = pool
         .poll(poll("w", None, Intent::Work))
@@ -89,21 +93,25 @@ async fn polling_without_a_completion_redelivers_the_job() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disconnected_worker_is_skipped() {
+async fn a_disconnected_worker_releases_its_concurrency_to_a_waiting_job() {
     let pool = Arc::new(Pool::default());
+    pool.limit(Some(1));
     let gone = spawn_worker(&pool, "gone");
-    tokio::task::yield_now().await;
     let reservation = pool.reserve(&[]).await;
     gone.abort();
     assert!(gone.await.is_err());
-    let run = tokio::spawn(reservation.run(job("1")));
-    let other = spawn_worker(&pool, "other");
-    assert_eq!(other.await.unwrap().unwrap().id, "1");
-    pool.poll(poll("other", completion("1", ""), Intent::Leave))
-        .await
-        .unwrap();
-    assert!(run.await.unwrap().is_some());
-    assert_eq!((pool.stats().busy, pool.lock().workers.len()), (0, 0));
+    let _other = spawn_worker(&pool, "other");
+    tokio::task::yield_now().await;
+    let mut waiting = std::pin::pin!(pool.reserve(&[]));
+    assert!(timeout(Duration::ZERO, &mut waiting).await.is_err());
+
+    assert_eq!(reservation.run(&job("1")).await, Err(WorkerLost));
+    let next = timeout(Duration::ZERO, waiting).await.unwrap();
+    assert_eq!(next.worker.as_deref(), Some("other"));
+    assert_eq!(
+        (pool.stats().invocations, pool.lock().workers.len()),
+        (0, 1)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,7 +132,7 @@ async fn reservations_respect_the_concurrency_limit() {
 async fn an_unresponsive_worker_times_out() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
-    let run = tokio::spawn(pool.reserve(&[]).await.run(job("1")));
+    let run = spawn_job(pool.reserve(&[]).await, job("1"));
     worker.await.unwrap();
     assert_eq!(run.await.unwrap(), None);
     assert_eq!((pool.stats().busy, pool.stats().errors), (0, 1));
@@ -140,7 +148,7 @@ async fn an_unresponsive_worker_times_out() {
 async fn leaving_fails_the_job_in_flight() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
-    let run = tokio::spawn(pool.reserve(&[]).await.run(job("1")));
+    let run = spawn_job(pool.reserve(&[]).await, job("1"));
     worker.await.unwrap();
     let started = Instant::now();
     assert_eq!(pool.poll(poll("w", None, Intent::Leave)).await, Ok(None));
@@ -161,7 +169,7 @@ async fn a_worker_can_reconnect_within_the_grace_period() {
             let (pool, poll) = (Arc::clone(&pool), by(1, Intent::Work));
             tokio::spawn(async move { pool.poll(poll).await })
         };
-        let run = tokio::spawn(pool.reserve(&[]).await.run(job("1")));
+        let run = spawn_job(pool.reserve(&[]).await, job("1"));
         worker.await.unwrap().unwrap();
         let started = Instant::now();
         let lost = pool.poll(by(1, Intent::Disconnect));
@@ -196,7 +204,7 @@ async fn dedicated_workers_receive_only_their_version() {
     let groups = |groups: &[&str]| groups.iter().map(|name| (*name).to_owned()).collect();
     let give = async |id: &str, groups: Vec<String>| {
         let reservation = pool.reserve(&groups).await;
-        tokio::spawn(reservation.run(Job { groups, ..job(id) }));
+        spawn_job(reservation, Job { groups, ..job(id) });
     };
     let (shared, two, alias) = (
         spawn_worker("a", ""),
@@ -251,10 +259,7 @@ async fn closing_the_pool_fails_a_reservation_without_an_invocation() {
     let worker = spawn_worker(&pool, "w");
     let reserved = pool.reserve(&[]).await;
     pool.close();
-    assert_eq!(
-        reserved.try_run(&job("1")).await,
-        Err(reservation::WorkerLost)
-    );
+    assert_eq!(reserved.run(&job("1")).await, Err(WorkerLost));
     assert_eq!(worker.await.unwrap(), None);
     assert_eq!(pool.stats(), Stats::default());
 }

@@ -50,6 +50,12 @@ struct Job {
     reply: oneshot::Sender<Result<(Outcome, u64), RouteError>>,
 }
 
+impl Job {
+    const fn can_expire(&self) -> bool {
+        self.expires_at_ms.is_some()
+    }
+}
+
 /// A handle on a lane; clones share it.
 #[derive(Clone)]
 pub(crate) struct Lane {
@@ -192,13 +198,13 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
                 pace.gathered(batch.len(), numbers.commands_in_flight());
                 // The callers of these have gone away. A claim above all would hide messages for nothing.
                 batch.retain(|job| !job.reply.is_closed());
-                // Claims go last, so that they find the messages that this batch sends or unblocks.
-                batch.sort_by_key(|job| job.claims_from != 0);
                 if batch.is_empty() {
                     continue;
                 }
                 for mut jobs in split(batch) {
-                    append_standing_claims(&proposer, &mut jobs);
+                    if !jobs.first().is_some_and(Job::can_expire) {
+                        append_standing_claims(&proposer, &mut jobs);
+                    }
                     in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
                 }
             }
@@ -227,13 +233,18 @@ async fn gather<T>(
     }
 }
 
-/// Splits a batch that is too large for one proposal.
-fn split(jobs: Vec<Job>) -> Vec<Vec<Job>> {
+/// Divides a batch into proposals of limited size. A proposal expires as a whole, so writes with an expiry time get their own.
+fn split(mut jobs: Vec<Job>) -> Vec<Vec<Job>> {
+    // Claims go last, so that they find the messages that this batch sends or unblocks.
+    jobs.sort_by_key(|job| (!job.can_expire(), job.claims_from != 0));
     let mut parts = Vec::with_capacity(1);
-    let mut part = Vec::with_capacity(jobs.len());
+    let mut part: Vec<Job> = Vec::with_capacity(jobs.len());
     let mut bytes = 0;
     for job in jobs {
-        if bytes + job.command.size() > PROPOSAL_BYTES_MAX && !part.is_empty() {
+        if let Some(last) = part.last()
+            && (bytes + job.command.size() > PROPOSAL_BYTES_MAX
+                || last.can_expire() != job.can_expire())
+        {
             parts.push(std::mem::take(&mut part));
             bytes = 0;
         }
@@ -391,6 +402,19 @@ mod tests {
             sizes(vec![job(1), job(2 * PROPOSAL_BYTES_MAX), job(1)]),
             [1, 1, 1]
         );
+    }
+
+    #[test]
+    fn writes_that_can_expire_share_no_proposal_with_other_commands() {
+        let jobs = [None, Some(7), None, Some(9)].map(|expires_at_ms| Job {
+            expires_at_ms,
+            ..job(10)
+        });
+        let expiries: Vec<Vec<_>> = split(jobs.into())
+            .iter()
+            .map(|jobs| jobs.iter().map(|job| job.expires_at_ms).collect())
+            .collect();
+        assert_eq!(expiries, [[Some(7), Some(9)], [None, None]]);
     }
 
     /// The numbers of a lane with so many proposals in flight.

@@ -119,6 +119,18 @@ def test_a_peek_goes_on_where_another_ended(sqs, queue, look, read):
     assert "continue with --after" in read("queues", "peek", name, "--count", 1)
 
 
+def test_peek_selects_a_message_by_partition_and_position(sqs, queue, look):
+    name = name_of(queue)
+    for number in range(8):
+        sqs.send_message(QueueUrl=queue, MessageBody=str(number))
+    messages = look("queues", "peek", name)["messages"]
+    assert len(messages) == 8
+    for message in messages:
+        cursor = f"{message['partition']}:{message['position']}"
+        page = look("queues", "peek", name, "--partition", message["partition"], "--after", cursor, "--count", 1)
+        assert [shown["body"] for shown in page["messages"]] == [message["body"]]
+
+
 def test_a_peek_of_a_fifo_queue_is_in_order_and_blocks_no_group(sqs, fifo, look):
     name = name_of(fifo)
     for n in range(4):

@@ -95,6 +95,9 @@ In-flight and delayed messages are not shown. Consumers may receive the messages
         /// Continue from the cursor printed by a previous `levada queues peek`.
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
+        /// Read only this partition [default: all partitions of the queue]
+        #[arg(long, value_name = "ID")]
+        partition: Option<u32>,
         #[command(flatten)]
         of: Of,
     },
@@ -158,9 +161,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             name,
             count,
             after,
+            partition,
             of,
         } => {
-            let question = json!({ "name": name, "count": count, "after": after });
+            let question =
+                json!({ "name": name, "count": count, "after": after, "partition": partition });
             let document = of.ask("queues/peek", question).await?;
             shown(&of.at, &document, messages)?
         }

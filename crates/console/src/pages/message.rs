@@ -90,7 +90,17 @@ pub(crate) async fn page(
     Ok(Page {
         title: format!("Message in {queue}"),
         section,
-        commands: vec![view.command_of(&["queues", "peek", queue, "--after", at])],
+        commands: vec![view.command_of(&[
+            "queues",
+            "peek",
+            queue,
+            "--partition",
+            &message.partition.to_string(),
+            "--after",
+            at,
+            "--count",
+            "1",
+        ])],
         is_live: false,
         body,
     })

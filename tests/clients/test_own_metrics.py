@@ -21,6 +21,11 @@ def test_what_clients_do_is_counted_under_awss_names(endpoint, sqs, sns, make_qu
     sqs.send_message_batch(QueueUrl=queue, Entries=[{"Id": "1", "MessageBody": "x" * 30}])
     assert len(receive_all(sqs, queue, 3)) == 3
 
+    fifo = make_queue(fifo=True)
+    duplicate = {"MessageBody": "x" * 7, "MessageGroupId": "g", "MessageDeduplicationId": "d"}
+    sqs.send_message_batch(QueueUrl=fifo, Entries=[{"Id": "1", **duplicate}, {"Id": "2", **duplicate}])
+    sqs.send_message(QueueUrl=fifo, **duplicate)
+
     name = queue.rsplit("/", 1)[1]
     kinesis = kinesis_client(endpoint)
     kinesis.create_stream(StreamName=name, ShardCount=1)
@@ -36,6 +41,7 @@ def test_what_clients_do_is_counted_under_awss_names(endpoint, sqs, sns, make_qu
 
     expected = {
         ("SQS", "QueueName", name): {"SentMessageSize": (2, 40, 10, 30), "NumberOfMessagesReceived": (None, 3, None, None)},
+        ("SQS", "QueueName", fifo.rsplit("/", 1)[1]): {"SentMessageSize": (1, 7, 7, 7)},
         ("SNS", "TopicName", topic.rsplit(":", 1)[1]): {
             "NumberOfMessagesPublished": (2, 2, 1, 1),
             "PublishSize": (2, 8, 4, 4),

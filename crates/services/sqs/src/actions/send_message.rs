@@ -27,6 +27,8 @@ pub(super) async fn call(
         .await?;
     let sent = cx.broker.send(&queue, vec![message]).await?;
     let sent = sent.first().ok_or_else(AwsError::internal_failure)?;
-    cx.broker.count(Counted::SentBytes, queue.id.0, bytes);
+    if !sent.duplicate {
+        cx.broker.count(Counted::SentBytes, queue.id.0, bytes);
+    }
     Ok(outgoing::response(&queue, sent, digests))
 }

@@ -62,7 +62,7 @@ pub(super) async fn call(
     let stored = accepted
         .iter()
         .zip(&results)
-        .filter(|(_, sent)| sent.is_ok());
+        .filter(|(_, sent)| sent.as_ref().is_ok_and(|sent| !sent.duplicate));
     let sizes = stored.map(|((_, _, bytes), _)| *bytes);
     cx.broker.count_each(Counted::SentBytes, queue.id.0, sizes);
     answer.successful.reserve(results.len());

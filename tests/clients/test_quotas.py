@@ -158,7 +158,11 @@ def test_stored_data_counts_against_its_owner(tenant, kind):
         write()
     tenant.limit(stored_bytes="550kB")
     for _ in range(2):
-        write()
+        if kind in (fan_out, push_backlog):
+            # The previous message counts twice until the topic has released its copy.
+            eventually(lambda: not throttled(write), said=tenant.stored)
+        else:
+            write()
     eventually(lambda: 600_000 < tenant.stored() < 610_000, said=tenant.stored)
     error = eventually(lambda: throttled(write))["Error"]
     assert error["Code"] == code

@@ -98,7 +98,7 @@ pub use tags::{
     UntagResourceRequest,
 };
 pub use topic_attributes::{
-    FifoThroughputScope, SubscriptionCounts, TopicAttributeName, TopicAttributes, TracingMode,
+    FifoThroughputScope, SubscriptionCounts, TopicAttributeName, TopicAttributes,
 };
 pub use topic_policy::{default_policy, is_shared_action};
 pub use unsubscribe::UnsubscribeRequest;

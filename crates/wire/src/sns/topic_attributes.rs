@@ -72,16 +72,6 @@ pub enum FifoThroughputScope {
     MessageGroup,
 }
 
-/// What becomes of X-Ray's trace header.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TracingMode {
-    /// Passed on to subscribers.
-    #[default]
-    PassThrough,
-    /// And segments are sent to X-Ray.
-    Active,
-}
-
 /// Subscriptions, by what became of them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SubscriptionCounts {
@@ -104,8 +94,6 @@ pub struct TopicAttributes {
     pub maximum_message_size_bytes: Option<u32>,
     /// 1 or 2.
     pub signature_version: Option<u8>,
-    /// What becomes of trace headers.
-    pub tracing: Option<TracingMode>,
     /// Whether it is a FIFO topic.
     pub fifo_topic: Option<bool>,
     /// Whether a deduplication id is made from the message where none is given.
@@ -131,7 +119,6 @@ impl TopicAttributes {
             }
             read.set(known, value)?;
         }
-        read.check_against(fifo)?;
         // An empty value at creation is as if it had not been set; so is a topic that is not FIFO.
         read.verbatim.retain(|_, value| !value.is_empty());
         if !fifo {
@@ -149,7 +136,6 @@ impl TopicAttributes {
         }
         let mut read = Self::default();
         read.set(known, value)?;
-        read.check_against(fifo)?;
         Ok(read)
     }
 
@@ -193,11 +179,9 @@ impl TopicAttributes {
                 });
             }
             Name::TracingConfig => {
-                self.tracing = Some(match value {
-                    "PassThrough" => TracingMode::PassThrough,
-                    "Active" => TracingMode::Active,
-                    _ => return Err(none_of("PassThrough or Active")),
-                });
+                if !matches!(value, "PassThrough" | "Active") {
+                    return Err(none_of("PassThrough or Active"));
+                }
             }
             Name::FifoTopic | Name::ContentBasedDeduplication => {
                 let flag = flag(wire_name, value)?;
@@ -228,15 +212,6 @@ impl TopicAttributes {
             _ => check_role(wire_name, value)?,
         }
         self.verbatim.insert(wire_name.to_owned(), kept);
-        Ok(())
-    }
-
-    fn check_against(&self, fifo: bool) -> Result<(), AttributeError> {
-        if fifo && self.tracing == Some(TracingMode::Active) {
-            // Documented; the wording is from memory.
-            let reason = "Active tracing is not supported for FIFO topics.";
-            return Err(AttributeError::new("TracingConfig", reason));
-        }
         Ok(())
     }
 

@@ -72,7 +72,7 @@ fn topic_attributes_at_their_bounds_and_over() {
         (TOPIC, "SignatureVersion", "2", "3"),
         (TOPIC, "TracingConfig", "PassThrough", "passthrough"),
         (TOPIC, "TracingConfig", "Active", ""),
-        (FIFO_TOPIC, "TracingConfig", "PassThrough", "Active"),
+        (FIFO_TOPIC, "TracingConfig", "Active", "active"),
         (TOPIC, "Policy", policy, ""),
         (TOPIC, "HTTPSuccessFeedbackRoleArn", role, "r"),
         (
@@ -262,8 +262,6 @@ fn topic_attributes_come_and_go() {
         r#"{"MessageRetentionPeriod":"30"}"#,
     );
     assert_eq!(archived.archive_retention_days, Some(30));
-    let traced = topic(&[("TracingConfig", "Active")]);
-    assert!(traced.tracing.is_some());
 }
 
 #[test]

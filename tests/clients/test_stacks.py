@@ -231,6 +231,20 @@ def test_all_errors_are_reported_before_anything_is_created(cfn, sqs, name):
     assert stack["StackStatusReason"] == "Levada ignored: Topic: DataProtectionPolicy"
 
 
+def test_stored_settings_without_effect_are_reported(cfn, name):
+    function = resource(
+        "AWS::Lambda::Function",
+        Code={"ZipFile": "def handler(event, context): pass"},
+        Runtime="python3.12",
+        Handler="index.handler",
+        Role="arn:aws:iam::000000000000:role/function",
+        LoggingConfig={"LogFormat": "JSON"},
+    )
+    topic = resource("AWS::SNS::Topic", FifoTopic=True, TracingConfig="Active", DeliveryStatusLogging=[{"Protocol": "sqs"}])
+    stack = deploy(cfn, name, template(Function=function, Topic=topic))
+    assert stack["StackStatusReason"] == "Levada ignored: Function: LoggingConfig.LogFormat; Topic: DeliveryStatusLogging, TracingConfig"
+
+
 def test_a_layer_of_another_account_is_reported(cfn, name):
     layer = "arn:aws:lambda:us-east-1:111122223333:layer:tools:2"
     code = {"Runtime": "python3.12", "Handler": "index.handler", "InlineCode": "handler = print"}

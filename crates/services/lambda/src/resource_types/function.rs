@@ -190,10 +190,13 @@ impl ResourceType for Function {
     };
 
     fn check(&self, findings: &mut Findings) {
+        let logging = self.logging_config.as_ref();
+        let logs_json = logging.is_some_and(|config| config.log_format.as_deref() == Some("JSON"));
         // These have no effect. They are still stored, so that a stack can publish a version in which only they changed.
         for (name, is_set) in [
             ("EphemeralStorage", self.ephemeral_storage.is_some()),
             ("KmsKeyArn", self.kms_key_arn.is_some()),
+            ("LoggingConfig.LogFormat", logs_json),
             ("SnapStart", self.snap_start.is_some()),
             ("TracingConfig", self.tracing_config.is_some()),
             ("VpcConfig", self.vpc_config.is_some()),

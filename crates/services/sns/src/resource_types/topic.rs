@@ -2,8 +2,8 @@
 
 use levada_service::Failure;
 use levada_service::stacks::{
-    Attributes, JsonText, Physical, ResourceType, Schema, StackContext, TagList, attribute_changes,
-    attributes, entries,
+    Attributes, Findings, JsonText, Physical, ResourceType, Schema, StackContext, TagList,
+    attribute_changes, attributes, entries,
 };
 use levada_wire::sns::API;
 use serde::{Deserialize, Serialize};
@@ -125,6 +125,16 @@ impl ResourceType for Topic {
         attributes: &["TopicArn", "TopicName"],
         ..Schema::new("AWS::SNS::Topic")
     };
+
+    fn check(&self, findings: &mut Findings) {
+        // These are stored as attributes, but have no effect.
+        if !self.delivery_status_logging.is_empty() {
+            findings.ignored.push("DeliveryStatusLogging".to_owned());
+        }
+        if self.tracing_config.as_deref() == Some("Active") {
+            findings.ignored.push("TracingConfig".to_owned());
+        }
+    }
 
     async fn find(&self, cx: &StackContext<'_>) -> Result<Option<Physical>, Failure> {
         let name = self.name(cx);

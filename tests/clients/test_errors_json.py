@@ -3,6 +3,8 @@
 import uuid
 
 import pytest
+from support import boto
+from support.aws import refused
 from support.raw import json_call
 
 
@@ -90,6 +92,15 @@ def test_unmodelled_errors_have_their_older_code_in_the_header(endpoint, queue):
     answer = json_call(endpoint, "SendMessage", {"QueueUrl": queue, "MessageBody": ""})
     assert answer.status == 400 and answer.type == "MissingRequiredParameterException", answer
     assert answer.headers["x-amzn-query-error"] == "MissingParameter;Sender"
+
+
+@pytest.mark.parametrize(
+    ("service", "action"),
+    [("logs", "describe_metric_filters"), ("dynamodb", "list_backups"), ("lambda", "list_capacity_providers")],
+)
+def test_an_unsupported_action_is_explained(endpoint, service, action):
+    with refused("UnknownOperationException", f"Levada does not support this {service} action.", status=None):
+        getattr(boto.client(service, endpoint), action)()
 
 
 def test_an_unknown_action(endpoint):

@@ -75,6 +75,14 @@ impl AwsError {
         )
     }
 
+    /// An action that Levada lacks, of the service with this signing name. AWS's error has no message.
+    pub fn unsupported_action(service: &str) -> Self {
+        Self {
+            message: format!("Levada does not support this {service} action.").into(),
+            ..Self::unknown_operation()
+        }
+    }
+
     /// `X-Amz-Target` names a service that is not here. AWS has no words for it: there each service has an address of its own.
     pub fn unknown_service(name: &str) -> Self {
         Self {

@@ -213,6 +213,7 @@ impl Route {
     /// The error for a request without a known action. It names the service if Levada lacks that altogether.
     fn unknown_action(&mut self, apis: &[&'static Api], head: &Parts, form: &Form) -> AwsError {
         let own = |name| self.api.unknown_action.map(|error| error(name));
+        let unsupported = || AwsError::unsupported_action(self.api.signing_name);
         let name = query_action(form);
         let error = match (self.protocol, name) {
             (_, Some(name)) => own(name).unwrap_or_else(|| AwsError::invalid_action(name)),
@@ -226,12 +227,17 @@ impl Route {
                 self.protocol = Protocol::Query;
                 AwsError::no_operation()
             }
-            (Protocol::RestJson, _) => AwsError::no_operation(),
+            (Protocol::RestJson, _) => AwsError {
+                status: 404,
+                ..unsupported()
+            },
             _ => {
                 let target = rpc_target(head.uri.path()).or_else(|| target(&head.headers));
                 let (prefix, name) = target.unwrap_or_default();
-                return if self.api.is_target(prefix) || matches!(prefix, "AmazonSNS" | "") {
-                    own(name).unwrap_or_else(AwsError::unknown_operation)
+                return if self.api.is_target(prefix) {
+                    own(name).unwrap_or_else(unsupported)
+                } else if matches!(prefix, "AmazonSNS" | "") {
+                    AwsError::unknown_operation()
                 } else {
                     AwsError::unknown_service(prefix)
                 };

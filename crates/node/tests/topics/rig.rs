@@ -11,7 +11,7 @@ use levada_broker::{
 };
 use levada_engine::proto::{CreateQueue, SubscriptionRow, TopicRow};
 use levada_node::{Node, NodeOptions};
-use levada_types::{AccountId, QueueName, Region};
+use levada_types::{AccountId, PartitionId, QueueName, Region};
 use tempfile::TempDir;
 
 pub(crate) const PARTITIONS: u32 = 6;
@@ -188,21 +188,22 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
     got
 }
 
+/// Whether the partition has a current leader whose outboxes are empty.
+fn has_shipped_all(nodes: &[Node], partition: PartitionId) -> bool {
+    let groups = nodes.iter().filter_map(|n| n.replicas().group(partition));
+    let leaders = groups.filter(|group| group.leads_with_all_applied());
+    leaders.map(|g| g.read(|p| p.outbox_waiting())).max() == Some(0)
+}
+
 /// Asserts that nothing waits to be shipped, and that the queues are empty.
 pub(crate) async fn assert_at_rest(nodes: &[Node], queues: &[Arc<Queue>]) {
     let begun = tokio::time::Instant::now();
-    loop {
-        let groups = (0..PARTITIONS).flat_map(|partition| {
-            let of = move |node: &Node| node.replicas().group(levada_types::PartitionId(partition));
-            nodes.iter().filter_map(of)
-        });
-        let leaders = groups.filter(|group| group.is_leader());
-        let waiting: usize = leaders.map(|g| g.read(|p| p.outbox_waiting())).sum();
-        if waiting == 0 {
-            break;
+    // Partition 0 is the catalog.
+    for partition in (1..=PARTITIONS).map(PartitionId) {
+        while !has_shipped_all(nodes, partition) {
+            assert!(begun.elapsed() < PATIENCE, "{partition} is still shipping");
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
-        assert!(begun.elapsed() < PATIENCE, "{waiting} items wait");
-        tokio::time::sleep(Duration::from_millis(20)).await;
     }
     for queue in queues {
         let counts = nodes[0].broker().counts(queue).await.expect("counts");

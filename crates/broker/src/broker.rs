@@ -39,9 +39,7 @@ impl Watcher for State {
     }
 
     fn expired(&self, router: &Router, queue: QueueId, count: u64) {
-        if let Some((service, arn)) = dropped::owner_of(router, queue) {
-            dropped::count(router, service, &arn, DropReason::Expired, count);
-        }
+        dropped::count_expired(router, queue, count);
     }
 
     fn taken_over(&self, router: &Router, group: &Group) {

@@ -30,8 +30,28 @@ pub(crate) fn count(
     }
 }
 
+/// Counts a queue's expired messages against its owner.
+pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
+    let add = move |router: &Router| {
+        if let Some((service, arn)) = owner_of(router, queue) {
+            count(router, service, &arn, DropReason::Expired, messages);
+        }
+    };
+    if !router.catalog().is_unheard_of(queue) {
+        return add(router);
+    }
+    // A restarted node can lead the queue's partition before its catalog has the queue.
+    let task_router = router.clone();
+    router.spawn(async move {
+        if let Err(error) = task_router.catch_up_catalog().await {
+            tracing::warn!(%queue, messages, %error, "failed to find the queue of expired messages");
+        }
+        add(&task_router);
+    });
+}
+
 /// The service and ARN of a queue's owner: the queue itself, or the stream, topic, function or rule that it serves.
-pub(crate) fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
+fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
     let owner = |service: &'static str, region: &str, account: &str, kind: &str, name: &str| {
         let parsed: Region = region.parse().ok()?;
         let partition = parsed.partition();

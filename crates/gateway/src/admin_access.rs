@@ -75,6 +75,10 @@ pub(crate) async fn operator(
     if is_backup || gateway.operator_token().is_some_and(is_sent) {
         return Ok(unrestricted());
     }
+    // The node can finish starting between this check and the operation, which would then run without authorization.
+    if gateway.identity().is_err() && !WITHOUT_MAJORITY.contains(&name) {
+        return Err(answered(AdminAnswer::no_cluster_yet()));
+    }
     if must_wait_for_mode(gateway, name) {
         gateway.started().await;
         if must_wait_for_mode(gateway, name) {
@@ -86,7 +90,6 @@ pub(crate) async fn operator(
     }
     match gateway.identity() {
         Ok(identity) if identity.mode() == AuthMode::Enforce => {}
-        // A node that knows no users yet knows no cluster to operate either.
         _ => return Ok(unrestricted()),
     }
     let claim = gateway.claim(head).await;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use levada_identity::{AuthMode, Identity, ModeSetting};
+use levada_identity::Identity;
 use levada_node::{Environment, Node, NodeOptions, StartError, StorePaths, Stores};
 use levada_replica::{Blocking, Host};
 use levada_rpc::{PeerTls, Transport};
@@ -18,6 +18,7 @@ use levada_storage::{
 };
 use levada_types::{AccountId, Timestamp};
 
+use crate::creation::REACHABLE;
 use crate::net::tls::TlsTransport;
 use crate::net::{MachineId, MachineTransport, Network, address};
 use crate::random::Random;
@@ -199,7 +200,10 @@ impl Machine {
             ended: Arc::default(),
         };
         let environment = self.environment(&process);
-        let options = self.options();
+        let mut options = self.options();
+        if destinations.is_none() {
+            options.initial_values = REACHABLE.initial_values();
+        }
         let (slot, trace, id) = (process.slot.clone(), self.trace.clone(), self.id);
         process.runtime.spawn(async move {
             match Node::start_in(environment, options).await {
@@ -209,14 +213,13 @@ impl Machine {
                         slot.services
                             .get_or_init(|| Services::start(node.broker(), destinations));
                     } else {
-                        let setting = ModeSetting {
-                            said: Some(AuthMode::Enforce),
-                            ..ModeSetting::default()
-                        };
                         let account = AccountId::DEFAULT;
-                        let identity = Identity::new(node.broker(), setting, None, account);
+                        let identity = Identity::new(node.broker(), REACHABLE, None, account);
                         let identity = slot.identity.get_or_init(|| Arc::new(identity)).clone();
-                        tokio::spawn(async move { identity.stay_current().await });
+                        tokio::spawn(async move {
+                            let settle = identity.settle(true_time().as_millis());
+                            tokio::join!(settle, identity.stay_current())
+                        });
                     }
                     let set = slot.node.set(node).is_ok();
                     debug_assert!(set, "a process starts one node");
@@ -245,6 +248,7 @@ impl Machine {
             http_address: String::new(),
             zone: String::new(),
             partitions: self.partitions,
+            initial_values: Vec::new(),
             on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
             repair: self.repair,
         }

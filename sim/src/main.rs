@@ -5,6 +5,7 @@
 //! the command that repeats it; the child (`run`) is the simulation. Why it is made so: docs/internals/adr/0014-simulation.md.
 
 mod changes;
+mod creation;
 mod event;
 mod invariants;
 mod key_event;
@@ -90,7 +91,7 @@ struct Args {
 
 fn main() -> ExitCode {
     let args = Args::parse();
-    if args.tiering && args.workload.has_services() {
+    if args.tiering && !matches!(args.workload, run::Workload::Core | run::Workload::Repair) {
         eprintln!("--tiering requires the core or repair workload");
         return ExitCode::FAILURE;
     }

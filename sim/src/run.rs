@@ -10,7 +10,7 @@ use crate::services::stacks;
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
-use crate::{repair, tiering, workload};
+use crate::{creation, repair, tiering, workload};
 
 /// A cluster forms within this time, and comes back within it when all is healed.
 const READY_MS_MAX: u64 = 120_000;
@@ -34,6 +34,8 @@ pub(crate) enum Workload {
     Repair,
     /// Stack operations whose node is killed or paused at a random step.
     Stacks,
+    /// No clients: faults interrupt the creation of the cluster.
+    Creation,
 }
 
 impl Workload {
@@ -156,6 +158,10 @@ fn live(
     changes: &mut Changes,
     options: Options<'_>,
 ) -> Result<(), Failure> {
+    if options.workload == Workload::Creation {
+        nemesis.faults = creation::run(world, options.seed)?;
+        return Ok(());
+    }
     let fault_ms = options.fault_ms;
     for machine in world.members.clone() {
         world.start(machine)?;

@@ -11,8 +11,6 @@ use levada_types::boxed;
 
 use crate::Broker;
 
-/// The first format in which the catalog has values.
-const FORMAT: u32 = 3;
 /// How long a member may take to hear of a change. Who is cut off hears of it later.
 const SPREAD_MAX: Duration = Duration::from_secs(2);
 
@@ -41,9 +39,21 @@ impl Broker {
             .read(|catalog| catalog.values_version())
     }
 
+    /// Waits until the cluster has been created with its format and initial values.
+    #[boxed]
+    pub async fn wait_created(&self) {
+        loop {
+            let generation = self.catalog_generation();
+            if self.router.is_created() {
+                return;
+            }
+            self.catalog_changed(generation).await;
+        }
+    }
+
     /// Whether every member knows of values. After an upgrade it takes an hour.
     pub fn has_values(&self) -> bool {
-        self.format() >= FORMAT
+        self.format() >= levada_engine::VALUES_FORMAT
     }
 
     /// Whether the cluster has nothing that anybody made, as this node's copy of the catalog has it.

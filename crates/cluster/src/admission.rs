@@ -53,11 +53,10 @@ async fn admit(
             "the cluster's metadata partition has no leader; check that a majority of the nodes are running",
         );
     }
-    if router
-        .catalog()
-        .read(|catalog| catalog.members().next().is_none())
-    {
-        return refused("the cluster is still being created");
+    if !router.is_created() {
+        return refused(
+            "the cluster is still being created; if an initial member lost its data directory during the first start, erase the data directories of all members and start them again",
+        );
     }
     let members = router.members().all();
     let new = NodeId(request.node);

@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use levada_engine::FORMAT;
 use levada_router::method::{self, malformed};
 use levada_router::proto;
 use levada_rpc::{Class, Peers, RemoteError};
@@ -42,6 +43,9 @@ pub struct Membership {
     /// When the node was taken out of the cluster, in milliseconds since the epoch. It takes no part in it any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_at: Option<u64>,
+    /// The newest partition format that all initial members support. None if one of them predates 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub initial_format: Option<u32>,
 }
 
 impl Membership {
@@ -133,7 +137,7 @@ impl Bootstrap {
         }
         if first_members.is_empty() {
             let members = BTreeMap::from([(self.node.0, self.address.clone())]);
-            return self.found(members, partitions);
+            return self.found(members, partitions, Some(FORMAT));
         }
         if !first_members.contains(&self.address) {
             tracing::info!(
@@ -150,13 +154,16 @@ impl Bootstrap {
                         cluster: reply.cluster,
                         members: reply.members,
                         partitions: reply.partitions,
+                        initial_format: reply.initial_format,
                     })?;
                 }
                 Survey::Cluster(address) => self.join(&address, &mut refusal).await?,
-                Survey::AllEmpty(members) if first_members.iter().min() == Some(&self.address) => {
-                    return self.found(members, partitions);
+                Survey::AllEmpty(members, format)
+                    if first_members.iter().min() == Some(&self.address) =>
+                {
+                    return self.found(members, partitions, format);
                 }
-                Survey::AllEmpty(_) | Survey::Incomplete => {}
+                Survey::AllEmpty(..) | Survey::Incomplete => {}
             }
             if let Some(found) = self.membership()? {
                 return Ok(found);
@@ -170,12 +177,14 @@ impl Bootstrap {
         &self,
         members: BTreeMap<u64, String>,
         partitions: u32,
+        initial_format: Option<u32>,
     ) -> Result<(u64, Membership), String> {
         let cluster = rand::random::<u64>().max(1);
         let membership = Membership {
             partitions,
             members,
             founder: true,
+            initial_format,
             joined: false,
             removed_at: None,
         };
@@ -195,6 +204,7 @@ impl Bootstrap {
             .filter(|address| **address != self.address);
         let asked = others.map(|address| async move { (address, self.hello(address).await) });
         let mut complete = true;
+        let mut format = Some(FORMAT);
         for (address, reply) in futures::future::join_all(asked).await {
             match reply {
                 // The founder has this node among its members and is about to adopt it.
@@ -206,13 +216,15 @@ impl Bootstrap {
                 Some(reply) if reply.cluster != 0 => return Survey::Cluster(address.clone()),
                 Some(reply) => {
                     members.insert(reply.node, address.clone());
+                    // None sorts first, so one unknown format makes the result unknown.
+                    format = format.min(reply.format);
                 }
                 None => complete = false,
             }
         }
         match self.membership() {
             Ok(Some(_)) => Survey::Belongs,
-            _ if complete => Survey::AllEmpty(members),
+            _ if complete => Survey::AllEmpty(members, format),
             _ => Survey::Incomplete,
         }
     }
@@ -289,6 +301,7 @@ impl Bootstrap {
             members,
             founder: false,
             joined: true,
+            initial_format: None,
             removed_at: None,
         };
         self.store(reply.cluster, &membership)?;
@@ -305,6 +318,7 @@ impl Bootstrap {
             cluster,
             members: members_to(&membership.members),
             partitions: membership.partitions,
+            initial_format: membership.initial_format,
         };
         let body: Bytes = request.encode_to_vec().into();
         let others = membership
@@ -338,6 +352,8 @@ impl Bootstrap {
             cluster,
             members: members_to(&membership.members),
             partitions: membership.partitions,
+            format: Some(FORMAT),
+            initial_format: membership.initial_format,
             address: self.address.clone(),
         };
         Ok(reply.encode_to_vec().into())
@@ -370,6 +386,7 @@ impl Bootstrap {
         }
         let membership = Membership {
             partitions: request.partitions,
+            initial_format: request.initial_format,
             members,
             founder: false,
             joined: false,
@@ -391,8 +408,8 @@ enum Survey {
     Named(proto::HelloReply),
     /// The node at this address belongs to a cluster.
     Cluster(String),
-    /// Every configured node answered, and none belongs to a cluster.
-    AllEmpty(BTreeMap<u64, String>),
+    /// Every configured node answered, and none belongs to a cluster. Includes the newest format that all support.
+    AllEmpty(BTreeMap<u64, String>, Option<u32>),
     /// Some node did not answer.
     Incomplete,
 }

@@ -3,7 +3,7 @@
 //! During an upgrade nodes of two versions apply one log, so nothing may be applied differently until every member
 //! knows the newer format. After that the cluster waits a while longer, as an older version cannot read what a newer
 //! format wrote: until then the upgrade can be rolled back. A cluster that is made by this version has nothing to roll
-//! back to, and gets the newest format at once.
+//! back to, and gets the newest format when it is created (`founding.rs`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +24,6 @@ const ROLLBACK_WINDOW: Duration = Duration::from_secs(3_600);
 const ASK_EVERY: Duration = Duration::from_secs(30);
 /// How often a leader checks whether the catalog has a newer format than its partitions.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// Pause and limit of asking a new cluster's members, which have all answered a moment ago.
-const BEGIN_PAUSE: Duration = Duration::from_millis(50);
-const BEGIN_TRIES_MAX: usize = 100;
 
 /// Runs until the process ends.
 pub async fn keep_formats(cluster: Cluster) {
@@ -49,23 +46,6 @@ pub async fn keep_formats(cluster: Cluster) {
             }
         }
         follow(&router).await;
-    }
-}
-
-/// Gives a new cluster the newest format that all its members know.
-pub(crate) async fn begin(cluster: &Cluster) {
-    let router = &cluster.router;
-    for _ in 0..BEGIN_TRIES_MAX {
-        if let Some(format) = known_by_all(&report::gather(cluster).await) {
-            // Only if it is newer: an older member does not know the command itself.
-            if format > format_of(router.catalog().group()) {
-                let routes = router.routes();
-                let partitions = routes.iter().map(|route| route.partition());
-                raise(router, partitions.collect(), format).await;
-            }
-            return;
-        }
-        tokio::time::sleep(BEGIN_PAUSE).await;
     }
 }
 
@@ -103,7 +83,7 @@ async fn raise(router: &Router, partitions: Vec<PartitionId>, format: u32) {
 }
 
 /// The newest format that every member knows; none while one of them does not answer.
-fn known_by_all(report: &ClusterReport) -> Option<u32> {
+pub(crate) fn known_by_all(report: &ClusterReport) -> Option<u32> {
     let known = report.members.values();
     let known: Option<Vec<u32>> = known.map(|r| Some(r.as_ref().ok()?.format)).collect();
     known?.into_iter().min()

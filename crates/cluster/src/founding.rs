@@ -1,31 +1,66 @@
-//! Finishes a cluster that this node founded, and writes the members' addresses to the catalog.
+//! Creates a cluster's initial state, and registers this node's client address and zone in the catalog.
+//!
+//! One catalog entry sets the format, the initial values (such as the auth mode) and the members. A cluster therefore exists
+//! exactly if its catalog has members, and no node serves clients before that. The founder initializes the Raft groups.
+//! Once they have leaders, the catalog's leader can complete the creation without the founder.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_engine::proto::{MemberRow, SetMember, catalog};
-use levada_router::Router;
+use levada_engine::VALUES_FORMAT;
+use levada_engine::proto::{
+    Catalog, MemberRow, RaiseFormat, SetMember, SetValues, ValueWrite, catalog, command,
+};
+use levada_router::{REQUEST_TIMEOUT, RouteError, Router};
 use levada_types::PartitionId;
 
 use crate::Cluster;
 use crate::bootstrap::{Bootstrap, Membership};
-use crate::formats;
 use crate::membership::adopt_members;
+use crate::{formats, report};
 
-/// Pause before the members are written again.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The delay before a retry, unless the catalog changes first.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Initializes the groups of a cluster that this node founded, and writes the members' addresses to the catalog.
-pub async fn settle(cluster: Cluster, bootstrap: Arc<Bootstrap>, membership: Membership, own: Own) {
+/// What a node writes of itself to the catalog, besides its peer address.
+#[derive(Clone, Debug)]
+pub struct Own {
+    /// Where clients reach it.
+    pub http_address: String,
+    /// Its zone, whose nodes may fail together.
+    pub zone: String,
+}
+
+/// Returns when the cluster exists and lists this node. `initial_values` are stored only if this node creates the cluster.
+pub async fn settle(
+    cluster: Cluster,
+    bootstrap: Arc<Bootstrap>,
+    membership: Membership,
+    own: Own,
+    initial_values: Vec<ValueWrite>,
+) {
     let router = &cluster.router;
-    let is_new = membership.founder && !router.catalog().group().is_initialized().await;
-    if membership.founder {
-        if membership.members.len() > 1 {
-            bootstrap
-                .adopt_others(router.members().cluster(), &membership)
-                .await;
+    adopt_members(router, &cluster.state);
+    let register = async {
+        loop {
+            let generation = router.catalog().generation();
+            match try_settle(&cluster, &membership, &own, &initial_values).await {
+                Ok(true) => return,
+                Ok(false) => {}
+                Err(error) => tracing::debug!(%error, "failed to register this node; will retry"),
+            }
+            // A timeout also leads to a retry.
+            let _ = tokio::time::timeout(RETRY_DELAY, router.catalog_changed(generation)).await;
         }
+    };
+    tokio::join!(start_groups(router, &bootstrap, &membership), register);
+}
+
+async fn start_groups(router: &Router, bootstrap: &Bootstrap, membership: &Membership) {
+    if membership.founder {
+        bootstrap
+            .adopt_others(router.members().cluster(), membership)
+            .await;
         let members = membership.members();
         for group in router.hosted() {
             // A copy that was given away and came back belongs to a group that exists already.
@@ -43,22 +78,6 @@ pub async fn settle(cluster: Cluster, bootstrap: Arc<Bootstrap>, membership: Mem
             group.elect().await;
         }
     }
-    adopt_members(router, &cluster.state);
-    if is_new {
-        formats::begin(&cluster).await;
-    }
-    while !write_members(router, &membership, &own).await {
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
-}
-
-/// What a node writes of itself to the catalog, besides its peer address.
-#[derive(Clone, Debug)]
-pub struct Own {
-    /// Where clients reach it.
-    pub http_address: String,
-    /// Its zone, whose nodes may fail together.
-    pub zone: String,
 }
 
 /// Whether the partition was added after the cluster was made.
@@ -68,53 +87,82 @@ fn is_added(router: &Router, partition: PartitionId) -> bool {
         .read(|catalog| catalog.placed(partition).is_some())
 }
 
-async fn write_members(router: &Router, membership: &Membership, own: &Own) -> bool {
-    if router.catch_up_catalog().await.is_err() {
-        return false;
+/// Returns whether this node is registered.
+async fn try_settle(
+    cluster: &Cluster,
+    membership: &Membership,
+    own: &Own,
+    initial_values: &[ValueWrite],
+) -> Result<bool, RouteError> {
+    let router = &cluster.router;
+    router.catch_up_catalog().await?;
+    if !router.is_created() && (membership.founder || router.catalog().group().is_leader()) {
+        create(cluster, membership, initial_values).await?;
     }
-    let known: BTreeMap<u64, MemberRow> = router
-        .catalog()
-        .read(|c| c.members().map(|m| (m.node, m.clone())).collect());
-    // Compared by address: a founder that was interrupted continues, and one that was replaced stays replaced.
-    let named = |address: &str| known.values().any(|row| row.peer_address == address);
-    let mut missing = Vec::new();
-    if membership.founder {
-        for (node, address) in &membership.members {
-            if !named(address) {
-                missing.push(MemberRow {
-                    node: *node,
-                    peer_address: address.clone(),
-                    ..MemberRow::default()
-                });
-            }
+    let Some(listed) = router.catalog().read(|c| c.member(router.node()).cloned()) else {
+        // The cluster does not exist yet, or this node was replaced.
+        return Ok(false);
+    };
+    let row = MemberRow {
+        http_address: own.http_address.clone(),
+        zone: own.zone.clone(),
+        ..listed.clone()
+    };
+    Ok(row == listed || router.change(set_member(row)).await?.is_ok())
+}
+
+async fn create(
+    cluster: &Cluster,
+    membership: &Membership,
+    initial_values: &[ValueWrite],
+) -> Result<(), RouteError> {
+    let router = &cluster.router;
+    let format = match membership.initial_format {
+        Some(format) => format,
+        None => {
+            formats::known_by_all(&report::gather(cluster).await).ok_or(RouteError::Unavailable)?
         }
+    };
+    let mut commands = Vec::new();
+    // A member that supports only the first format does not know the command.
+    if format > 1 {
+        let raise = command::Kind::RaiseFormat(RaiseFormat { format });
+        // The data partitions go first, so that none is behind when clients are admitted.
+        let partitions = (1..membership.partitions).map(PartitionId);
+        let writes = partitions.map(|partition| router.write(partition, raise.clone()));
+        futures::future::try_join_all(writes).await?;
+        commands.push(raise);
     }
-    let me = router.node().0;
-    if let Some(address) = router.members().address(router.node()) {
-        let listed = known.get(&me);
-        let row = MemberRow {
-            peer_address: address,
-            http_address: own.http_address.clone(),
-            zone: own.zone.clone(),
-            ..listed.cloned().unwrap_or(MemberRow {
-                node: me,
-                ..MemberRow::default()
-            })
-        };
-        let unnamed = membership.founder && !named(&row.peer_address);
-        if listed.is_some_and(|listed| *listed != row) || unnamed {
-            missing.retain(|m| m.node != me);
-            missing.push(row);
-        } else if listed.is_none() {
-            // The founder has not written the members yet, or this node was replaced by another.
-            return false;
-        }
+    let mut changes = Vec::new();
+    if format >= VALUES_FORMAT && !initial_values.is_empty() {
+        let writes = initial_values.to_vec();
+        changes.push(catalog::Kind::SetValues(SetValues { writes }));
     }
-    for row in missing {
-        let change = catalog::Kind::SetMember(SetMember { member: Some(row) });
-        if router.change(change).await.is_err() {
-            return false;
-        }
+    changes.extend(membership.members.iter().map(|(node, address)| {
+        set_member(MemberRow {
+            node: *node,
+            peer_address: address.clone(),
+            ..MemberRow::default()
+        })
+    }));
+    let to_command = |kind| command::Kind::Catalog(Box::new(Catalog { kind: Some(kind) }));
+    commands.extend(changes.into_iter().map(to_command));
+    // The catalog deduplicates only recent proposals, and this node may have been paused during the writes above.
+    router.catch_up_catalog().await?;
+    if router.is_created() {
+        return Ok(());
     }
-    true
+    let catalog = router
+        .route(PartitionId::CATALOG)
+        .ok_or(RouteError::Unavailable)?;
+    // Every node uses the same numbers, so only the first proposal takes effect.
+    let numbers = (router.members().cluster(), 1);
+    catalog
+        .write_once(numbers, commands, REQUEST_TIMEOUT)
+        .await
+        .map(drop)
+}
+
+fn set_member(row: MemberRow) -> catalog::Kind {
+    catalog::Kind::SetMember(SetMember { member: Some(row) })
 }

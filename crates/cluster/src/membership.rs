@@ -93,8 +93,8 @@ pub async fn see_changes_through(cluster: Cluster) {
     }
 }
 
-/// The members that the catalog names; `None` while this node knows an address that the catalog does not name yet. The
-/// founder writes the members one by one, and one that is not written yet must not be taken for removed.
+/// The members that the catalog names; `None` while this node knows an address that the catalog does not name yet. A
+/// founder before 0.3.0 writes the members one by one, and one that is not written yet must not be taken for removed.
 pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String>> {
     let rows: BTreeMap<_, _> = router.catalog().read(|catalog| {
         catalog

@@ -6,6 +6,8 @@
 
 /// The newest format that this version knows.
 pub const FORMAT: u32 = 5;
+/// The first format whose catalog stores values.
+pub const VALUES_FORMAT: u32 = 3;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use levada_engine::proto::ValueWrite;
 use levada_types::{AccountId, boxed};
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +10,7 @@ use crate::error::IdentityError;
 use crate::identity::Identity;
 use crate::mode::{AuthMode, ModeSetting};
 use crate::rows::Row;
+use crate::transaction::Transaction;
 
 /// How long a node waits before it asks a cluster again that did not answer.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
@@ -29,6 +31,17 @@ impl Row for Mode {
 }
 
 impl Mode {
+    /// Reads the stored mode. A row that cannot be decoded counts as `enforce`.
+    pub(crate) fn load(transaction: &Transaction<'_>) -> Option<Self> {
+        let exists = transaction.values().get(Self::KIND, MODE).is_some();
+        transaction.find(MODE).or_else(|| {
+            exists.then(|| Self {
+                mode: AuthMode::Enforce.to_string(),
+                since_ms: 0,
+            })
+        })
+    }
+
     /// The mode that somebody gave the cluster. A word of a later version opens nothing.
     pub(crate) fn given(&self) -> Option<AuthMode> {
         (self.mode != UNGIVEN).then(|| self.mode.parse().unwrap_or(AuthMode::Enforce))
@@ -41,7 +54,7 @@ impl Mode {
     }
 }
 
-pub(crate) const MODE: &str = "mode";
+const MODE: &str = "mode";
 /// The word of a cluster that nobody has given a mode. One from before there were modes has no word at all: its callers have no keys,
 /// and must not be locked out.
 const UNGIVEN: &str = "ungiven";
@@ -72,43 +85,71 @@ fn judge(
     (mode, Some(mode.as_str()))
 }
 
+impl ModeSetting {
+    /// The catalog values that give a new cluster its auth mode.
+    pub fn initial_values(self) -> Vec<ValueWrite> {
+        let (_, word) = judge(None, self, true, None);
+        let row = Mode {
+            mode: word.unwrap_or(UNGIVEN).to_owned(),
+            since_ms: 0,
+        };
+        vec![ValueWrite {
+            kind: Mode::KIND.to_owned(),
+            name: MODE.to_owned(),
+            value: Some(serde_json::to_vec(&row).unwrap_or_default().into()),
+            if_version: Some(0),
+        }]
+    }
+}
+
 impl Identity {
-    /// Finds out which mode holds, and has the cluster keep it. Nobody is let in before: this node's copy of the catalog may be from
-    /// a time when more were. Answers whether the cluster keeps it; while it is being upgraded it cannot.
+    /// Determines the auth mode from the current catalog, and stores it if necessary. No request is admitted before that,
+    /// because the local catalog may be stale. Returns false if the catalog cannot store the mode yet.
     #[boxed]
     pub async fn settle(&self, now_ms: u64) -> bool {
-        loop {
-            match self.try_settle(now_ms).await {
-                Ok(()) => return true,
-                // It is being upgraded, or has no more room.
+        self.broker.wait_created().await;
+        let (mode, is_stored) = loop {
+            match self.store_mode(now_ms).await {
+                Ok(mode) => break (mode, true),
+                // The catalog is current, but full or in an old format. A failed write does not affect the choice.
                 Err(IdentityError::Refused { .. }) => {
-                    let (mode, _) = judge(None, self.setting, false, None);
-                    let _ = self.settled.set(mode);
-                    return false;
+                    let (mode, _) =
+                        self.read_here(AccountId::DEFAULT, now_ms, |t| self.choose_mode(t));
+                    break (mode, false);
                 }
                 // The cluster has no majority yet.
                 Err(IdentityError::Route(_)) => tokio::time::sleep(ASK_AGAIN).await,
             }
-        }
+        };
+        let _ = self.settled.set(mode);
+        is_stored
+    }
+
+    fn choose_mode(&self, transaction: &Transaction<'_>) -> (AuthMode, Option<&'static str>) {
+        // A cluster in a format without values predates auth modes, even if it is empty.
+        let is_blank = self.broker.has_values() && self.broker.is_blank();
+        let held = self.settled.get().copied();
+        judge(
+            Mode::load(transaction).as_ref(),
+            self.setting,
+            is_blank,
+            held,
+        )
     }
 
     #[boxed]
-    async fn try_settle(&self, now_ms: u64) -> Result<(), IdentityError> {
-        let held = self.settled.get().copied();
-        let mode = self.change(AccountId::DEFAULT, now_ms, |transaction| {
+    async fn store_mode(&self, now_ms: u64) -> Result<AuthMode, IdentityError> {
+        self.change(AccountId::DEFAULT, now_ms, |transaction| {
             transaction.secret();
-            let kept = transaction.find::<Mode>(MODE);
-            let is_blank = self.broker.is_blank();
-            let (mode, word) = judge(kept.as_ref(), self.setting, is_blank, held);
+            let (mode, word) = self.choose_mode(transaction);
             if let Some(word) = word {
                 let mode = word.to_owned();
                 let since_ms = now_ms;
                 transaction.put(MODE, &Mode { mode, since_ms });
             }
-            Ok::<_, IdentityError>(mode)
-        });
-        let _ = self.settled.set(mode.await?);
-        Ok(())
+            Ok(mode)
+        })
+        .await
     }
 
     /// Whether it is known which mode holds.
@@ -173,6 +214,27 @@ mod tests {
             is_blank,
             None,
         )
+    }
+
+    #[test]
+    fn an_undecodable_mode_is_enforce() {
+        struct Corrupt;
+        impl crate::transaction::Values for Corrupt {
+            fn get(&self, _: &str, _: &str) -> Option<(bytes::Bytes, u64)> {
+                Some(("{".into(), 1))
+            }
+            fn page(
+                &self,
+                _: &str,
+                _: &str,
+                _: Option<&str>,
+                _: usize,
+            ) -> Vec<(String, bytes::Bytes)> {
+                Vec::new()
+            }
+        }
+        let mode = Mode::load(&Transaction::new(&Corrupt, AccountId::DEFAULT, 0));
+        assert_eq!(mode.unwrap().given(), Some(Enforce));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use levada_types::{AccountId, boxed};
 use tokio::sync::{Mutex, SetOnce};
 use tokio::time::Instant;
 
-use crate::cluster_mode::{MODE, Mode};
+use crate::cluster_mode::Mode;
 use crate::error::{IdentityError, Kind};
 use crate::limits::{CHANGE_ATTEMPTS_MAX, PRINCIPALS_KEPT_MAX};
 use crate::mode::{AuthMode, ModeSetting};
@@ -208,7 +208,7 @@ impl Identity {
         let version = self.broker.values_version();
         let values = CatalogValues(&self.broker);
         let transaction = Transaction::new(&values, AccountId::DEFAULT, 0);
-        let mode = transaction.find::<Mode>(MODE);
+        let mode = Mode::load(&transaction);
         let secret = transaction.known_secret();
         let closed_since = mode.as_ref().and_then(Mode::closed_since);
         if kept.version != version {

@@ -70,7 +70,8 @@ pub(crate) fn start(
         http_address: options.http_address.clone(),
         zone: options.zone.clone(),
     };
-    router.spawn(settle(cluster, bootstrap(), membership(), own));
+    let values = options.initial_values.clone();
+    router.spawn(settle(cluster, bootstrap(), membership(), own, values));
 }
 
 async fn beat(router: Router) {

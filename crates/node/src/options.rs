@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use levada_engine::proto::ValueWrite;
+
 /// What a node is started with.
 #[derive(Clone, Debug)]
 pub struct NodeOptions {
@@ -21,6 +23,8 @@ pub struct NodeOptions {
     pub zone: String,
     /// Number of partitions, if this node makes a new cluster.
     pub partitions: u32,
+    /// The catalog values that a new cluster is created with.
+    pub initial_values: Vec<ValueWrite>,
     /// How long the load of a stream in on-demand mode is measured before its shards are split or merged.
     pub on_demand_window: Duration,
     /// Automatic repair.
@@ -62,6 +66,7 @@ impl NodeOptions {
             http_address: String::new(),
             zone: String::new(),
             partitions,
+            initial_values: Vec::new(),
             on_demand_window: ON_DEMAND_WINDOW_DEFAULT,
             repair: RepairOptions::default(),
         }

@@ -392,7 +392,7 @@ async fn open_copies(
     membership: &Membership,
     is_new: bool,
 ) -> Result<(), StartError> {
-    let is_known = router.catalog().read(|c| c.members().next().is_some());
+    let is_known = router.is_created();
     let takes_part = membership.founder || is_new;
     let is_given = membership.joined && membership.members.len() > COPIES;
     let all = !is_known && takes_part && !is_given;

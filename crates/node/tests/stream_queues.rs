@@ -25,6 +25,7 @@ async fn start(dir: &tempfile::TempDir) -> Node {
         peers_address: address.to_string(),
         http_address: "127.0.0.1:4566".into(),
         zone: String::new(),
+        initial_values: Vec::new(),
         partitions: 4,
         // Only the test splits shards.
         on_demand_window: Duration::from_secs(3_600),

@@ -40,6 +40,7 @@ fn options(dir: &Path, addresses: &[SocketAddr], i: usize) -> NodeOptions {
         peers_address: addresses[i].to_string(),
         http_address: format!("127.0.0.1:{}", 4566 + i),
         zone: String::new(),
+        initial_values: Vec::new(),
         partitions: PARTITIONS,
         on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
         repair: levada_node::RepairOptions::default(),

@@ -59,6 +59,7 @@ async fn fan_out_to_ten_queues() {
         peers_address: address.to_string(),
         http_address: "127.0.0.1:4566".into(),
         zone: String::new(),
+        initial_values: Vec::new(),
         partitions: PARTITIONS,
         on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
         repair: levada_node::RepairOptions::default(),

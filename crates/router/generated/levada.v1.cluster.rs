@@ -150,6 +150,12 @@ pub struct HelloReply {
     /// its own, as its configuration has it; empty in versions that do not say
     #[prost(string, tag = "5")]
     pub address: ::prost::alloc::string::String,
+    /// the newest partition format that it supports
+    #[prost(uint32, optional, tag = "6")]
+    pub format: ::core::option::Option<u32>,
+    /// the format in which its cluster is created
+    #[prost(uint32, optional, tag = "7")]
+    pub initial_format: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -167,6 +173,8 @@ pub struct AdoptRequest {
     pub members: ::prost::alloc::vec::Vec<Member>,
     #[prost(uint32, tag = "3")]
     pub partitions: u32,
+    #[prost(uint32, optional, tag = "4")]
+    pub initial_format: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AdoptReply {

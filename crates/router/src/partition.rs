@@ -203,25 +203,28 @@ impl Route {
             .is_some_and(|sent_at| sent_at.plus_millis(RECENT_MS) > group.now())
     }
 
-    /// Has a command applied under an origin and a sequence number (from 1) of the caller's. Whoever proposes under the
-    /// same ones within ten minutes, on any node, gets this outcome and changes nothing.
+    /// Applies commands in one entry, under the caller's origin and sequence number (from 1), and returns the last outcome.
+    /// A proposal with the same numbers within ten minutes, from any node, gets that outcome and changes nothing.
     #[boxed]
     pub async fn write_once(
         &self,
         (origin, sequence): (u64, u64),
-        kind: command::Kind,
+        kinds: Vec<command::Kind>,
         timeout: Duration,
     ) -> Result<Outcome, RouteError> {
         let proposal = Proposal {
             origin,
             sequence,
             answered_through: 0,
-            commands: vec![Command { kind: Some(kind) }],
+            commands: kinds
+                .into_iter()
+                .map(|kind| Command { kind: Some(kind) })
+                .collect(),
         };
         let encoded = EncodedProposal {
             proposal: proposal.encode_to_vec().into(),
             claims_from: Vec::new(),
-            count: 1,
+            count: proposal.commands.len(),
             joins: false,
             expires_at_ms: crate::expiry::current(),
         };

@@ -261,6 +261,11 @@ impl Router {
         self.shared.catalog_generation.subscribe()
     }
 
+    /// Whether this node has applied the catalog entry that created the cluster.
+    pub fn is_created(&self) -> bool {
+        self.catalog().read(|c| c.members().next().is_some())
+    }
+
     /// Resolves when the catalog's generation is not `than`.
     #[boxed]
     pub async fn catalog_changed(&self, than: u64) {

@@ -118,11 +118,6 @@ fn write_private(file: &Path, text: &str) -> io::Result<()> {
     files::create(file, text, 0o600)
 }
 
-/// The mode that somebody gave a cluster, as this node knows it.
-pub(crate) fn mode_of_cluster(broker: Broker) -> Option<AuthMode> {
-    Identity::new(broker, ModeSetting::default(), None, AccountId::DEFAULT).mode_of_cluster()
-}
-
 /// Whether an operation is one of these.
 pub(crate) fn is_operation(name: &str) -> bool {
     name.starts_with(PREFIX)

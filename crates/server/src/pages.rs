@@ -23,8 +23,8 @@ pub(crate) struct Pages {
     start_phase: RwLock<StartPhase>,
     /// Set with the node.
     host: OnceLock<Arc<Host>>,
-    /// Whether callers must prove who they are, once that is known. What the cluster was given since counts before it.
-    settled: OnceLock<AuthMode>,
+    /// Set once the auth mode is confirmed and the initial root key exists.
+    admits_callers: AtomicBool,
     is_template_pending: AtomicBool,
     stopping: AtomicBool,
     requests: Arc<RequestMetrics>,
@@ -46,7 +46,7 @@ impl Pages {
             node: RwLock::new(None),
             start_phase: RwLock::new(StartPhase::Loading),
             host: OnceLock::new(),
-            settled: OnceLock::new(),
+            admits_callers: AtomicBool::new(false),
             is_template_pending: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             requests,
@@ -84,8 +84,8 @@ impl Pages {
     }
 
     /// It is known who may call.
-    pub(crate) fn let_callers_in(&self, mode: AuthMode) {
-        let _ = self.settled.set(mode);
+    pub(crate) fn let_callers_in(&self) {
+        self.admits_callers.store(true, Ordering::SeqCst);
     }
 
     pub(crate) fn host(&self) -> Option<&Arc<Host>> {
@@ -107,9 +107,8 @@ impl Pages {
 
     /// Whether callers must prove who they are.
     fn mode(&self) -> AuthMode {
-        let given = self.with_node(|node| auth::mode_of_cluster(node.broker()));
-        let settled = || self.settled.get().copied();
-        given.flatten().or_else(settled).unwrap_or_default()
+        self.host()
+            .map_or(AuthMode::Enforce, |host| host.identity().mode())
     }
 
     pub(crate) fn set_template_pending(&self, is_pending: bool) {
@@ -123,7 +122,7 @@ impl Pages {
         }
         self.with_node(Node::ready)
             .unwrap_or_else(|| Err(self.start_phase().to_string()))?;
-        if self.settled.get().is_some() {
+        if self.admits_callers.load(Ordering::SeqCst) {
             Ok(())
         } else {
             Err("loading the auth mode from the cluster".to_owned())

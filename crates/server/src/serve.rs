@@ -236,14 +236,6 @@ async fn run(
     let clock = node.replicas().clock().clone();
     // Neither requests nor workers may act on a wall clock that no other member has confirmed.
     let has_time = async move { clock.wait_until_known().await };
-    let has_time = has_time.boxed().shared();
-    let may_work = if config.pause_workers {
-        warn!("service workers are paused; restart without pause_workers to resume deliveries");
-        node.report_workers_paused();
-        std::future::pending().boxed().shared()
-    } else {
-        has_time.clone()
-    };
     let signer = match NodeSigner::open(&config.data_dir).await {
         Ok(signer) => signer,
         Err(e) => return e.into(),
@@ -274,6 +266,17 @@ async fn run(
         ways.couriers(),
         services,
     );
+    let may_work = if config.pause_workers {
+        warn!("service workers are paused; restart without pause_workers to resume deliveries");
+        node.report_workers_paused();
+        std::future::pending().boxed().shared()
+    } else {
+        // Workers authorize their deliveries, so they need the confirmed auth mode. It is determined after `has_time`.
+        let host = Arc::clone(&host);
+        async move { host.identity().settled().await }
+            .boxed()
+            .shared()
+    };
     gateway.open(Arc::clone(&host));
     // Only now: whoever reads that this node is ready may ask it at once.
     pages.put_node(node, Arc::clone(&host));
@@ -365,7 +368,7 @@ async fn start(config: &Config, environment: Environment) -> Result<Node, StartE
 async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr, begun: Instant) {
     let (broker, identity) = (host.broker(), host.identity());
     let is_mode_kept = auth::settle(host, config).await;
-    pages.let_callers_in(identity.mode());
+    pages.let_callers_in();
     while pages.ready().is_err() || broker.catch_up_catalog().await.is_err() {
         tokio::time::sleep(READY_POLL).await;
     }
@@ -423,7 +426,15 @@ fn node_options(config: &Config) -> NodeOptions {
             .clone()
             .unwrap_or_else(|| config.http_listen.to_string()),
         partitions: config.partitions,
+        initial_values: mode_setting(config).initial_values(),
         on_demand_window: Duration::from_secs(u64::from(config.on_demand_window_secs)),
+    }
+}
+
+fn mode_setting(config: &Config) -> ModeSetting {
+    ModeSetting {
+        said: config.auth,
+        is_reachable: config.is_reachable,
     }
 }
 
@@ -443,10 +454,7 @@ fn gateway_options(config: &Config) -> GatewayOptions {
             start_wait_max: START_WAIT_MAX,
         },
         cors_origins: config.cors_origins.clone(),
-        auth: ModeSetting {
-            said: config.auth,
-            is_reachable: config.is_reachable,
-        },
+        auth: mode_setting(config),
         admin_callers: config.admin_callers,
         backup_token: config.backup_token.clone(),
         metrics_token: config.metrics_token.clone(),

@@ -195,7 +195,7 @@ impl Broker {
         // A refusal is remembered as a success is, so each attempt has a number of its own.
         for attempt in 1..=ATTEMPTS_MAX as u64 {
             let kind = command::Kind::Publish(self.publish_command(topic, part, messages));
-            let written = route.write_once((origin, attempt), kind, REQUEST_TIMEOUT);
+            let written = route.write_once((origin, attempt), vec![kind], REQUEST_TIMEOUT);
             match written.await?.kind {
                 Some(outcome::Kind::Publish(done)) if done.status() == PublishStatus::Done => {
                     return Ok(done.published);

@@ -211,6 +211,10 @@ fn make_only_member(state: &mut Partition, new: &NewCluster) {
         return;
     };
     let old: Vec<u64> = catalog.members().map(|member| member.node).collect();
+    if old.is_empty() {
+        // The source had not been created yet. Adding a member would skip the creation, and with it the auth mode.
+        return;
+    }
     let mut changes = Vec::new();
     for kind in [
         catalog

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use levada_delivery::{Couriers, Functions, Guard, Push};
@@ -88,10 +87,7 @@ impl Front {
             vec![sqs],
         );
         gateway.open(Arc::clone(&host));
-        // A cluster that has just been made takes a moment until it keeps who may call.
-        while !host.identity().settle(1).await {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        assert!(host.identity().settle(1).await);
         Self {
             listening,
             metrics,

@@ -45,6 +45,7 @@ pub(crate) async fn start(count: usize) -> (TempDir, Vec<Node>) {
             peers_address: members[i].clone(),
             http_address: format!("127.0.0.1:{}", 4566 + i),
             zone: String::new(),
+            initial_values: Vec::new(),
             partitions: PARTITIONS,
             on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
             repair: levada_node::RepairOptions::default(),

@@ -18,6 +18,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="LevadaMajorityLost", job="levada"}', value: 1}
 
+  - name: a cluster that accepts unsigned requests is reported once, until it enforces
+    interval: 1m
+    input_series:
+      - {series: 'levada_auth_mode{job="levada", instance="a", mode="report"}', values: '1+0x6 0+0x6'}
+      - {series: 'levada_auth_mode{job="levada", instance="b", mode="report"}', values: '1+0x6 0+0x6'}
+      - {series: 'levada_auth_mode{job="levada", instance="a", mode="enforce"}', values: '0+0x6 1+0x6'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="LevadaAuthNotEnforced", job="levada", mode="report"}', value: 1}
+      - expr: *firing
+        eval_time: 13m
+        exp_samples: []
+
   - name: one isolated node is not a lost majority
     interval: 1m
     input_series:

@@ -16,6 +16,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready"
           action: "Request GET /health/ready on that node to see the reason."
+      - alert: LevadaAuthNotEnforced
+        expr: max by (job, namespace, mode) (levada_auth_mode{mode!="enforce"}) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster accepts unsigned requests, because its auth mode is {{ $labels.mode }}"
+          action: "Give every client an access key. In report mode, wait until levada_auth_reported_total stops increasing, then run `levada auth mode enforce`."
       - alert: LevadaPartitionHasNoLeader
         expr: min by (partition) (levada_partition_has_leader) == 0
         for: 30s

@@ -68,7 +68,7 @@ fn who_may_call(status: &Status) -> Option<Finding> {
             "auth mode is open and the cluster is reachable from other machines: anyone who can connect can read, change and delete all data; run `levada auth mode report` to log clients that have no valid access key",
         )),
         "report" => Some(Finding::warning(
-            "auth mode is report: all requests are allowed; run `levada auth mode enforce` once all clients have access keys",
+            "auth mode is report: all requests are allowed, even unsigned ones; run `levada auth mode enforce` once all clients have access keys and levada_auth_reported_total has stopped increasing. Version 0.2.0 could select this mode by mistake; if you did not choose it, also check for unknown users, access keys and subscriptions",
         )),
         _ => None,
     }

@@ -9,7 +9,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -20,7 +20,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
 rules:
   - apiGroups: [apps]
@@ -36,7 +36,7 @@ metadata:
   labels:
     app.kubernetes.io/name: levada
     app.kubernetes.io/instance: levada
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/managed-by: kubectl
 roleRef:
   apiGroup: rbac.authorization.k8s.io

@@ -1,6 +1,6 @@
 //! The cluster as all of its members report it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +41,9 @@ pub struct MemberReport {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Health {
     pub version: String,
+    /// The newest partition format that it supports; 0 if the reporting node predates 0.3.0.
+    #[serde(default)]
+    pub format: u32,
     #[serde(default)]
     pub dropped: Vec<DroppedRecords>,
     #[serde(default)]
@@ -87,15 +90,17 @@ pub struct PartitionReport {
 }
 
 impl Report {
-    /// The distinct versions of the members, sorted.
-    pub fn versions(&self) -> Vec<&str> {
-        let members = self
-            .members
-            .iter()
-            .filter_map(|member| member.health.as_ref());
-        let mut versions: Vec<_> = members.map(|health| health.version.as_str()).collect();
-        versions.sort_unstable();
-        versions.dedup();
-        versions
+    /// The distinct versions of the members, sorted. Each includes its format if the formats differ.
+    pub fn versions(&self) -> Vec<String> {
+        let members = self.members.iter().filter_map(|m| m.health.as_ref());
+        let releases: BTreeSet<_> = members.map(|m| (&m.version, m.format)).collect();
+        let describe = |&(version, format): &(&String, u32)| {
+            if releases.iter().all(|other| other.1 == format) {
+                version.clone()
+            } else {
+                format!("{version} (format {format})")
+            }
+        };
+        releases.iter().map(describe).collect()
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use levada_engine::FORMAT;
 use levada_engine::catalog::PARTITIONS_MAX;
 use levada_engine::proto::{
     CatalogRefusal, ChangeMembers, Done, MembersChange, MembersChangeKind, SetDraining, SetLeader,
@@ -340,18 +341,7 @@ impl Operator {
         if let Some(change) = self.current_change() {
             return refused(under_way(&change));
         }
-        let versions = &report.members;
-        let mut answered = versions
-            .iter()
-            .filter_map(|(n, r)| Some((n, r.as_ref().ok()?)));
-        let own = report::own_version();
-        if let Some((node, other)) = answered.find(|(_, r)| r.version != own) {
-            return refused(format!(
-                "{node} runs version {} but this node runs {own}; finish the upgrade first",
-                other.version
-            ));
-        }
-        Ok(())
+        expect_same_release(report)
     }
 
     fn expect_settled(report: &ClusterReport) -> Outcome<()> {
@@ -410,6 +400,22 @@ impl Operator {
             other => format!("the cluster rejected the change: {other:?}"),
         })
     }
+}
+
+/// Refuses if a member has another version or supports another format. Two builds can share a version number.
+fn expect_same_release(report: &ClusterReport) -> Outcome<()> {
+    let own = report::own_version();
+    for (node, other) in &report.members {
+        if let Ok(other) = other
+            && (other.version != own || other.format != FORMAT)
+        {
+            return refused(format!(
+                "{node} runs version {} (format {}) but this node runs {own} (format {FORMAT}); finish the upgrade first",
+                other.version, other.format
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Refuses if without the node some partition would have no majority that answers, or could not agree on the change.
@@ -493,6 +499,23 @@ mod tests {
             members: up.chain(down).collect(),
             ..ClusterReport::default()
         }
+    }
+
+    #[test]
+    fn members_must_have_the_same_version_and_format() {
+        let is_accepted = |version: &str, format| {
+            let member = NodeReport {
+                version: version.to_owned(),
+                format,
+                ..NodeReport::default()
+            };
+            let mut report = report(&[], &[1]);
+            report.members.insert(NodeId(2), Ok(member));
+            expect_same_release(&report).is_ok()
+        };
+        assert!(is_accepted(report::own_version(), FORMAT));
+        assert!(!is_accepted(report::own_version(), FORMAT - 1));
+        assert!(!is_accepted("0.2.0", FORMAT));
     }
 
     #[test]

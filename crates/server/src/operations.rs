@@ -255,6 +255,7 @@ fn health(report: &NodeReport) -> report::Health {
     });
     report::Health {
         version: report.version.clone(),
+        format: report.format,
         dropped: dropped.collect(),
         workers_paused: report.workers_paused,
         signing_percent: report.signing_percent,

@@ -274,6 +274,8 @@ mod tests {
         assert!(lag.1.contains("n2 is 5000 log entries behind"), "{}", lag.1);
         let versions = worst(|_, report| report["members"][0]["version"] = json!("2"));
         assert!(versions.1.contains("1 and 2"), "{}", versions.1);
+        let formats = worst(|_, report| report["members"][0]["format"] = json!(5));
+        assert!(formats.1.contains("and 1 (format 5)"), "{}", formats.1);
         let leaderless = worst(|_, report| report["partition_count"] = json!(2));
         assert!(
             leaderless.1.contains("1 of 2 partitions"),

@@ -15,6 +15,7 @@ pub mod doctor;
 pub mod firehose;
 pub mod functions;
 pub mod metrics;
+pub mod node_names;
 pub mod outbox;
 pub mod queues;
 pub mod quotas;

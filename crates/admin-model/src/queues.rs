@@ -78,8 +78,17 @@ pub struct QueueDetails {
 pub struct QueuePartition {
     pub partition: u32,
     pub leader: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub leader_name: Option<String>,
     #[serde(flatten)]
     pub counts: Counts,
+}
+
+impl QueuePartition {
+    /// The leader's host name, or else its ID.
+    pub fn leader_label(&self) -> Option<&str> {
+        self.leader_name.as_deref().or(self.leader.as_deref())
+    }
 }
 
 /// `queues/peek`.

@@ -1,8 +1,11 @@
 //! The cluster as one node sees it. Node and cluster ids are strings, because JSON readers round 64-bit numbers.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
+
+use crate::node_names::{NodeNames, host_of};
 
 /// Whether a node serves requests. Until it has joined a cluster, this is its whole status.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -80,6 +83,11 @@ pub struct Partition {
 }
 
 impl Status {
+    /// The names of the members.
+    pub fn names(&self) -> NodeNames {
+        NodeNames::new(self.members.iter().map(|m| (&m.node, &m.peer_address)))
+    }
+
     /// The number of under-replicated partitions and the state of their repair; `None` if there are none.
     pub fn repair_summary(&self) -> Option<String> {
         let count = self
@@ -106,6 +114,16 @@ impl Status {
 }
 
 impl Member {
+    /// `http_address`, with a wildcard such as `0.0.0.0` replaced by the host of the peer address.
+    pub fn client_address(&self) -> String {
+        match self.http_address.parse::<SocketAddr>() {
+            Ok(listen) if listen.ip().is_unspecified() && !self.peer_address.is_empty() => {
+                format!("{}:{}", host_of(&self.peer_address), listen.port())
+            }
+            _ => self.http_address.clone(),
+        }
+    }
+
     /// Whether the reporting node can reach this member.
     pub fn is_up(&self) -> bool {
         matches!(self.state.as_str(), "self" | "up")

@@ -21,6 +21,8 @@ pub struct Tiering {
 #[serde(default)]
 pub struct NodeTiering {
     pub node: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     pub reachable: bool,
     pub url: Option<String>,
     pub local_bytes: u64,
@@ -29,6 +31,13 @@ pub struct NodeTiering {
     pub error: Option<String>,
     /// A read of a missing, truncated or corrupt object within the last hour.
     pub damage: Option<String>,
+}
+
+impl NodeTiering {
+    /// The node's host name, or else its ID.
+    pub fn label(&self) -> &str {
+        self.name.as_ref().unwrap_or(&self.node)
+    }
 }
 
 impl Tiering {

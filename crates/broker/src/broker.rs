@@ -58,6 +58,11 @@ impl Broker {
         self.router.members().cluster()
     }
 
+    /// The peer address of each member.
+    pub fn peer_addresses(&self) -> std::collections::BTreeMap<levada_types::NodeId, String> {
+        self.router.members().all()
+    }
+
     /// The format that all members know; while a cluster is being upgraded it is the older version's.
     pub fn format(&self) -> u32 {
         self.router.catalog().group().read(|p| p.format())

@@ -55,7 +55,7 @@ fn render(tiering: &Tiering) -> String {
         &tiering.nodes,
         |node| {
             [
-                node.node.clone(),
+                node.label().to_owned(),
                 or_dash(node.url.as_ref()),
                 or_dash(node.url.is_some().then(|| bytes_in_words(node.local_bytes))),
                 or_dash(node.local_bytes_limit.map(bytes_in_words)),

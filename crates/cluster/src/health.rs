@@ -109,7 +109,8 @@ impl Health {
                     "this node was unavailable for peers.repair_after_secs, so its replicas may have been rebuilt on other nodes"
                 );
             } else {
-                tracing::warn!(%node, "a member has been unreachable for peers.repair_after_secs and is considered dead");
+                let address = router.members().address(*node);
+                tracing::warn!(%node, address, "a member has been unreachable for peers.repair_after_secs and is considered dead");
             }
         }
     }

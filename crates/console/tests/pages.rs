@@ -170,11 +170,11 @@ async fn a_node_that_nobody_hears_is_told_though_the_doctor_waits_for_it() {
         &said,
         &[
             "<h1>1 problem</h1>",
-            "n2 at b:7100 is not responding",
+            "b at b:7100 is not responding",
             "1 of 2",
         ],
     );
-    let finding = json!({ "area": "cluster", "severity": "problem", "text": "n2 at b:7100 is not responding: refused" });
+    let finding = json!({ "area": "cluster", "severity": "problem", "text": "b at b:7100 is not responding: refused" });
     documents.put("doctor", json!({ "findings": [finding] }));
     let (_, said) = page(&Console::new(false), &documents, "").await;
     assert!(said.contains("<h1>1 problem</h1>"), "{said}");

@@ -1,6 +1,7 @@
 //! `POST /_levada/...`: operations as JSON. What each does is the cluster's; here are only its words.
 
 use bytes::Bytes;
+use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::{backup, cluster, report};
 use levada_cluster::backup::Seen;
 use levada_cluster::master::MasterKeys;
@@ -47,7 +48,7 @@ pub(crate) fn operate(
             Ok(None) => {}
             Err(e) => return AdminAnswer::failed(status_of(&e), &e.to_string()),
         }
-        let request = match serde_json::from_slice::<Request>(&body) {
+        let mut request = match serde_json::from_slice::<Request>(&body) {
             Ok(request) => request,
             Err(e) => {
                 return AdminAnswer::failed(400, &format!("invalid request body for {name}: {e}"));
@@ -59,6 +60,10 @@ pub(crate) fn operate(
         if name == "backup/begin" {
             return begin_backup(&operator, &status, master_keys).await;
         }
+        let names = NodeNames::new(status.members.iter().map(|m| (m.node, &m.peer_address)));
+        for node in [&mut request.node, &mut request.to].into_iter().flatten() {
+            *node = names.resolve(node).to_owned();
+        }
         let mut outcome = run(&operator, &status, &name, &request).await;
         // A node that says where it is reached changes the members too. Each try looks again.
         for _ in 1..TRIES_MAX {
@@ -69,7 +74,7 @@ pub(crate) fn operate(
         }
         match outcome {
             Some(Ok(document)) => AdminAnswer::json(200, &document),
-            Some(Err(e)) => AdminAnswer::failed(status_of(&e), &e.to_string()),
+            Some(Err(e)) => AdminAnswer::failed(status_of(&e), &names.replace_ids(&e.to_string())),
             None => AdminAnswer::failed(404, &format!("unknown admin operation {name}")),
         }
     })

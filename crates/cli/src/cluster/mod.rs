@@ -32,6 +32,7 @@ pub(crate) struct At {
 pub(crate) enum Command {
     /// Show the cluster's nodes, partitions, leaders and replication lag, as seen by one node.
     #[command(after_help = "Node columns:
+  node        Host name, or the ID if several nodes share a host
   peers       Address for traffic between nodes
   clients     Address for API requests
   leads       Number of partitions that the node leads
@@ -61,7 +62,7 @@ Example:
         /// Partition number, as shown by `levada cluster status`.
         #[arg(long, value_name = "P")]
         partition: u32,
-        /// ID or peer address of the new leader.
+        /// Name, ID or peer address of the new leader.
         #[arg(long, value_name = "NODE")]
         to: String,
         #[command(flatten)]
@@ -87,14 +88,14 @@ Examples:
   levada cluster drain 10.0.0.2:7100     # before maintenance
   levada cluster undrain 10.0.0.2:7100   # after maintenance")]
     Drain {
-        /// ID or peer address of the node to drain.
+        /// Name, ID or peer address of the node to drain.
         node: String,
         #[command(flatten)]
         at: At,
     },
     /// Allow a drained node to lead partitions again.
     Undrain {
-        /// ID or peer address of the drained node.
+        /// Name, ID or peer address of the drained node.
         node: String,
         #[command(flatten)]
         at: At,
@@ -123,7 +124,7 @@ Examples:
 Point --endpoint at a node that stays in the cluster.
 You can remove a node that is down if the remaining nodes form a majority.")]
     Remove {
-        /// ID or peer address of the node to remove.
+        /// Name, ID or peer address of the node to remove.
         node: String,
         #[command(flatten)]
         at: At,
@@ -134,7 +135,7 @@ You can remove a node that is down if the remaining nodes form a majority.")]
 Example:
   levada cluster replace 10.0.0.2:7100")]
     Replace {
-        /// ID or peer address of the node to replace.
+        /// Name, ID or peer address of the node to replace.
         node: String,
         #[command(flatten)]
         at: At,
@@ -180,6 +181,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             let body = json!({ "partition": partition, "to": to });
             let done = operate(&at, "cluster/transfer", &body).await?;
             let Transfer { leader, .. } = parse(&done)?;
+            let leader = name_of(&at, &leader).await;
             let said = format!("partition {partition} is led by {leader}");
             say(&at, &done, &said)
         }
@@ -188,6 +190,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             let done = operate(&at, "cluster/drain", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
             watch::until_drained(&at.node, &node).await?;
+            let node = name_of(&at, &node).await;
             say(
                 &at,
                 &done,
@@ -200,6 +203,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         Command::Undrain { node, at } => {
             let done = operate(&at, "cluster/undrain", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
+            let node = name_of(&at, &node).await;
             say(
                 &at,
                 &done,
@@ -228,6 +232,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         Command::Remove { node, at } => {
             let done = operate(&at, "cluster/remove", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
+            let node = name_of(&at, &node).await;
             watch::until_settled(&at.node).await?;
             let left = parse::<Status>(&at.node.status().await?)?.members.len();
             say(
@@ -244,6 +249,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         Command::Replace { node, at } => {
             let done = operate(&at, "cluster/replace", &json!({ "node": node })).await?;
             let AffectedNode { node } = parse(&done)?;
+            let node = name_of(&at, &node).await;
             watch::say(&format!(
                 "stop {node} if it is running, erase or replace its data directory, then start \
                  it with the same configuration"
@@ -284,12 +290,14 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 }
 
 async fn rebalance(dry_run: bool, at: &At) -> Result<(), Error> {
-    let status = parse(&at.node.status().await?)?;
+    let status: Status = parse(&at.node.status().await?)?;
     let moves = watch::misplaced(&status, |p| p.default_leader.as_ref());
     if !dry_run {
         operate(at, "cluster/rebalance", &json!({})).await?;
     }
+    let names = status.names();
     for (partition, from, to) in &moves {
+        let (from, to) = (names.name(from), names.name(to));
         watch::say(&format!("partition {partition}: {from} -> {to}"))?;
     }
     if !dry_run {
@@ -306,6 +314,12 @@ async fn rebalance(dry_run: bool, at: &At) -> Result<(), Error> {
         }
     };
     say(at, &document, &said)
+}
+
+/// The name of a member. Falls back to its ID, so that a completed operation is not reported as failed.
+async fn name_of(at: &At, id: &str) -> String {
+    let status = at.node.status::<Status>().await.unwrap_or_default();
+    status.names().name(id).to_owned()
 }
 
 /// One operation, through the node at the endpoint.

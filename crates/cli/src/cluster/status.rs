@@ -9,6 +9,8 @@ use crate::document::or_dash;
 /// The status as tables for people.
 pub(super) fn table(document: &Status) -> String {
     let mut out = String::new();
+    let names = document.names();
+    let name = |id: &Option<String>| or_dash(id.as_ref().map(|id| names.name(id)));
     let is_ready = document.readiness.ready;
     let state = if is_ready {
         "ready".to_owned()
@@ -20,14 +22,14 @@ pub(super) fn table(document: &Status) -> String {
         out,
         "cluster {}, seen by {}, {state}",
         or_dash(document.cluster.as_ref()),
-        or_dash(document.node.as_ref())
+        name(&document.node)
     );
     if let Some(change) = &document.change {
         let (kind, address) = (&change.kind, &change.address);
         let _ = writeln!(
             out,
             "membership change in progress: {kind} {address} {}",
-            or_dash(change.node.as_ref())
+            name(&change.node)
         );
     }
     if let Some(summary) = document.repair_summary() {
@@ -43,17 +45,24 @@ pub(super) fn table(document: &Status) -> String {
     let mut heads = vec!["node", "peers", "clients", "state", "leads"];
     heads.extend(has_sets.then_some("replicas"));
     heads.extend(has_zones.then_some("zone"));
+    // Logs and metrics identify nodes by ID.
+    let has_names = document
+        .members
+        .iter()
+        .any(|m| names.get(&m.node).is_some());
+    heads.extend(has_names.then_some("id"));
     let mut members = vec![heads.into_iter().map(str::to_owned).collect::<Vec<_>>()];
     members.extend(document.members.iter().map(|member| {
         let mut row = vec![
-            member.node.clone(),
+            names.name(&member.node).to_owned(),
             member.peer_address.clone(),
-            member.http_address.clone(),
+            member.client_address(),
             member.state.clone(),
             member.leads.to_string(),
         ];
         row.extend(has_sets.then(|| member.replicas.to_string()));
         row.extend(has_zones.then(|| member.zone.clone()));
+        row.extend(has_names.then(|| member.node.clone()));
         row.extend(member.draining.then(|| "draining".to_owned()));
         row.extend(member.leaving.then(|| "leaving".to_owned()));
         row.extend(member.dead.then(|| "dead".to_owned()));
@@ -71,13 +80,13 @@ pub(super) fn table(document: &Status) -> String {
     partitions.extend(document.partitions.iter().map(|partition| {
         let mut row = vec![
             partition.partition.to_string(),
-            or_dash(partition.leader.as_ref()),
+            name(&partition.leader),
             or_dash(partition.term),
             or_dash(partition.last_log_index),
             or_dash(partition.applied_index),
-            lag(partition),
+            names.replace_ids(&lag(partition)),
         ];
-        row.extend(has_sets.then(|| partition.replica_set.join(" ")));
+        row.extend(has_sets.then(|| names.replace_ids(&partition.replica_set.join(" "))));
         row.extend(
             partition
                 .under_replicated
@@ -135,7 +144,7 @@ mod tests {
     fn a_status_reads_as_a_table() {
         let document = serde_json::json!({
             "cluster": "00ff", "node": "n1", "ready": false, "reason": "no leader",
-            "members": [{ "node": "n1", "peer_address": "a:1", "http_address": "a:2", "state": "self", "leads": 1, "draining": true }],
+            "members": [{ "node": "n1", "peer_address": "a:1", "http_address": "0.0.0.0:2", "state": "self", "leads": 1, "draining": true }],
             "change": { "kind": "add", "address": "b:1", "node": null },
             "partitions": [
                 { "partition": 0, "leader": "n1", "term": 3, "last_log_index": 9, "applied_index": 9, "lag": { "n1": 0, "n2": 4 } },
@@ -143,14 +152,14 @@ mod tests {
             ],
         });
         let expected = "\
-cluster 00ff, seen by n1, not ready: no leader
+cluster 00ff, seen by a, not ready: no leader
 membership change in progress: add b:1 -
 
-node  peers  clients  state  leads
-n1    a:1    a:2      self   1      draining
+node  peers  clients  state  leads  id
+a     a:1    a:2      self   1      n1  draining
 
 partition  leader  term  last  applied  lag
-0          n1      3     9     9        n2:4
+0          a       3     9     9        n2:4
 1          -       3     9     9        -
 ";
         assert_eq!(table(&parse(&document).unwrap()), expected);

@@ -33,7 +33,8 @@ pub(super) async fn until_drained(via: &NodeArgs, node: &str) -> Result<(), Erro
             .iter()
             .find(|member| member.node == node)
             .map_or(0, |member| member.leads);
-        Ok((leads > 0).then(|| format!("{node} still leads {leads} partitions")))
+        let names = document.names();
+        Ok((leads > 0).then(|| format!("{} still leads {leads} partitions", names.name(node))))
     })
     .await
 }
@@ -59,10 +60,11 @@ pub(super) async fn until_settled(via: &NodeArgs) -> Result<(), Error> {
             return Ok(None);
         }
         let report: Report = parse(&via.admin("report", &json!({})).await?)?;
-        Ok(match &document.change {
+        let line = match &document.change {
             Some(change) => Some(progress(change, &document.members, &report)),
             None => report.unfinished,
-        })
+        };
+        Ok(line.map(|line| document.names().replace_ids(&line)))
     })
     .await
 }

@@ -314,7 +314,7 @@ fn page(description: &Description) -> String {
         "total sent",
     ])];
     rows.extend(document.partitions.iter().map(|part| {
-        let mut row = vec![part.partition.to_string(), or_dash(part.leader.as_ref())];
+        let mut row = vec![part.partition.to_string(), or_dash(part.leader_label())];
         row.extend(figures(&part.counts));
         row.push(figure(part.counts.accepted));
         row

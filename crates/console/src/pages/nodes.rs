@@ -28,12 +28,13 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
         .filter_map(|member| Some((member.node.as_str(), member.health.as_ref()?)))
         .collect();
     let versions = report.as_deref().map(Report::versions).unwrap_or_default();
+    let names = status.names();
     let body = html! {
-        h1 { "Nodes " small { "cluster " (status.cluster.as_deref().unwrap_or_default()) ", as reported by " (status.node.as_deref().unwrap_or_default()) } }
+        h1 { "Nodes " small { "cluster " (status.cluster.as_deref().unwrap_or_default()) ", as reported by " (names.name(status.node.as_deref().unwrap_or_default())) } }
         @if !status.readiness.ready { p.refused { "This node is not ready: " (status.readiness.reason.as_deref().unwrap_or_default()) "." } }
         @if versions.len() > 1 { p.stale { strong { "An upgrade is in progress: " } "the nodes run versions " (versions.join(" and ")) ". Upgrade the remaining nodes one at a time." } }
         @if let Some(change) = &status.change {
-            p.stale { strong { "A membership change is in progress: " } (change.kind) " " (change.address) " " (change.node.as_deref().unwrap_or_default())
+            p.stale { strong { "A membership change is in progress: " } (change.kind) " " (change.address) " " (names.name(change.node.as_deref().unwrap_or_default()))
                 ", running for " (words::age(view.now_ms.saturating_sub(change.since_ms))) "." }
             (copied(&view.command(&["cluster", "wait"])))
         }
@@ -57,6 +58,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
 }
 
 fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
+    let names = status.names();
     let has_zones = status.members.iter().any(|member| !member.zone.is_empty());
     html! {
         div.table { table {
@@ -64,7 +66,7 @@ fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
             tbody { @for member in &status.members {
                 @let health = reports.get(member.node.as_str());
                 tr data-row {
-                    td.name { (member.node) " " span.soft { (member.http_address) } }
+                    td.name title=(member.node) { (names.name(&member.node)) " " span.soft { (member.client_address()) } }
                     td data-label="State" {
                         @if member.is_up() { "up" } @else { span.refused { (member.state) } }
                         @if member.draining { ", drained" } @if member.leaving { ", leaving" }
@@ -88,6 +90,7 @@ fn disk(free: u64, total: u64) -> Markup {
 }
 
 fn partitions(status: &Status) -> Markup {
+    let names = status.names();
     let all = &status.partitions;
     let lag = |partition: &Partition| {
         let lags = partition.lag.iter();
@@ -107,10 +110,10 @@ fn partitions(status: &Status) -> Markup {
                     tbody { @for partition in all {
                         tr {
                             td.number data-label="Partition" { (partition.partition) }
-                            td data-label="Leader" { @match partition.leader.as_deref() { Some(leader) => (leader), None => span.refused { "none" } } }
+                            td data-label="Leader" { @match partition.leader.as_deref() { Some(leader) => (names.name(leader)), None => span.refused { "none" } } }
                             td.number data-label="Raft term" { @if let Some(term) = partition.term { (term) } }
                             td.number data-label="Last log index" { @if let Some(last) = partition.last_log_index { (words::count(last)) } }
-                            td data-label="Largest replica lag" { @if let Some((node, lag)) = lag(partition) { (node) ": " (words::of(lag, "entry", "entries")) } @else { span.soft { "none" } } }
+                            td data-label="Largest replica lag" { @if let Some((node, lag)) = lag(partition) { (names.name(&node)) ": " (words::of(lag, "entry", "entries")) } @else { span.soft { "none" } } }
                         }
                     } }
                 } }

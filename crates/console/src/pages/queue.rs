@@ -156,7 +156,7 @@ fn settings(queue: &QueueDetails) -> Markup {
                 tbody { @for part in &queue.partitions {
                     tr {
                         td.number data-label="Partition" { (part.partition) }
-                        td data-label="Leader" { (part.leader.as_deref().unwrap_or("none")) }
+                        td data-label="Leader" { (part.leader_label().unwrap_or("none")) }
                         td.number data-label="Messages available" { (figure(part.counts.waiting)) }
                         td.number data-label="In flight" { (figure(part.counts.in_flight)) }
                         td.number data-label="Oldest message" { (age(part.counts.oldest_age_ms)) }

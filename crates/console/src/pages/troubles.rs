@@ -65,7 +65,12 @@ pub(crate) fn of_cluster(view: &View<'_>, findings: &Diagnosis) -> Vec<Trouble> 
 
 /// Members that this node does not hear, as far as the doctor has not told of them: it waits for each of them.
 pub(crate) fn of_members(view: &View<'_>, status: &Status, findings: &[Finding]) -> Vec<Trouble> {
-    let is_reported = |node: &str| findings.iter().any(|f| f.text.starts_with(node));
+    let names = status.names();
+    let is_reported = |node: &str| {
+        findings
+            .iter()
+            .any(|f| f.text.split(' ').next() == Some(names.name(node)))
+    };
     let silent = status
         .members
         .iter()
@@ -73,7 +78,7 @@ pub(crate) fn of_members(view: &View<'_>, status: &Status, findings: &[Finding])
     let trouble = |member: &Member| Trouble {
         severity: Severity::Problem,
         weight: u64::MAX,
-        what: html! { (member.node) " at " (member.peer_address) " is not responding" },
+        what: html! { (names.name(&member.node)) " at " (member.peer_address) " is not responding" },
         why: format!(
             "Connection state: {}. Check the node's process, its log and the network.",
             member.state

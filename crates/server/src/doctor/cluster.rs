@@ -45,6 +45,10 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
     if !status.encrypted {
         findings.push(Finding::note(IN_CLEAR));
     }
+    let names = status.names();
+    for finding in &mut findings {
+        finding.text = names.replace_ids(&finding.text);
+    }
     findings
 }
 
@@ -252,7 +256,7 @@ mod tests {
         assert_eq!(at(49).0, Severity::Note);
         let (severity, text) = at(50);
         assert_eq!(severity, Severity::Warning);
-        assert!(text.contains("bottleneck on n2"), "{text}");
+        assert!(text.contains("bottleneck on b:"), "{text}");
     }
 
     #[test]
@@ -261,7 +265,7 @@ mod tests {
             worst(|_, report| report["members"][1] = json!({ "node": "n2", "error": "refused" }));
         assert_eq!(down.0, Severity::Problem);
         assert!(
-            down.1.contains("n2 at b:1") && down.1.contains("replace n2"),
+            down.1.contains("b at b:1") && down.1.contains("replace b`"),
             "{}",
             down.1
         );
@@ -271,7 +275,7 @@ mod tests {
         let full = worst(|_, report| report["members"][2]["disk_free_bytes"] = json!(1));
         assert_eq!(full.0, Severity::Problem);
         let lag = worst(|_, report| report["partitions"][0]["lag"]["n2"] = json!(5_000));
-        assert!(lag.1.contains("n2 is 5000 log entries behind"), "{}", lag.1);
+        assert!(lag.1.contains("b is 5000 log entries behind"), "{}", lag.1);
         let versions = worst(|_, report| report["members"][0]["version"] = json!("2"));
         assert!(versions.1.contains("1 and 2"), "{}", versions.1);
         let formats = worst(|_, report| report["members"][0]["format"] = json!(5));

@@ -18,7 +18,7 @@ pub fn check_tiering(tiering: &Tiering) -> Vec<Finding> {
         ));
     }
     for node in tiering.nodes.iter().filter(|node| node.reachable) {
-        let name = &node.node;
+        let name = node.label();
         if node.url.is_none() {
             let text = format!(
                 "{name} cannot read, upload or delete tiered data; give it the cluster's [tiering] settings"

@@ -2,6 +2,7 @@
 
 mod s3;
 
+use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::tiering::{NodeTiering, Tiering};
 use levada_broker::Broker;
 use levada_gateway::AdminAnswer;
@@ -26,6 +27,7 @@ pub(crate) async fn status(broker: Option<Broker>) -> AdminAnswer {
     let Some(broker) = broker else {
         return AdminAnswer::no_cluster_yet();
     };
+    let names = NodeNames::new(broker.peer_addresses());
     let mut tiering = Tiering::default();
     for (node, status) in broker.tiering_of_members().await {
         let reachable = status.is_some();
@@ -37,6 +39,7 @@ pub(crate) async fn status(broker: Option<Broker>) -> AdminAnswer {
         tiering.pending_deletes += status.pending_deletes;
         tiering.nodes.push(NodeTiering {
             node: node.to_string(),
+            name: names.get(&node.to_string()).map(Into::into),
             reachable,
             url: status.url,
             local_bytes: status.local_bytes,

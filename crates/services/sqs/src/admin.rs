@@ -9,6 +9,7 @@ pub(crate) mod topology;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::queues as model;
 use levada_broker::{DeadLetters, PEEKED_MAX, PartHolds, Queue, QueuePart};
 use levada_types::{PartitionId, QueueId};
@@ -84,6 +85,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let sources = scope
         .broker
         .dead_letter_sources(queue.id, None, SOURCES_MAX);
+    let names = NodeNames::new(scope.broker.peer_addresses());
     Ok(json!(model::QueueDetails {
         origin: scope.origin(),
         queue: summary(&queue, found.first().and_then(Option::as_ref), &holds),
@@ -91,7 +93,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         modified_at_ms: queue.modified_at.as_millis(),
         tags: queue.tags.clone(),
         dead_letter_sources: sources.iter().map(|s| s.name.to_string()).collect(),
-        partitions: parts.iter().map(part).collect()
+        partitions: parts.iter().map(|p| part(p, &names)).collect()
     }))
 }
 
@@ -178,10 +180,12 @@ fn summary(queue: &Queue, dead_letters: Option<&DeadLetters>, holds: &Holds) -> 
     }
 }
 
-fn part(part: &QueuePart) -> model::QueuePartition {
+fn part(part: &QueuePart, names: &NodeNames) -> model::QueuePartition {
+    let leader = part.leader.map(|node| node.to_string());
     model::QueuePartition {
         partition: part.partition.0,
-        leader: part.leader.map(|node| node.to_string()),
+        leader_name: leader.as_ref().and_then(|id| names.get(id)).map(Into::into),
+        leader,
         counts: counts(part.holds),
     }
 }

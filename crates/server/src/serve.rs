@@ -41,6 +41,8 @@ const READY_POLL: Duration = Duration::from_millis(10);
 const WAIT_UNSAID_MAX: Duration = Duration::from_secs(5);
 /// How long a call waits for a node that is starting: as long as for a partition without a leader.
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a removed node with `peers.rejoin` waits for its supervisor's signal. Exiting first would kill a pod's preStop hook.
+const REMOVED_LINGER: Duration = Duration::from_secs(15);
 /// Time for the whole stop: after that the process ends, as it could have been killed at any time.
 const STOP_MAX: Duration = Duration::from_secs(10);
 
@@ -181,6 +183,11 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         failed = run(&pages, &gateway, &config, http, (&ways, environment(peer_tls, master_keys, tier, pages.clone())), audit_records, begun) => {
             if matches!(failed, ServeError::Removed(_)) {
                 stop(listening, &pages).await;
+                if config.peers.as_ref().is_some_and(|peers| peers.rejoin)
+                    && tokio::time::timeout(REMOVED_LINGER, signals.next()).await.is_ok()
+                {
+                    return Ok(Ending::Graceful);
+                }
             }
             return Err(failed);
         }

@@ -222,10 +222,11 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
         pod.pod
     ))?;
     let began = Instant::now();
-    // The node's process ends once it is removed. The status of a node that never was a member names no node.
+    // A removed node closes its ports. The status of a node that never was a member names no node.
     while began.elapsed() < leave_max {
         match pod.node.status::<Value>().await {
             Ok(document) if parse::<Status>(&document)?.node.is_some() => {}
+            Err(_) if is_listening(&format!("127.0.0.1:{}", pod.peers_port)).await => {}
             _ => return say("the node was removed from the cluster"),
         }
         tokio::time::sleep(LEAVE_POLL_EVERY).await;

@@ -34,6 +34,11 @@ pub(super) struct Api {
 }
 
 impl Api {
+    /// Whether this process runs in a Kubernetes pod.
+    pub(super) fn is_in_pod() -> bool {
+        std::env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+    }
+
     /// From the variables and files that Kubernetes gives every pod. Made again for each request, as the token is
     /// replaced every hour.
     pub(super) fn in_cluster() -> Result<Self, Error> {

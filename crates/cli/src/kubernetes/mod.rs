@@ -30,8 +30,10 @@ const POLL_EVERY: Duration = Duration::from_secs(2);
 const LEAVE_POLL_EVERY: Duration = Duration::from_millis(500);
 /// How long a pod may take to accept a connection before it counts as not running yet.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// Requests of a stopping pod to the API server.
+/// Attempts of a starting or stopping pod to reach the API server.
 const REQUESTS_MAX: u32 = 3;
+/// How often an unchanged error or wait is logged again.
+const REPEAT_LOG_EVERY: Duration = Duration::from_secs(60);
 
 /// Where the pod is.
 #[derive(Args)]
@@ -138,23 +140,44 @@ impl Pod {
         Api::in_cluster()?
             .replicas(&self.namespace, &names.set)
             .await
+            .map_err(|error| {
+                Error::Message(format!(
+                    "failed to read the replica count from the Kubernetes API server, so pods cannot join or leave: {error}"
+                ))
+            })
+    }
+
+    async fn replicas_with_retries(&self, names: &Names) -> Result<u64, Error> {
+        for _ in 1..REQUESTS_MAX {
+            if let Ok(replicas) = self.replicas(names).await {
+                return Ok(replicas);
+            }
+            tokio::time::sleep(LEAVE_POLL_EVERY).await;
+        }
+        self.replicas(names).await
     }
 }
 
-/// Reconciles periodically, and logs each new result or error once.
+/// Reconciles periodically. Fails if the API server is unusable at startup, which makes the pod unready and stops a rollout.
+/// Later errors are only logged: an API server outage must not remove every pod from the Service.
 async fn keep_members(pod: &Pod) -> Result<(), Error> {
     let names = pod.names()?;
+    if Api::is_in_pod() {
+        pod.replicas_with_retries(&names).await?;
+    }
     say(&format!(
         "keeping the cluster membership in sync with StatefulSet {}",
         names.set
     ))?;
     let mut said = String::new();
+    let mut logged_at = Instant::now();
     loop {
         let line = match reconcile(pod, &names).await {
             Ok(line) => line,
             Err(error) => error.to_string(),
         };
-        if line != said && !line.is_empty() {
+        if !line.is_empty() && (line != said || logged_at.elapsed() >= REPEAT_LOG_EVERY) {
+            logged_at = Instant::now();
             say(&line)?;
         }
         said = line;
@@ -236,18 +259,15 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
 
 /// Whether the StatefulSet still wants this pod. If that can't be found out, the pod is assumed to stay.
 async fn is_wanted(pod: &Pod, names: &Names) -> bool {
-    for _ in 0..REQUESTS_MAX {
-        match pod.replicas(names).await {
-            // With 0 replicas the whole cluster is stopped, and later starts again with its volumes.
-            Ok(wanted) => return wanted == 0 || names.own < wanted,
-            Err(error) => {
-                // If the standard error is closed, the message is lost.
-                let _ = say(&error.to_string());
-            }
+    match pod.replicas_with_retries(names).await {
+        // With 0 replicas the whole cluster is stopped, and later starts again with its volumes.
+        Ok(wanted) => wanted == 0 || names.own < wanted,
+        Err(error) => {
+            // If the standard error is closed, the message is lost.
+            let _ = say(&error.to_string());
+            true
         }
-        tokio::time::sleep(LEAVE_POLL_EVERY).await;
     }
-    true
 }
 
 fn say(line: &str) -> Result<(), Error> {

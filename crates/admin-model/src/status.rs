@@ -26,6 +26,9 @@ pub struct Status {
     pub node: Option<String>,
     pub encrypted: bool,
     pub auth: String,
+    /// Whether the peer port accepts connections without TLS from other machines.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub plaintext_peers: bool,
     pub members: Vec<Member>,
     pub members_version: u64,
     pub change: Option<Change>,

@@ -13,6 +13,7 @@ use levada_service::Host;
 use levada_types::AccountId;
 use serde_json::json;
 
+use crate::config::Config;
 use crate::{auth, doctor, operations, prometheus, status, tiering};
 
 /// What the pages are made of.
@@ -32,6 +33,7 @@ pub(crate) struct Pages {
     account: AccountId,
     /// Under which keys backups are encrypted, if they are.
     master_keys: Option<MasterKeys>,
+    plaintext_peers: bool,
     started: Instant,
 }
 
@@ -39,7 +41,7 @@ impl Pages {
     /// Pages of a process that has just started.
     pub(crate) fn new(
         requests: Arc<RequestMetrics>,
-        account: AccountId,
+        config: &Config,
         master_keys: Option<MasterKeys>,
     ) -> Self {
         Self {
@@ -50,7 +52,11 @@ impl Pages {
             is_template_pending: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             requests,
-            account,
+            account: config.account,
+            plaintext_peers: config.peers.as_ref().is_some_and(|peers| {
+                !peers.listen.ip().is_loopback()
+                    && peers.tls.as_ref().is_none_or(|tls| tls.allow_plain)
+            }),
             master_keys,
             started: Instant::now(),
         }
@@ -145,6 +151,7 @@ impl Pages {
             self.readiness(),
             self.mode(),
             self.master_keys.is_some(),
+            self.plaintext_peers,
         ))
     }
 

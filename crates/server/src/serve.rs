@@ -142,7 +142,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let requests = Arc::new(RequestMetrics::new(&services::apis()));
     let pages = Arc::new(Pages::new(
         Arc::clone(&requests),
-        config.account,
+        &config,
         master_keys.clone(),
     ));
     let (gateway, audit_records) = Gateway::new(

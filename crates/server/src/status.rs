@@ -13,6 +13,7 @@ pub(crate) fn document(
     readiness: Readiness,
     auth: AuthMode,
     encrypted: bool,
+    plaintext_peers: bool,
 ) -> Status {
     let repair = &status.repair;
     Status {
@@ -21,6 +22,7 @@ pub(crate) fn document(
         cluster: Some(format!("{:016x}", status.cluster)),
         node: Some(status.node.to_string()),
         encrypted,
+        plaintext_peers,
         auth: auth.as_str().to_owned(),
         members: status
             .members
@@ -121,7 +123,7 @@ mod tests {
             ready: false,
             reason: Some("starting".into()),
         };
-        let document = json!(document(status, readiness, AuthMode::Open, false));
+        let document = json!(document(status, readiness, AuthMode::Open, false, false));
         assert_eq!(document["cluster"], "00000000000000ff");
         assert_eq!(document["node"], "n18446744073709551615");
         assert_eq!(

@@ -1,8 +1,13 @@
 //! A cluster in one process, on a seed: simulated time, network and disks below the product's own code.
 //!
-//! `cargo run --manifest-path sim/Cargo.toml -- --seeds 1000` runs each seed in a process of its own, because
+//! `cargo sim --seeds 1000` runs each seed in a process of its own, because
 //! randomness and what is static belong to a process. The parent (`seeds`) prints what came out, and for a failure
 //! the command that repeats it; the child (`run`) is the simulation. Why it is made so: docs/internals/adr/0014-simulation.md.
+#![allow(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "a command-line tool"
+)]
 
 mod changes;
 mod creation;
@@ -115,6 +120,7 @@ fn one(args: &Args, seed: u64) -> ExitCode {
         eprintln!("RUST_LOG: {error}");
         return ExitCode::FAILURE;
     }
+    levada_pipeline::COMPUTE_INLINE.store(true, std::sync::atomic::Ordering::Relaxed);
     let options = run::Options {
         seed,
         workload: args.workload,

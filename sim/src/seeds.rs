@@ -102,7 +102,9 @@ pub(crate) fn run_all(args: &Args) -> ExitCode {
 /// What a person types to see the failure again.
 fn command(args: &Args, seed: u64) -> String {
     let mut command = format!(
-        "cargo run --manifest-path sim/Cargo.toml -- --seed {seed} --fault-secs {} --trace",
+        "{} --seed {seed} --fault-secs {} --trace",
+        // A build with other features may take another course.
+        std::env::args().next().unwrap_or_default(),
         args.fault_secs
     );
     for option in shared_options(args) {

@@ -88,7 +88,7 @@ fn failure(said: &str) -> (&str, &str) {
         .split_once("repeat it: ")
         .expect("a failure says how to repeat it");
     let command = rest.lines().next().expect("a command");
-    let (_, options) = command.split_once("-- ").expect("a command with options");
+    let options = &command[command.find("--seed").expect("a command with options")..];
     (found, options)
 }
 

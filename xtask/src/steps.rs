@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 
 use crate::tidy;
 
-/// Workspaces of their own: the simulator, the library for Rust, and the fuzz targets.
-const OTHERS: [&str; 3] = ["sim", "clients/rust", "fuzz"];
+/// Workspaces of their own: the library for Rust and the fuzz targets.
+const OTHERS: [&str; 2] = ["clients/rust", "fuzz"];
 
 /// Checks everything and changes nothing. The last line is `N passed, N failed, N skipped`, which `scripts/test` reads.
 pub(crate) fn verify(root: &Path, all_workspaces: bool) -> bool {
@@ -33,9 +33,11 @@ pub(crate) fn verify(root: &Path, all_workspaces: bool) -> bool {
     ];
     tally.cargo(root, "clippy", &clippy);
     if all_workspaces {
-        for other in ["sim", "clients/rust"] {
-            tally.cargo(&root.join(other), &format!("clippy of {other}"), &clippy);
-        }
+        tally.cargo(
+            &root.join("clients/rust"),
+            "clippy of clients/rust",
+            &clippy,
+        );
     }
     tally.count("tidy", tidy::report(root));
     if std::env::var_os("CI").is_some() || installed(root, "deny") {

@@ -10,21 +10,24 @@ mod limits;
 mod shard;
 mod worker;
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 pub use commit::{Settled, delete};
 pub use limits::{Backoff, BatchLimit};
-#[cfg(feature = "simulation")]
-pub use shard::STALE_READ_CANARY;
-pub use shard::{ClosedShards, ShardReader};
+pub use shard::{ClosedShards, STALE_READ_CANARY, ShardReader};
 pub use worker::{ConfigSource, Worker, run};
 
-/// Runs a CPU-bound job on a blocking thread. The simulator has one thread, and runs it inline.
+/// Makes [`compute`] run jobs on the calling thread. Only the simulator, which has one thread, sets it.
+pub static COMPUTE_INLINE: AtomicBool = AtomicBool::new(false);
+
+/// Runs a CPU-bound job on a blocking thread.
 ///
 /// # Errors
 /// The job panicked, or the runtime is shutting down.
 pub async fn compute<T: Send + 'static>(
     job: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, tokio::task::JoinError> {
-    if cfg!(feature = "simulation") {
+    if COMPUTE_INLINE.load(Ordering::Relaxed) {
         return Ok(job());
     }
     tokio::task::spawn_blocking(job).await

@@ -13,10 +13,6 @@ use tokio::time::Instant;
 use crate::limits::BatchLimit;
 
 /// Makes [`ShardReader::read_to`] trust a lagging replica. The simulator must detect the resulting loss.
-#[cfg_attr(
-    not(feature = "simulation"),
-    expect(unreachable_pub, reason = "exported only to the simulator")
-)]
 pub static STALE_READ_CANARY: AtomicBool = AtomicBool::new(false);
 
 /// A longer gap is not a number of records: a shard that was lost in a recovery resumes at a far higher position.

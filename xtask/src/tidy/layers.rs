@@ -68,6 +68,7 @@ const DEVELOPMENT: &[&str] = &[
     "levada-bench",
     "levada-fuzz-harness",
     "levada-proto",
+    "levada-sim",
     "xtask",
 ];
 
@@ -214,6 +215,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "hyper",
         "it reads streaming request bodies",
     ),
+    ("levada-sim", "object_store", "it simulates an object store"),
     ("levada-video", "hyper", "it reads streaming request bodies"),
     ("levada-s3", "hyper", "it reads streaming request bodies"),
     (

@@ -13,7 +13,7 @@ founders: 3
 partitions: 24
 
 image:
-  # A placeholder: there is no public image. Build one from the Containerfile, push it and specify it here.
+  # A placeholder: there is no public image. Build one with `scripts/package image`, push it and specify it here.
   repository: registry.example.com/levada
   # Defaults to the chart's appVersion.
   tag: ""
@@ -118,7 +118,7 @@ serviceAccount:
   annotations: {}
 
 networkPolicy:
-  # Restricts the peer port to the Levada pods, and the client port to those pods, backup jobs and the sources below.
+  # Restricts the peer port to the Levada pods, and the client port to the chart's pods and the sources below.
   # Keep this enabled if your network plugin supports NetworkPolicy.
   enabled: true
   # Allowed clients, in the format of a NetworkPolicy's `from`. Defaults to all pods in the namespace.
@@ -134,6 +134,32 @@ auth:
   # Name of the Secret with the root access key and, optionally, LEVADA_AUTH. Defaults to <fullname>-auth. See
   # docs/operations/kubernetes.md for its keys.
   secret: ""
+
+# Secrets use cert-manager's layout: tls.crt, tls.key and ca.crt. Nodes reload renewed certificates without a restart.
+tls:
+  peers:
+    # Mutual TLS between nodes: `required`, `optional` (also accepts plaintext), `disabled` or `auto`. With `auto`, a
+    # new install requires TLS, and an install without TLS gets there in two upgrades. `helm template` cannot see the
+    # running pods, so it renders `auto` as `optional`.
+    mode: auto
+    # Name of a Secret with a certificate for the DNS name levada-peers, valid for server and client authentication.
+    # If empty, the chart generates <fullname>-peer-tls, which is valid for ten years.
+    secret: ""
+  clients:
+    # Name of a Secret with the certificate for HTTPS. Setting it adds the HTTPS port to the Service.
+    secret: ""
+    port: 4443
+    # Removes plain HTTP from the Service and from the clients' NetworkPolicy rules. Backups and function hosts then
+    # use HTTPS, and need ca.crt and a certificate for <fullname>.<namespace>.svc.<clusterDomain>.
+    required: false
+
+# Deployments that run uploaded Lambda functions, by name. Each serves one account, and has these keys:
+#   image       an image with /levada and the functions' interpreters (required)
+#   secret      name of a Secret with the account's AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (required)
+#   replicas    defaults to 1
+#   resources   defaults to requests of 100m and 256Mi, and a limit of 2Gi
+#   extraArgs   options of `levada functions host`
+functionHosts: {}
 
 backup:
   # Runs scheduled backups as a CronJob and retains the latest `keep` backups.

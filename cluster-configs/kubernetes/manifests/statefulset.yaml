@@ -36,6 +36,8 @@ spec:
         app.kubernetes.io/managed-by: kubectl
     spec:
       serviceAccountName: levada
+      # Kubernetes would otherwise set variables such as LEVADA_PORT, which look like settings.
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
@@ -157,6 +159,7 @@ spec:
           image: "registry.example.com/levada:0.3.0"
           imagePullPolicy: IfNotPresent
           args: [kubernetes, members]
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
             - name: POD_NAME
               valueFrom:

@@ -64,6 +64,11 @@ app.kubernetes.io/name: levada-backup
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
+{{- define "levada.functionsSelector" -}}
+app.kubernetes.io/name: levada-functions
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end -}}
+
 {{- define "levada.containerSecurity" -}}
 allowPrivilegeEscalation: false
 readOnlyRootFilesystem: true
@@ -114,8 +119,8 @@ capabilities:
 {{- end }}
 {{- end -}}
 
-{{/* Pod settings shared by scheduled and continuous backups. */}}
-{{- define "levada.backupPod" -}}
+{{/* Pod settings shared by backups and function hosts. */}}
+{{- define "levada.clientPod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
 {{- with .Values.imagePullSecrets }}

@@ -25,7 +25,7 @@ spec:
           labels: {{- include "levada.backupSelector" . | nindent 12 }}
         spec:
           restartPolicy: Never
-          {{- include "levada.backupPod" . | nindent 10 }}
+          {{- include "levada.clientPod" . | nindent 10 }}
           containers:
             - name: backup
               image: {{ include "levada.image" . | quote }}
@@ -34,7 +34,7 @@ spec:
                 - backup
                 - {{ $place | quote }}
                 - --keep={{ .Values.backup.keep }}
-                - --endpoint=http://{{ include "levada.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.service.port }}
+                {{- include "levada.clientArgs" . | nindent 16 }}
               envFrom:
                 - secretRef:
                     name: {{ include "levada.backupSecret" . }}
@@ -42,15 +42,19 @@ spec:
               resources: {{- toYaml . | nindent 16 }}
               {{- end }}
               securityContext: {{- include "levada.containerSecurity" . | nindent 16 }}
-              {{- if .Values.backup.volumeClaim }}
+              {{- if or .Values.backup.volumeClaim (include "levada.requiresClientTls" .) }}
               volumeMounts:
+                {{- with include "levada.caMount" . }}{{ nindent 16 . }}{{ end }}
+                {{- if .Values.backup.volumeClaim }}
                 - name: backups
                   mountPath: /backups
-              {{- end }}
-          {{- if .Values.backup.volumeClaim }}
+                {{- end }}
           volumes:
+            {{- with include "levada.caVolume" . }}{{ nindent 12 . }}{{ end }}
+            {{- with .Values.backup.volumeClaim }}
             - name: backups
               persistentVolumeClaim:
-                claimName: {{ .Values.backup.volumeClaim }}
+                claimName: {{ . }}
+            {{- end }}
           {{- end }}
 {{- end }}

@@ -30,7 +30,7 @@ spec:
         {{- include "levada.backupSelector" . | nindent 8 }}
         app.kubernetes.io/component: continuous
     spec:
-      {{- include "levada.backupPod" . | nindent 6 }}
+      {{- include "levada.clientPod" . | nindent 6 }}
       containers:
         - name: backup
           image: {{ include "levada.image" . | quote }}
@@ -44,7 +44,7 @@ spec:
             - --{{ $flag }}={{ int64 $value }}
             {{- end }}
             {{- end }}
-            - --endpoint=http://{{ include "levada.fullname" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:{{ .Values.service.port }}
+            {{- include "levada.clientArgs" . | nindent 12 }}
           envFrom:
             - secretRef:
                 name: {{ include "levada.backupSecret" . }}
@@ -52,4 +52,8 @@ spec:
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}
           securityContext: {{- include "levada.containerSecurity" . | nindent 12 }}
+          {{- if include "levada.requiresClientTls" . }}
+          volumeMounts: {{- include "levada.caMount" . | nindent 12 }}
+      volumes: {{- include "levada.caVolume" . | nindent 8 }}
+      {{- end }}
 {{- end }}

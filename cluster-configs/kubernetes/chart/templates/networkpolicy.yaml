@@ -20,15 +20,19 @@ spec:
         - port: http
     {{- with .Values.networkPolicy.clients }}
     - from: {{- toYaml . | nindent 8 }}
-      ports:
-        - port: http
+      ports: {{- include "levada.clientPorts" $ | nindent 8 }}
     {{- end }}
     {{- if or .Values.backup.enabled (.Values.backup.continuous).enabled }}
     - from:
         - podSelector:
             matchLabels: {{- include "levada.backupSelector" . | nindent 14 }}
-      ports:
-        - port: http
+      ports: {{- include "levada.clientPorts" $ | nindent 8 }}
+    {{- end }}
+    {{- if .Values.functionHosts }}
+    - from:
+        - podSelector:
+            matchLabels: {{- include "levada.functionsSelector" . | nindent 14 }}
+      ports: {{- include "levada.clientPorts" $ | nindent 8 }}
     {{- end }}
     {{- with .Values.networkPolicy.monitoring }}
     - from: {{- toYaml . | nindent 8 }}

@@ -14,9 +14,16 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{- include "levada.selector" . | nindent 4 }}
   ports:
+    {{- if not (include "levada.requiresClientTls" .) }}
     - name: http
       port: {{ .Values.service.port }}
       targetPort: http
+    {{- end }}
+    {{- if ((.Values.tls).clients).secret }}
+    - name: https
+      port: {{ include "levada.httpsPort" . }}
+      targetPort: https
+    {{- end }}
 ---
 # Headless Service: gives each pod a DNS name, so that the nodes can find each other before they are ready.
 apiVersion: v1

@@ -1,6 +1,11 @@
 {{- if and .Release.IsInstall (gt (int .Values.founders) (int .Values.replicas)) }}
 {{- fail "founders must not exceed replicas: creating the cluster requires all founder pods to be running" }}
 {{- end }}
+{{- $peerTls := include "levada.peerTlsMode" . }}
+{{- /* The Secrets with certificates, by directory under /tls. */}}
+{{- $certificates := dict }}
+{{- if ne $peerTls "disabled" }}{{ $_ := set $certificates "peers" (include "levada.peerTlsSecret" .) }}{{ end }}
+{{- with ((.Values.tls).clients).secret }}{{ $_ := set $certificates "clients" . }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -27,8 +32,12 @@ spec:
       labels:
         {{- include "levada.labels" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
-      {{- if or .Values.podAnnotations .Values.config }}
+      {{- if or .Values.podAnnotations .Values.config $certificates.peers }}
       annotations:
+        {{- with $certificates.peers }}
+        levada/peer-tls: {{ $peerTls }}
+        levada/peer-tls-secret: {{ quote . }}
+        {{- end }}
         {{- with .Values.config }}
         checksum/config: {{ sha256sum . }}
         {{- end }}
@@ -36,6 +45,8 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: {{ include "levada.fullname" . }}
+      # Kubernetes would otherwise set variables such as LEVADA_PORT, which look like settings.
+      enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -116,6 +127,24 @@ spec:
                   name: {{ include "levada.backupSecret" . }}
                   key: LEVADA_ADMIN_BACKUP_TOKEN
                   optional: true
+            {{- if $certificates.peers }}
+            - name: LEVADA_PEERS_TLS_CERTIFICATE
+              value: /tls/peers/tls.crt
+            - name: LEVADA_PEERS_TLS_KEY
+              value: /tls/peers/tls.key
+            - name: LEVADA_PEERS_TLS_CA
+              value: /tls/peers/ca.crt
+            - name: LEVADA_PEERS_TLS_ALLOW_PLAIN
+              value: {{ eq $peerTls "optional" | quote }}
+            {{- end }}
+            {{- if $certificates.clients }}
+            - name: LEVADA_HTTP_TLS_LISTEN
+              value: 0.0.0.0:4443
+            - name: LEVADA_HTTP_TLS_CERTIFICATE
+              value: /tls/clients/tls.crt
+            - name: LEVADA_HTTP_TLS_KEY
+              value: /tls/clients/tls.key
+            {{- end }}
             {{- with .Values.publicUrl }}
             - name: LEVADA_PUBLIC_URL
               value: {{ . | quote }}
@@ -133,6 +162,10 @@ spec:
               containerPort: 4566
             - name: peers
               containerPort: 7100
+            {{- if $certificates.clients }}
+            - name: https
+              containerPort: 4443
+            {{- end }}
           # The port opens before the data is loaded, so a node that does not respond for a minute is hung.
           livenessProbe:
             httpGet:
@@ -171,10 +204,16 @@ spec:
               mountPath: /etc/levada
               readOnly: true
             {{- end }}
+            {{- range $name, $_ := $certificates }}
+            - name: tls-{{ $name }}
+              mountPath: /tls/{{ $name }}
+              readOnly: true
+            {{- end }}
         - name: members
           image: {{ include "levada.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args: [kubernetes, members]
+          terminationMessagePolicy: FallbackToLogsOnError
           env:
             {{- include "levada.podEnv" . | nindent 12 }}
             # The sidecar reads the node's admin token from the data directory.
@@ -188,11 +227,19 @@ spec:
             - name: data
               mountPath: /data
               readOnly: true
-      {{- if .Values.config }}
+      {{- if or .Values.config $certificates }}
       volumes:
+        {{- if .Values.config }}
         - name: config
           configMap:
             name: {{ include "levada.fullname" . }}
+        {{- end }}
+        {{- range $name, $secret := $certificates }}
+        - name: tls-{{ $name }}
+          secret:
+            secretName: {{ quote $secret }}
+            defaultMode: 0440
+        {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -1,0 +1,25 @@
+{{- if and (ne (include "levada.peerTlsMode" .) "disabled") (not ((.Values.tls).peers).secret) }}
+{{- $name := include "levada.peerTlsSecret" . }}
+# The certificate for TLS between nodes. It is generated once; the CA's key is discarded.
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "levada.labels" . | nindent 4 }}
+  annotations:
+    # Pods still mount it during a rollback or a change to another Secret.
+    helm.sh/resource-policy: keep
+type: kubernetes.io/tls
+data:
+  {{- with (lookup "v1" "Secret" .Release.Namespace $name).data }}
+  {{- toYaml . | nindent 2 }}
+  {{- else }}
+  {{- $days := 3650 }}
+  {{- $ca := genCA "levada-peers-ca" $days }}
+  {{- $certificate := genSignedCert "levada-peers" nil (list "levada-peers") $days $ca }}
+  ca.crt: {{ b64enc $ca.Cert }}
+  tls.crt: {{ b64enc $certificate.Cert }}
+  tls.key: {{ b64enc $certificate.Key }}
+  {{- end }}
+{{- end }}

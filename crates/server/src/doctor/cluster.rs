@@ -104,7 +104,8 @@ fn members(status: &Status) -> Vec<Finding> {
         .filter(|p| p.is_misplaced())
         .count();
     if misplaced > 0 {
-        findings.push(Finding::warning(format!(
+        // This is normal after every start. An unhealthy node has a finding of its own.
+        findings.push(Finding::note(format!(
             "{misplaced} partitions are not on their preferred leader; leadership moves back automatically once those nodes are healthy"
         )));
     }

@@ -131,7 +131,7 @@ pub(crate) fn resolve(options: Options) -> Result<Settings, Error> {
     Ok(settings)
 }
 
-fn warn(message: &str) {
+pub(crate) fn warn(message: &str) {
     // A closed standard error does not fail the command.
     let _ = writeln!(std::io::stderr(), "levada: {message}");
 }

@@ -262,7 +262,17 @@ async fn attributes(of: &Of, name: &str) -> Result<BTreeMap<String, String>, Err
     let request = json!({ "QueueUrl": name, "AttributeNames": ["All"] });
     let answer = client
         .json(JsonService::Sqs, "GetQueueAttributes", &request)
-        .await?;
+        .await;
+    let answer = match answer {
+        // The operator token authorizes the rest of the page, but no SQS request.
+        Err(error) if error.code() == "UnrecognizedClientException" => {
+            crate::connection::warn(
+                "the queue's attributes are omitted, because reading them requires a valid access key",
+            );
+            return Ok(BTreeMap::new());
+        }
+        answer => answer?,
+    };
     let AttributesResponse { mut attributes } = parse(&answer)?;
     attributes.retain(|name, _| !SHOWN_ELSEWHERE.contains(&name.as_str()));
     Ok(attributes)

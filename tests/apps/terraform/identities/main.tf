@@ -169,11 +169,17 @@ resource "aws_iam_user_group_membership" "ada" {
   groups = [aws_iam_group.night.name]
 }
 
-resource "aws_iam_policy_attachment" "most" {
-  name       = "most"
+# An exclusive attachment cannot share a policy with a permissions boundary, because ListEntitiesForPolicy returns both uses.
+resource "aws_iam_policy" "night" {
+  name   = "night"
+  policy = data.aws_iam_policy_document.send.json
+}
+
+resource "aws_iam_policy_attachment" "night" {
+  name       = "night"
   users      = [aws_iam_user.bob.name]
   groups     = [aws_iam_group.night.name]
-  policy_arn = aws_iam_policy.most.arn
+  policy_arn = aws_iam_policy.night.arn
 }
 
 resource "aws_iam_account_alias" "shop" { account_alias = "red-shop" }

@@ -59,10 +59,15 @@ public final class Dispatcher implements ShardRecordProcessor {
             metrics,
             UUID.randomUUID().toString(),
             () -> new Dispatcher(map));
+    var leasing = configs.leaseManagementConfig();
+    // KCL would otherwise probe the EC2 instance metadata address to select its CPU metric.
+    leasing.workerUtilizationAwareAssignmentConfig().disableWorkerMetrics(true);
+    // A new application waits for up to 30 s, and then for this interval (60 s by default), before it reads.
+    leasing.shardSyncIntervalMillis(5_000);
     return new Scheduler(
         configs.checkpointConfig(),
         configs.coordinatorConfig(),
-        configs.leaseManagementConfig(),
+        leasing,
         configs.lifecycleConfig(),
         configs.metricsConfig(),
         configs.processorConfig(),

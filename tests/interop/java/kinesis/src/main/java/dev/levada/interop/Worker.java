@@ -78,6 +78,11 @@ public final class Worker {
       set(polling, "idleTimeBetweenReadsInMillis", 250L);
       retrieval.retrievalSpecificConfig(polling);
     }
+    Object balance = get(leases, "workerUtilizationAwareAssignmentConfig");
+    if (balance != null) {
+      // KCL 3 would otherwise probe the EC2 instance metadata address to select its CPU metric.
+      set(balance, "disableWorkerMetrics", true);
+    }
     if (args[5].equals("quick")) {
       // What takes a minute or two by default takes seconds. The calls that are made are the same.
       set(leases, "failoverTimeMillis", 4_000L);
@@ -85,7 +90,6 @@ public final class Worker {
       set(leases, "leasesRecoveryAuditorExecutionFrequencyMillis", 5_000L);
       set(leases, "dynamoDbLockBasedLeaderLeaseDurationInMillis", 9_000L);
       set(leases, "dynamoDbLockBasedLeaderHeartbeatPeriodInMillis", 2_000L);
-      Object balance = get(leases, "workerUtilizationAwareAssignmentConfig");
       if (balance != null) {
         set(balance, "workerMetricsReporterFreqInMillis", 2_000L);
         set(balance, "varianceBalancingFrequency", 1);

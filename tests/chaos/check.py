@@ -16,6 +16,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from chaos.verdict import Verdict  # noqa: E402
+from support.network import online  # noqa: E402
 
 PORCUPINE = Path(__file__).with_name("linearizable")
 SHOWN_MAX = 50
@@ -29,7 +30,8 @@ def judge_registers(history):
         sys.exit("check: the linearizability checker requires Go; add `go` to PATH")
     binary = Path(history).parent.resolve() / "linearizable"
     # VCS stamping fails when root builds in another user's checkout.
-    built = subprocess.run(["go", "build", "-buildvcs=false", "-o", str(binary), "."], cwd=PORCUPINE, capture_output=True, text=True)
+    with online():
+        built = subprocess.run(["go", "build", "-buildvcs=false", "-o", str(binary), "."], cwd=PORCUPINE, capture_output=True, text=True)
     if built.returncode:
         sys.exit(f"check: failed to build the linearizability checker:\n{built.stderr.strip()}")
     done = subprocess.run(

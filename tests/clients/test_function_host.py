@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import random
+import shutil
 import subprocess
 import venv
 import zipfile
@@ -20,6 +21,7 @@ from support.functions import Running
 from support.guarded import fresh
 from support.hosted import RUN_FUNCTIONS, FunctionHost, deploy, invoke, log_messages, returning, zipped
 from support.limited import limited_node
+from support.network import online
 from support.operate import levada
 from support.programs import eventually
 
@@ -331,13 +333,17 @@ def test_boto3_is_downloaded_once(tenant, bare_python):
 
 
 @pytest.mark.slow
-def test_the_javascript_sdk_is_downloaded(tenant):
+def test_the_javascript_sdk_is_downloaded(tenant, tmp_path):
     api, start_host = tenant
     source = """
         import { S3 } from "@aws-sdk/client-s3";
         const s3 = new S3({ endpoint: process.env.AWS_ENDPOINT_URL });
         export const handler = async (Bucket) => (await s3.createBucket({ Bucket }), (await s3.listBuckets()).Buckets[0].Name);"""
-    with start_host(downloads=True, NODE_PATH="") as host:
+    # The host stays on the node's network, and only npm may leave it.
+    if host_network := os.environ.get("LEVADA_TEST_HOST_NETWORK"):
+        (tmp_path / "npm").write_text(f'#!/bin/sh\nexec nsenter --net={host_network} "{shutil.which("npm")}" "$@"\n')
+        (tmp_path / "npm").chmod(0o755)
+    with start_host(downloads=True, NODE_PATH="", PATH=f"{tmp_path}:{os.environ['PATH']}") as host:
         name = deploy(api, {"app.mjs": source}, **NODE)
         eventually(lambda: "installed the AWS SDK" in host.log(), 300)
         assert invoke(api, name, name) == name
@@ -361,7 +367,8 @@ def test_large_packages_do_not_accumulate_in_memory(tmp_path):
 def test_java_handlers(api, tmp_path):
     libraries = ["com.amazonaws:aws-lambda-java-core:1.2.3", "com.amazonaws:aws-lambda-java-events:3.14.0", "joda-time:joda-time:2.10.8"]
     for artifact in libraries:
-        subprocess.run(["mvn", "-q", "dependency:copy", f"-Dartifact={artifact}", f"-DoutputDirectory={tmp_path}/lib"], cwd=tmp_path, check=True)
+        with online():
+            subprocess.run(["mvn", "-q", "dependency:copy", f"-Dartifact={artifact}", f"-DoutputDirectory={tmp_path}/lib"], cwd=tmp_path, check=True)
     subprocess.run(["javac", "-cp", "lib/*", "-d", ".", Path(__file__).parents[1] / "fixtures/Handlers.java"], cwd=tmp_path, check=True)
     files = {str(path.relative_to(tmp_path)): path.read_bytes() for path in tmp_path.rglob("*.*")}
     name, time = deploy(api, files, Runtime="java21"), "2026-01-02T03:04:05.000Z"

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from support import nodes, panics
+from support.network import online
 
 pytestmark = pytest.mark.slow
 
@@ -73,7 +74,8 @@ def test_cargo_installs_from_a_git_url(tmp_path):
     quick = ["--profile", "quick", "--no-default-features", "--config", ROOT / ".cargo/config.toml"]
     # In a shared directory, Cargo would install the artifacts of an earlier build, even of another commit.
     target = tmp_path / "target"
-    run(*install, *quick, "--target-dir", target, cwd=tmp_path, timeout=BUILD_TIMEOUT_S)
+    with online():
+        run(*install, *quick, "--target-dir", target, cwd=tmp_path, timeout=BUILD_TIMEOUT_S)
     run_readme_example(tmp_path / "bin/levada", tmp_path)
 
 

@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from support.network import online
 from support.tools import require
 
 NAMES = ("chromium", "chromium-browser", "google-chrome")
@@ -25,7 +26,8 @@ def npm_script(package, path):
     with open(place / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not script.exists():
-            subprocess.run(["npm", "install", "--silent", "--no-fund", "--prefix", str(place), package], check=True, timeout=120)
+            with online():
+                subprocess.run(["npm", "install", "--silent", "--no-fund", "--prefix", str(place), package], check=True, timeout=120)
     return script.read_text()
 
 

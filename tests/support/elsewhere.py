@@ -8,6 +8,7 @@ import sys
 import time
 from pathlib import Path
 
+from support.network import online
 from support.nodes import ROOT, free_ports
 from support.tools import require
 
@@ -56,7 +57,8 @@ def jars_of(name):
     jars = TARGET / name
     project = SUPPORT / f"{name}.xml"
     fetch = [require("mvn"), "-B", "-ntp", "-q", "-f", str(project), "dependency:copy-dependencies", f"-DoutputDirectory={jars}"]
-    done = subprocess.run(fetch, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S)
+    with online():
+        done = subprocess.run(fetch, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S)
     assert done.returncode == 0, done.stdout + done.stderr
     return f"{jars}/*"
 
@@ -91,7 +93,8 @@ def versity():
         slow = [f"-gcflags={host}/...=-N -l" for host in ("github.com", "golang.org")]
         build = [require("go"), "install", *slow, f"github.com/versity/versitygw/cmd/versitygw@{VERSITY}"]
         environment = os.environ | {"GOBIN": str(home), "GOFLAGS": "-mod=mod"}
-        done = subprocess.run(build, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, env=environment)
+        with online():
+            done = subprocess.run(build, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S, env=environment)
         assert done.returncode == 0, done.stdout + done.stderr
     return home / "versitygw"
 

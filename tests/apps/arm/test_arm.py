@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from support.aws import sqs_client
+from support.network import online
 from support.nodes import Cluster
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -31,7 +32,8 @@ def only(directory: Path, pattern: str) -> Path:
 def packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The directory with all kinds."""
     to = tmp_path_factory.mktemp("packages")
-    subprocess.run([ROOT / "scripts/package", "--target", "aarch64-unknown-linux-gnu", "--to", to], check=True)
+    with online():
+        subprocess.run([ROOT / "scripts/package", "--target", "aarch64-unknown-linux-gnu", "--to", to], check=True)
     return to
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 from support.aws import sqs_client
+from support.network import online
 from support.nodes import Cluster
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -15,7 +16,8 @@ ROOT = Path(__file__).resolve().parents[3]
 def program(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The one in the archive."""
     to = tmp_path_factory.mktemp("packages")
-    subprocess.run([ROOT / "scripts/package", "--guided", "--to", to, "archive"], check=True)
+    with online():
+        subprocess.run([ROOT / "scripts/package", "--guided", "--to", to, "archive"], check=True)
     (archive,) = (file for file in to.glob("*.tar.gz") if not file.name.endswith("-debug.tar.gz"))
     with tarfile.open(archive) as files:
         files.extractall(to, filter="data")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import boto3
 import pytest
+from support.network import online
 from support.nodes import Node, binary
 from support.programs import Program, eventually
 
@@ -40,7 +41,8 @@ def flink(tmp_path_factory: pytest.TempPathFactory) -> Path:
     done = directory / "pom.xml"
     if not done.exists() or done.read_text() != pom.read_text():
         command = ["mvn", "-B", "-ntp", "-q", "-f", pom, f"-Dflink.directory={directory}", "package"]
-        subprocess.run(command, check=True, timeout=600)
+        with online():
+            subprocess.run(command, check=True, timeout=600)
         done.write_text(pom.read_text())
     return directory
 

@@ -8,7 +8,7 @@ import json
 import tarfile
 
 import pytest
-from support import format_5_fixture
+from support import format_3_fixture, format_5_fixture
 from support.nodes import ROOT, Node, free_ports
 from support.sqs import Client
 
@@ -48,12 +48,14 @@ def test_what_a_released_version_wrote_is_found(found):
     use_up(Client(node.endpoint, timeout_s=30), expected)
 
 
-def test_stored_data_of_partition_format_5_is_readable(tmp_path):
-    node = Node(tmp_path / "n1", free_ports(1)[0])
-    with tarfile.open(ROOT / "tests/fixtures/partition-format-5/data.tar.xz") as archive:
+@pytest.mark.parametrize(("number", "fixture"), [(3, format_3_fixture), (5, format_5_fixture)], ids=["3", "5"])
+def test_stored_data_of_a_partition_format_is_readable(number, fixture, store, tmp_path):
+    # Format 3 has no built-in buckets.
+    node = Node(tmp_path / "n1", free_ports(1)[0], environment=store.environment if number == 3 else None)
+    with tarfile.open(ROOT / f"tests/fixtures/partition-format-{number}/data.tar.xz") as archive:
         archive.extractall(node.directory, filter="data")
     try:
-        format_5_fixture.check(node.start())
+        fixture.check(node.start())
     finally:
         node.kill()
 

@@ -64,7 +64,7 @@ def receive(node, queue, count):
     return [m["Body"] for m in receive_all(sqs, sqs.get_queue_url(QueueName=queue)["QueueUrl"], count)]
 
 
-@pytest.mark.parametrize("version", ["current", "released"])
+@pytest.mark.parametrize("version", ["current", pytest.param("released", marks=pytest.mark.slow)])
 def test_a_killed_encrypted_survivor_has_every_write_that_it_acknowledged(version, request, tmp_path):
     program = request.getfixturevalue("released_binary") if version == "released" else None
     bodies = [f"secret-{n}-" * 4_000 for n in range(10)]

@@ -8,10 +8,11 @@ from contextlib import ExitStack
 import pytest
 from botocore.exceptions import ClientError
 from chaos import functions
-from support import resources, writers
+from support import released, resources, writers
 from support.aws import client
 from support.nodes import Cluster, Patience, binary
 from support.operate import address, check, eventually, levada, refused, spare_node
+from support.store import Store
 from support.workload import Load
 
 TIMEOUT_S = 120
@@ -58,10 +59,11 @@ def assert_nothing_missing(writer):
     eventually(lambda: not writer.missing(), TIMEOUT_S, lambda: f"{type(writer).__name__} lost {sorted(writer.missing())}")
 
 
-def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, store, tmp_path, monkeypatch):
+@pytest.mark.parametrize("released_binary", [released.FORMAT_3, released.LAST], indirect=True)
+def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, tmp_path, monkeypatch):
     # The release can drop a failed event while its dead-letter queue has no leader.
     monkeypatch.setattr(functions, "SOURCES", ("queue", "stream", "event"))
-    with cluster_of([released_binary] * 3, store) as cluster, ExitStack() as stack:
+    with Store() as store, cluster_of([released_binary] * 3, store) as cluster, ExitStack() as stack:
         endpoints, connectors = cluster.endpoints, [connector(node) for node in cluster.nodes]
         stored = [kind(connectors[0], kind.__name__) for kind in resources.KINDS]
         numbered = [kind(endpoints) for kind in (writers.Items, writers.Ciphertexts, writers.Users, writers.Datapoints)]
@@ -106,7 +108,7 @@ class TestMixedVersions:
 
 
 def test_membership_changes_are_rejected_while_version_numbers_differ(store, tmp_path):
-    # Only the number matters here, and the last release may have the same one.
+    # Only the number matters here, so the test needs no build of a release.
     current = subprocess.run([binary(), "version"], check=True, capture_output=True, text=True).stdout.split()[1]
     major, minor, _ = current.split(".")
     previous = f"{major}.{int(minor) - 1}.0"

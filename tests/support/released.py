@@ -1,4 +1,4 @@
-"""Fixtures for upgrade tests, loaded by `pytest.ini`: the binary of the last release, and a node that runs it."""
+"""Fixtures for upgrade tests, loaded by `pytest.ini`: the binary of a release, and a node that runs it."""
 
 import os
 import subprocess
@@ -6,26 +6,43 @@ from pathlib import Path
 
 import pytest
 
+from support.network import online
 from support.nodes import ROOT, Cluster
 
 EXIT_NO_COMMIT = 3
+# The last release, and the last one with partition format 3, whose rows need migrations.
+LAST, FORMAT_3 = "08eb3476", "644335f6"
+
+
+def build(commit):
+    """The binary of a release, from `scripts/build-released`."""
+    with online():
+        result = subprocess.run([ROOT / "scripts/build-released", commit], capture_output=True, text=True)
+    if result.returncode == EXIT_NO_COMMIT:
+        pytest.skip(result.stderr.strip())
+    assert result.returncode == 0, result.stderr
+    return Path(result.stdout.strip())
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Building a release takes minutes, so only the full suite does it."""
+    for item in items:
+        if "released_binary" in item.fixturenames:
+            item.add_marker(pytest.mark.slow)
 
 
 @pytest.fixture(scope="session")
-def released_binary():
-    """LEVADA_BIN_OLD, or the output of `scripts/build-released`."""
+def released_binary(request):
+    """LEVADA_BIN_OLD, or the release that is given as an indirect parameter, or else FORMAT_3."""
     if path := os.environ.get("LEVADA_BIN_OLD"):
         return Path(path).resolve()
-    build = subprocess.run([ROOT / "scripts/build-released"], capture_output=True, text=True)
-    if build.returncode == EXIT_NO_COMMIT:
-        pytest.skip(build.stderr.strip())
-    assert build.returncode == 0, build.stderr
-    return Path(build.stdout.strip())
+    return build(getattr(request, "param", FORMAT_3))
 
 
 @pytest.fixture
 def released_node(released_binary):
-    """A running node of the last release. `upgrade()` restarts it on the binary under test."""
+    """A running node of `released_binary`. `upgrade()` restarts it on the binary under test."""
     cluster = Cluster(1)
     [node] = cluster.nodes
     node.binary = released_binary

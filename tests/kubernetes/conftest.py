@@ -1,13 +1,18 @@
-"""The suite acts Kubernetes out in a network and a mount namespace of its own, which end with the process."""
+"""One Kubernetes for the session, with the packaged images."""
 
 import pytest
-from support.pods import isolated
+from support.kubernetes import images
+from support.kubernetes.machine import Machine, is_supported
+from support.nodes import binary
 
 
 @pytest.fixture(scope="session")
-def world(tmp_path_factory):
-    """The network of the acted cluster. Without the right to make namespaces there is nothing to act in."""
-    if why_not := isolated.cannot():
-        pytest.skip(why_not)
-    with isolated.World(tmp_path_factory.mktemp("world")) as made:
-        yield made
+def machine():
+    if not is_supported():
+        pytest.skip("Kubernetes requires root and the permission to create namespaces")
+    with Machine() as machine, pytest.MonkeyPatch.context() as patch:
+        patch.setenv("KUBECONFIG", str(machine.kubeconfig))
+        patch.setenv("KUBECACHEDIR", str(machine.directory / "cache"))
+        machine.start()
+        machine.load_levada(binary(), images.VERSION)
+        yield machine

@@ -1,22 +1,15 @@
-"""Renders the chart with repair, tiering and continuous backup values, and runs the result in emulated pods."""
+"""Renders the chart with non-default values."""
 
 import os
 import re
 import shutil
 import subprocess
-import urllib.request
-from contextlib import ExitStack
 
-import boto3
 import kubernetes_validate
 import pytest
 import yaml
 from support.nodes import ROOT
-from support.operate import levada
-from support.pods.api_server import ApiServer
-from support.pods.isolated import HERE
-from support.pods.stateful_set import StatefulSet, eventually
-from support.s3_server import BUCKET, KEY, REGION, SECRET, S3Server
+from support.s3_server import BUCKET
 
 CHART = ROOT / "cluster-configs/kubernetes/chart"
 HELM = os.environ.get("HELM") or "helm"
@@ -85,6 +78,8 @@ def test_settings_preserve_zero_and_large_numbers():
     ("values", "cause"),
     [
         ({"repair": {"mibPerSecond": 0}}, "mibPerSecond"),
+        ({"tls": {"clients": {"required": True}}}, "tls.clients.secret"),
+        ({"functionHosts": {"a": {"image": "i"}}}, "secret"),
         ({"zoneLabel": "zone=a"}, "zoneLabel"),
         ({"tiering": {"localSize": 0}}, "tiering.url"),
         ({"tiering": {"url": "s3://streams"}}, "tiering.endpoint"),
@@ -102,9 +97,11 @@ def test_invalid_values_are_rejected(values, cause):
 def test_values_reused_from_an_older_release_still_render(tmp_path):
     chart = shutil.copytree(CHART, tmp_path / "chart")
     values = yaml.safe_load((chart / "values.yaml").read_text())
-    del values["zoneLabel"], values["repair"], values["tiering"], values["backup"]["continuous"]
+    del values["tls"], values["functionHosts"], values["zoneLabel"], values["repair"], values["tiering"], values["backup"]["continuous"]
     (chart / "values.yaml").write_text(yaml.safe_dump(values))
-    assert render({}, chart) == render({})
+    reused, default = render({}, chart), render({})
+    assert reused.pop("Secret")["data"].keys() == default.pop("Secret")["data"].keys()
+    assert reused == default
 
 
 def test_backup_pod_can_reach_only_the_client_port():
@@ -117,56 +114,22 @@ def test_backup_pod_can_reach_only_the_client_port():
     assert "CronJob" not in resources
 
 
-def test_pods_tier_data_and_back_it_up(world, tmp_path):
-    with S3Server(HERE) as store, ExitStack() as cleanup:
-        resources = render({
-            "replicas": 1,
-            "founders": 1,
-            "repair": {"afterSeconds": 900, "mibPerSecond": 8},
-            "tiering": TIERING | {"endpoint": store.endpoint, "region": REGION, "localSize": 0, "cacheSize": "32Mi"},
-            "backup": {"continuous": CONTINUOUS | {"intervalSeconds": 1}},
-        })
-        key, secret, token = "TESTROOTACCESSKEY001", "s" * 40, "m" * 32
-        secrets = {
-            "levada-auth": {"LEVADA_ROOT_ACCESS_KEY": key, "LEVADA_ROOT_SECRET_KEY": secret, "LEVADA_ADMIN_METRICS_TOKEN": token},
-            "levada-tiering": {"LEVADA_TIERING_ACCESS_KEY": KEY, "LEVADA_TIERING_SECRET_KEY": SECRET},
-            "levada-backup": store.environment | {"LEVADA_ADMIN_BACKUP_TOKEN": "b" * 32},
-        }
-        manifest = tmp_path / "statefulset.yaml"
-        manifest.write_text(yaml.safe_dump(resources["StatefulSet"]))
-        api = ApiServer(HERE)
-        cleanup.callback(api.close)
-        pods = StatefulSet(world, api, manifest, tmp_path, secrets=secrets)
-        cleanup.callback(pods.close)
-        pods.scale(1)
-        pod = pods.pods[0]
-        eventually(pod.ready, why=pod.log_tail)
-        assert re.search(r'"repair_after_secs": ?900\b', pod.exec("cluster", "status", "--json").stdout)
+def test_required_client_tls_closes_plain_http_to_clients():
+    values = yaml.safe_load("".join(EXAMPLES))
+    _nodes, *clients, monitoring = render(values)["NetworkPolicy"]["spec"]["ingress"]
+    assert [rule["ports"] for rule in clients] == [[{"port": "https"}]] * 3
+    assert monitoring["ports"] == [{"port": "http"}]
 
-        def metrics():
-            request = urllib.request.Request(f"{pods.endpoint(0)}/metrics", headers={"Authorization": f"Bearer {token}"})
-            with urllib.request.urlopen(request, timeout=30) as response:
-                return response.read().decode()
 
-        kinesis = boto3.client("kinesis", REGION, endpoint_url=pods.endpoint(0), aws_access_key_id=key, aws_secret_access_key=secret)
-        kinesis.create_stream(StreamName="events", ShardCount=1)
-        kinesis.get_waiter("stream_exists").wait(StreamName="events", WaiterConfig={"Delay": 1, "MaxAttempts": 120})
-        for _ in range(20):
-            kinesis.put_record(StreamName="events", PartitionKey="key", Data=os.urandom(256 * 1024))
-        eventually(lambda: re.search(r"^levada_tiering_objects [1-9]", metrics(), re.MULTILINE), why=pod.log_tail)
-        assert store.objects("tiered/")
-
-        world.name("levada.levada.svc.cluster.local", pod.address)
-        network = world.network()
-        cleanup.callback(network.remove)
-        spec = container(resources["Deployment"])
-        environment = {"PATH": os.environ["PATH"]} | secrets[spec["envFrom"][0]["secretRef"]["name"]]
-        backup = cleanup.enter_context(subprocess.Popen(network.enter(str(pods.binary), *spec["args"]), env=environment))
-        cleanup.callback(backup.kill)
-        eventually(lambda: backup.poll() is not None or 'levada_backup_age_seconds{kind="continuous"}' in metrics())
-        backup.terminate()
-        assert backup.wait(120) == 0
-        assert re.search(r"^levada_backup_interval_seconds 1$", metrics(), re.MULTILINE)
-        assert sum(store.objects("continuous/").values()) >= 20 * 256 * 1024
-        restored = levada("restore", CONTINUOUS["place"], "--data", tmp_path / "restored", environment=store.environment)
-        assert "restored as" in restored.stdout
+@pytest.mark.parametrize(
+    ("values", "allows_plaintext"),
+    [
+        ({}, "true"),
+        ({"tls": {"peers": {"mode": "required"}}}, "false"),
+        ({"tls": {"peers": {"mode": "disabled"}}}, None),
+        ({"config": '[peers.tls]\nca = "/data/ca.pem"'}, None),
+    ],
+)
+def test_peer_tls_without_access_to_the_cluster(values, allows_plaintext):
+    variables = {v["name"]: v.get("value") for v in container(render(values)["StatefulSet"])["env"]}
+    assert variables.get("LEVADA_PEERS_TLS_ALLOW_PLAIN") == allows_plaintext

@@ -64,12 +64,12 @@ def address(node):
     return f"127.0.0.1:{node.peer_port}"
 
 
-def eventually(what, timeout_s=60, said=lambda: ""):
+def eventually(what, timeout_s=60, said=lambda: "", interval_s=0.1):
     """Waits until `what()` is true, and gives what it is; if it does not become that, shows what is `said()` then."""
     deadline = time.monotonic() + timeout_s
     while not (found := what()):
         assert time.monotonic() < deadline, f"not within {timeout_s} s {said()}"
-        time.sleep(0.1)
+        time.sleep(interval_s)
     return found
 
 

@@ -1,0 +1,1 @@
+"""A real, single-machine Kubernetes, and Levada installed on it."""

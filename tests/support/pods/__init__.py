@@ -1,1 +1,0 @@
-"""What Kubernetes does to pods, acted out with processes: names, addresses, probes, hooks, grace, volumes."""

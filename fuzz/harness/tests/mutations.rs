@@ -58,7 +58,8 @@ fn check(harness: fn(&[u8]) -> bool, file: &str) {
         seeds.push(seed);
     }
     assert!(outdated.is_empty(), "seeds:\n{}", outdated.join("\n"));
-    let mut rng = StdRng::seed_from_u64(1);
+    let rng_seed = std::env::var("LEVADA_TEST_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let mut rng = StdRng::seed_from_u64(rng_seed);
     for seed in seeds.iter().cycle().take(MUTATIONS) {
         let mut input = seed.clone();
         for _ in 0..rng.random_range(1..4) {

@@ -69,6 +69,11 @@ def test_killing_the_founder_does_not_weaken_the_mode(delay_s):
         assert_enforces(cluster.nodes)
 
 
+def test_doctor_passes_as_soon_as_a_new_cluster_is_ready():
+    with Cluster(3) as cluster:
+        levada("doctor", endpoint=founder_of(cluster).endpoint)
+
+
 def test_resources_created_at_startup_do_not_weaken_the_mode():
     with closing(Cluster(3, extra_config='[audit]\nstream = "audit"\n[[queues]]\nname = "orders"\n')) as cluster:
         assert_enforces([reachable(node).launch() for node in cluster.nodes])

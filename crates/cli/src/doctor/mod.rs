@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use levada_admin_model::outbox::EntryList;
 use levada_admin_model::report::Report;
-use levada_admin_model::status::Status;
+use levada_admin_model::status::{Member, Status};
 use levada_server::config::{Encryption, unknown_variables, variables};
 use levada_server::doctor::{
     Finding, Severity, check_cluster, check_config, check_outbox, check_quotas, check_tiering,
@@ -31,6 +31,8 @@ const RESOURCES: &str = "resources";
 /// For how long a cluster may be unsettled before that is a problem, and how often it is looked at meanwhile. A healthy cluster
 /// moves leaders too, and each has no successor for a moment.
 const UNSETTLED_MAX: Duration = Duration::from_secs(3);
+/// The same limit while every member is up. Replica health is gossiped once a second, so it is stale just after a start.
+const UNSETTLED_ALL_UP_MAX: Duration = Duration::from_secs(10);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// What is looked at; without any of it the node at the default endpoint.
@@ -147,9 +149,7 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
     let began = Instant::now();
     let answers = loop {
         match documents().await {
-            Ok((status, Ok(report), _))
-                if !is_settled(&status, &report) && began.elapsed() < UNSETTLED_MAX =>
-            {
+            Ok((status, Ok(report), _)) if began.elapsed() < wait_limit(&status, &report) => {
                 tokio::time::sleep(LOOK_EVERY).await;
             }
             answers => break answers,
@@ -180,9 +180,17 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
     }
 }
 
-/// Whether the node is ready, and the members report a leader for every partition.
-fn is_settled(status: &Status, report: &Report) -> bool {
-    status.readiness.ready && report.partition_count == report.partitions.len()
+/// How long a cluster in this state may take to settle before its findings are reported.
+fn wait_limit(status: &Status, report: &Report) -> Duration {
+    let is_led = status.readiness.ready && report.partition_count == report.partitions.len();
+    let is_replicated = !status.partitions.iter().any(|p| p.under_replicated);
+    if status.members.iter().all(Member::is_up) && !(is_led && is_replicated) {
+        UNSETTLED_ALL_UP_MAX
+    } else if is_led {
+        Duration::ZERO
+    } else {
+        UNSETTLED_MAX
+    }
 }
 
 fn words(areas: &[(&str, Vec<Finding>)]) -> String {

@@ -101,7 +101,16 @@ class Release:
         assert not panics.CRASH.findall(kubectl("logs", NODES, "--all-containers", "--tail=-1").stdout.encode())
 
     def service_address(self):
-        return get("service/levada")["spec"]["clusterIP"]
+        """Waits for kube-proxy, which routes to a pod a moment after it becomes ready."""
+        spec = get("service/levada")["spec"]
+
+        def is_routed():
+            with socket.socket() as probe:
+                probe.settimeout(5)
+                return probe.connect_ex((spec["clusterIP"], spec["ports"][0]["port"])) == 0
+
+        self.wait(is_routed)
+        return spec["clusterIP"]
 
     def pod_address(self, name="levada-0"):
         return get("pod", name)["status"]["podIP"]

@@ -56,7 +56,7 @@ def proxy(node, on_request):
 
 
 @pytest.mark.parametrize("flags", [[], ["--incremental"]], ids=["full", "incremental"])
-def test_code_that_is_uploaded_during_a_backup_is_restored(flags, tmp_path):
+def test_a_function_that_is_updated_during_a_backup_is_restored_with_its_earlier_code(flags, tmp_path):
     code, updates = zipped(returning(2)), []
 
     def update_before_the_catalog_is_copied(request):
@@ -66,9 +66,10 @@ def test_code_that_is_uploaded_during_a_backup_is_restored(flags, tmp_path):
     with small_cluster() as cluster, proxy(cluster.nodes[0], update_before_the_catalog_is_copied) as endpoint:
         api = client("lambda", cluster.endpoints[0])
         name = deploy(api, returning(1))
+        earlier = download(api, name)
         levada("backup", tmp_path / "backup", *flags, endpoint=endpoint)
     with restored(tmp_path / "backup") as node:
-        assert download(client("lambda", node.endpoint), name) == code
+        assert updates and download(client("lambda", node.endpoint), name) == earlier
 
 
 @pytest.mark.slow

@@ -211,9 +211,6 @@ def test_tiered_data_is_restored_without_its_bucket(s3, tmp_path, key):
         # Objects that are already in the backup are not read again.
         data.add(node, 1)
         assert back_up(node, tmp_path / "set")["uploaded_bytes"] < first["bytes"] * 0.05
-        for flags in ([], ["--incremental"]):
-            error = refused("backup", tmp_path / f"failed{len(flags)}", *flags, endpoint=node.endpoint)
-            assert any(name in error for name in objects), error
     for backup, count in (("full", 150), ("set", 151)):
         with restored(tmp_path / backup, environment=key) as new:
             data.check(new, count)

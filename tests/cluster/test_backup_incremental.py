@@ -277,7 +277,8 @@ def test_full_backups_work_across_releases(released_node, released_binary, tmp_p
     def back_up_with_both(directory):
         command = [released_binary, "backup", directory / "old-command", "--endpoint", released_node.endpoint]
         subprocess.run(command, check=True, capture_output=True)
-        assert "levada:" not in levada("backup", directory / "new-command", endpoint=released_node.endpoint).stderr
+        stderr = levada("backup", directory / "new-command", endpoint=released_node.endpoint).stderr
+        assert stderr.count("levada:") == stderr.count("copied at different times") == int(released_node.binary is not None)
 
     data = Dataset(released_node, "stream").add(released_node, 200)
     assert "upgrade the nodes" in refused("backup", tmp_path / "set", "--continuous", endpoint=released_node.endpoint)

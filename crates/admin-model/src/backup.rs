@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 pub struct Begin {
     pub cluster: String,
     pub partitions: BTreeMap<u32, Transfers>,
+    /// The ID to pass to `backup/open`. Absent unless `with_cut` was requested and all nodes support it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cut: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption: Option<DataKey>,
 }

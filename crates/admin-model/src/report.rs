@@ -24,6 +24,8 @@ pub struct LastBackup {
     pub kind: String,
     pub age_ms: u64,
     pub interval_ms: Option<u64>,
+    /// The number of tiered objects that it lacks.
+    pub gaps: u64,
 }
 
 /// A member's health, or the error of the request for it.

@@ -13,9 +13,10 @@ use clap::Args;
 use levada_admin_model::backup::{Begin, DataKey, Session, Transfers};
 use levada_client::Client;
 use levada_server::BACKUP_TOKEN;
-use levada_server::backup::incremental::Hold;
+
 use levada_server::backup::{
-    BackupError, Captures, Completion, FileSummary, Kind, Manifest, Seal, Seen, WrappedKey,
+    BackupError, Captures, Completion, FileSummary, Kind, Manifest, NO_CUT_WARNING, Seal, Seen,
+    WrappedKey,
 };
 use levada_server::config::member_address;
 use levada_server::master::MasterKeys;
@@ -147,33 +148,50 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
     })?;
     let client = connect(&options.at.node).await?;
     let (began, began_ms) = (Instant::now(), now_ms());
-    let begun: Begin = parse(&client.admin("backup/begin", &json!({})).await?)?;
+    let begun: Begin = parse(&match client
+        .admin("backup/begin", &json!({ "with_cut": true }))
+        .await
+    {
+        // A 0.2.0 node rejects unknown fields.
+        Err(error) if error.status() == Some(400) => {
+            client.admin("backup/begin", &json!({})).await?
+        }
+        response => response?,
+    })?;
+    if begun.cut.is_none() {
+        warn(NO_CUT_WARNING);
+    }
     let (seal, wrapped) = begun.encryption.map(sealed_by).transpose()?.unzip();
     let before = begun.partitions.into_iter();
     let before: BTreeMap<_, _> = before.map(|(id, marks)| (id, seen(marks))).collect();
     let mut captures = Captures::new(before);
-    let files = fetch_all(&client, &place, &mut captures, seal.as_ref()).await;
+    let files = fetch_all(&client, &place, begun.cut, &mut captures, seal.as_ref()).await;
     if captures.is_repeating() {
         hold_acks(&client, false).await;
     }
     let mut manifest = Manifest::new(begun.cluster, began_ms, wrapped);
     manifest.partitions = files?.into_values().collect();
     place.write_manifest(&manifest).await?;
-    record(&client, Kind::Full, began, None).await;
+    let gaps = manifest.gaps();
+    record(&client, Kind::Full, began, None, gaps).await;
     let bytes: u64 = manifest.partitions.iter().map(|p| p.bytes).sum();
     let words = format!(
-        "{} partitions, {bytes} bytes: backup to {place} is complete\n",
+        "{} partitions, {bytes} bytes: backup to {place} is {}\n",
         manifest.partitions.len(),
+        completeness(gaps)
     );
-    let document =
-        json!({ "partitions": manifest.partitions.len(), "bytes": bytes, "began_ms": began_ms });
+    let document = json!({ "partitions": manifest.partitions.len(), "bytes": bytes, "began_ms": began_ms, "gaps": gaps });
     let said = if options.at.json {
         format!("{document:#}\n")
     } else {
         words
     };
     print(&said)?;
-    if let Some(keep) = options.keep {
+    if options.keep.is_some() && gaps > 0 {
+        warn(
+            "older backups were not deleted, because they may contain the data that this one lacks",
+        );
+    } else if let Some(keep) = options.keep {
         let all = Place::new(&named, &options.at.node.aws).await?;
         delete_old(&all, keep).await.map_err(|error| {
             Error::Message(format!(
@@ -182,6 +200,13 @@ pub(crate) async fn back_up(options: BackupOptions) -> Result<(), Error> {
         })?;
     }
     Ok(())
+}
+
+fn completeness(gaps: u64) -> String {
+    match gaps {
+        0 => "complete".to_owned(),
+        _ => format!("complete except for {gaps} unreadable tiered objects"),
+    }
 }
 
 /// A client that sends the backup token, if one is set.
@@ -194,9 +219,16 @@ async fn connect(node: &NodeArgs) -> Result<Client, Error> {
 }
 
 /// Reports a complete backup to the cluster, for its metrics. The backup is valid even if this fails.
-async fn record(client: &Client, kind: Kind, began: Instant, interval: Option<Duration>) {
+async fn record(
+    client: &Client,
+    kind: Kind,
+    began: Instant,
+    interval: Option<Duration>,
+    gaps: u64,
+) {
     let completion = Completion {
         kind,
+        gaps,
         age_ms: began.elapsed().as_millis() as u64,
         interval_ms: interval.map(|interval| interval.as_millis() as u64),
     };
@@ -215,6 +247,7 @@ async fn record(client: &Client, kind: Kind, began: Instant, interval: Option<Du
 async fn fetch_all(
     client: &Client,
     place: &Place,
+    cut: Option<u64>,
     captures: &mut Captures,
     seal: Option<&Arc<Seal>>,
 ) -> Result<BTreeMap<u32, FileSummary>, Error> {
@@ -235,13 +268,14 @@ async fn fetch_all(
                     done + 1,
                     numbers.len()
                 ));
-                let (summary, seen) = fetch(client, place, *number, seal.cloned()).await?;
+                let (summary, seen) = fetch(client, place, *number, cut, seal.cloned()).await?;
+                summary.gaps.warnings().for_each(|warning| warn(&warning));
                 captures.take(*number, seen);
                 files.insert(*number, summary);
             }
         }
         log("copying the catalog (cluster metadata)");
-        let (summary, seen) = fetch(client, place, CATALOG, seal.cloned()).await?;
+        let (summary, seen) = fetch(client, place, CATALOG, cut, seal.cloned()).await?;
         files.insert(CATALOG, summary);
         if captures.take_catalog(seen, &warn) {
             return Ok(files);
@@ -249,9 +283,11 @@ async fn fetch_all(
     }
 }
 
-/// Failures are ignored: a hold expires by itself, and older nodes do not support it.
+/// Helps the repeated captures of 0.2.0 nodes to converge. Failures are ignored: a hold expires by itself.
 async fn hold_acks(client: &Client, hold: bool) {
-    let _ = client.admin::<Value>("backup/hold", &Hold { hold }).await;
+    let _ = client
+        .admin::<Value>("backup/hold", &json!({ "hold": hold }))
+        .await;
 }
 
 /// Whether a name has the form that `--keep` gives to a full backup.
@@ -304,11 +340,14 @@ async fn fetch(
     client: &Client,
     place: &Place,
     partition: u32,
+    cut: Option<u64>,
     seal: Option<Arc<Seal>>,
 ) -> Result<(FileSummary, Seen), Error> {
-    let opened = client
-        .admin::<Value>("backup/open", &json!({ "partition": partition }))
-        .await?;
+    let request = match cut {
+        Some(cut) => json!({ "partition": partition, "cut": cut }),
+        None => json!({ "partition": partition }),
+    };
+    let opened = client.admin::<Value>("backup/open", &request).await?;
     let session: Session = parse(&opened)?;
     let mut writer = place.create(partition, session.applied_index, seal)?;
     if let Err(error) = copy(client, &session, &mut writer).await {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use levada_engine::proto::TieredObject;
 use levada_storage::blocks::{BlockId, PinGuard};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
 use levada_storage::log::{LogStore, StateKey};
@@ -13,7 +14,6 @@ use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
 use crate::proto;
-use crate::snapshot::Captured;
 
 /// The term of a restored partition's last entry and vote. The first election begins a higher one.
 const FIRST_TERM: u64 = 1;
@@ -26,18 +26,18 @@ pub struct Frozen {
     pub rows: Vec<(Bytes, Bytes)>,
     /// The blocks that the rows name.
     pub blocks: Vec<BlockId>,
-    _pin: Option<Arc<PinGuard>>,
+    /// The tiered objects that the rows name. They are not pinned.
+    pub objects: Vec<TieredObject>,
+    pub(crate) _pin: PinGuard,
 }
 
-impl Frozen {
-    pub(crate) fn of(captured: Captured) -> Option<Self> {
-        Some(Self {
-            applied_index: captured.last?.index,
-            rows: captured.snapshot.rows,
-            blocks: captured.snapshot.blocks,
-            _pin: captured.snapshot._pin,
-        })
-    }
+/// A log index at which a replica preserves its state, for as long as this value exists.
+///
+/// The state is serialized on demand, or else just before the next entry is applied, so an idle partition costs nothing.
+pub struct CutPoint {
+    /// The last entry that the state includes.
+    pub index: u64,
+    pub(crate) frozen: OnceLock<Arc<Frozen>>,
 }
 
 /// Writes a partition's state as that of a group whose only member is `node`, at `address`. The blocks that the

@@ -2,6 +2,7 @@
 
 mod batching;
 mod checkpoints;
+mod cut;
 mod events;
 mod install;
 mod members;
@@ -22,9 +23,8 @@ use openraft::errors::{ClientWriteError, RaftError};
 use openraft::metrics::RaftServerMetrics;
 use openraft::{Raft, ReadPolicy, ServerState};
 use thiserror::Error;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Notify, RwLock, Semaphore};
 
-use crate::backup::Frozen;
 use crate::cluster_clock::ClusterClock;
 use crate::config::{Command, TypeConfig};
 use crate::detail::GroupDetail;
@@ -33,6 +33,7 @@ use crate::machine::{Applied, Machine};
 use batching::{Batches, JOINING_BYTES_MAX};
 use members::LEARNING_STALL;
 
+pub use cut::WriteBarrier;
 pub use events::{Events, Pending};
 
 /// How a proposal failed.
@@ -122,6 +123,8 @@ pub struct Group {
     /// Parts of snapshots that members have received from this replica.
     parts_taken: Arc<AtomicU64>,
     batches: Batches,
+    /// Shared by the writes in flight, and held exclusively by a [`WriteBarrier`].
+    writes: Arc<RwLock<()>>,
     /// One permit: snapshots are installed one at a time.
     installs: Semaphore,
     commits: AtomicU64,
@@ -153,6 +156,7 @@ impl Group {
             events,
             parts_taken,
             batches: Batches::default(),
+            writes: Arc::default(),
             installs: Semaphore::new(1),
             commits: AtomicU64::new(0),
             commit_us_sum: AtomicU64::new(0),
@@ -351,6 +355,7 @@ impl Group {
 
     /// Writes one entry. Returns the outcomes of each proposal.
     async fn write(&self, proposals: Vec<Bytes>) -> Result<Vec<Vec<Outcome>>, ProposeError> {
+        let _in_flight = self.writes.read().await;
         self.release_settled();
         let cluster_time = self.clock.verified().ok_or(ProposeError::ClockUnverified)?;
         let command = Command {
@@ -404,11 +409,6 @@ impl Group {
             .applied_index_at_least(Some(index), "catch up")
             .await
             .is_ok()
-    }
-
-    /// The state at this moment, for a backup; None before anything was applied.
-    pub fn freeze(&self) -> Option<Frozen> {
-        Frozen::of(self.applied.capture())
     }
 
     /// Stands for election now.

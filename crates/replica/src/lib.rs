@@ -37,11 +37,11 @@ pub mod proto {
     include!("../generated/levada.v1.raft.rs");
 }
 
-pub use backup::{Frozen, lay_down};
+pub use backup::{CutPoint, Frozen, lay_down};
 pub use cluster_clock::{ClockSample, ClusterClock};
 pub use config::{ReplicaOptions, TypeConfig};
 pub use detail::GroupDetail;
-pub use group::{Events, Group, GroupStatus, Lead, Pending, ProposeError};
+pub use group::{Events, Group, GroupStatus, Lead, Pending, ProposeError, WriteBarrier};
 pub use host::{Blocking, Host, Started};
 pub use machine::block_id;
 pub use receive_limit::ReceiveLimit;

@@ -1,8 +1,10 @@
 //! The state machine of one group: applies entries to the core, and keeps its checkpoints.
 
+mod cut_points;
+
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
@@ -15,6 +17,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot};
 use prost::Message as _;
 use tokio::sync::watch;
 
+use crate::backup::CutPoint;
 use crate::codec::{self, LogId, Stored};
 use crate::config::{Command, TypeConfig};
 use crate::group::Events;
@@ -53,6 +56,8 @@ struct State {
     clock: PartitionClock,
     /// Retains the blocks that were tiered since the last checkpoint, which may still refer to them.
     tiered: Vec<PinGuard>,
+    /// The states that backups need and that have not been serialized yet.
+    cut_points: Vec<Weak<CutPoint>>,
 }
 
 impl Applied {
@@ -71,6 +76,7 @@ impl Applied {
             membership: Stored::default(),
             clock: PartitionClock::new(),
             tiered: Vec::new(),
+            cut_points: Vec::new(),
         };
         // sled can silently open with an older state, so this fails if entries are missing between checkpoint and log.
         let found = checkpoints
@@ -245,6 +251,7 @@ impl Applied {
             membership: meta.last_membership.clone(),
             snapshot,
         };
+        self.freeze_cut_points();
         self.save(&captured)?;
         let live = captured.snapshot.blocks.iter().copied().collect();
         let mut state = self.lock();
@@ -306,7 +313,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let outcomes = {
-                let mut state = self.applied.lock();
+                let mut state = self.applied.lock_for_apply().await?;
                 let outcomes = match entry.payload {
                     EntryPayload::Blank => Vec::new(),
                     EntryPayload::Normal(command) => {

@@ -60,5 +60,5 @@ pub use records::{BlockRead, Records};
 pub use room::{AskSpace, FREE_SPACE_RESERVE_BYTES, watch_space};
 pub use router::{Change, REQUEST_TIMEOUT, Router, RouterParts, unexpected};
 pub use standing::{StandingClaim, StandingClaims, Ticket};
-pub use transfers::{REFERENCE_MARKER, ship};
+pub use transfers::ship;
 pub use waiters::{Listener, ParkedPoll, Waiters};

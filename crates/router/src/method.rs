@@ -41,7 +41,9 @@ pub const READ_SHARD: u32 = 80;
 pub const SHARD_ENDS: u32 = 81;
 /// A consumer has subscribed to a shard at the calling node: its older subscription at the called one ends.
 pub const SUBSCRIBE: u32 = 82;
-/// A step of an incremental backup, or a hold on the acknowledgement of transfers.
+/// A step in taking the consistent cut of a backup.
+pub const BACKUP_CUT: u32 = 83;
+/// A step of an incremental backup.
 pub const INCREMENTAL_BACKUP: u32 = 89;
 /// Items of tables by key.
 pub const READ_ITEMS: u32 = 90;

@@ -48,8 +48,6 @@ pub struct Route {
     pub(crate) changed: Changed,
     /// The outbox may hold something to ship.
     pub(crate) ship: Notify,
-    /// Until this time, a backup wants delivered transfers to stay in the outbox.
-    pub(crate) acks_held_until: Mutex<Option<tokio::time::Instant>>,
 }
 
 /// Changes of the catalog that a partition's leader has not looked at yet.
@@ -115,7 +113,6 @@ impl Route {
             recheck: Notify::new(),
             changed: Changed::default(),
             ship: Notify::new(),
-            acks_held_until: Mutex::default(),
         }
     }
 

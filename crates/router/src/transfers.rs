@@ -5,7 +5,7 @@
 //! shipment is sent while the last one is acknowledged to the source.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -14,7 +14,6 @@ use levada_engine::Shipment;
 use levada_engine::proto::{Delivered, DropQueue, command, outcome};
 use levada_replica::Group;
 use levada_types::{PartitionId, QueueId};
-use tokio::time::Instant;
 
 use crate::partition::Route;
 use crate::{RouteError, Router};
@@ -31,37 +30,6 @@ const ARRIVING_BYTES: usize = 8 * 1024 * 1024;
 const DESTINATIONS_AT_ONCE: usize = 32;
 /// Pause before a shipment that failed is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// A hold is ignored once the outboxes have this many items, well before publishers are throttled.
-const HELD_ITEMS_MAX: usize = 250_000;
-/// How often an outbox is checked for new items during a hold.
-const HOLD_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The kind of the catalog values that are named after a partition, and are rewritten before the catalog refers to new data in
-/// that partition. A backup compares their versions to detect an outdated capture.
-pub const REFERENCE_MARKER: &str = "backup/reference";
-
-impl Route {
-    /// Retains delivered items in the outboxes until the given time, so that a backup finds them there. Delivery
-    /// continues.
-    pub fn hold_acks(&self, until: Option<Instant>) {
-        *self
-            .acks_held_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = until;
-    }
-
-    /// Whether a backup is repeating captures, and has requested [`Self::hold_acks`].
-    pub fn is_held_by_backup(&self) -> bool {
-        self.acks_held_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_some_and(|until| Instant::now() < until)
-    }
-
-    fn holds_acks(&self, group: &Group) -> bool {
-        self.is_held_by_backup() && group.read(|p| p.outbox_waiting()) < HELD_ITEMS_MAX
-    }
-}
 
 /// Runs as long as the node has its copy of the partition.
 pub async fn ship(router: Router, route: Arc<Route>, group: Arc<Group>) {
@@ -71,10 +39,8 @@ pub async fn ship(router: Router, route: Arc<Route>, group: Arc<Group>) {
         // Read from the same watch by which `partition_events` wakes this loop after an election.
         if group.leader() == Some(router.node()) {
             for destination in sorted_destinations(&router, &group) {
-                // During a hold no loop ends, so none would free its slot.
-                let has_slot = busy.len() < DESTINATIONS_AT_ONCE || route.holds_acks(&group);
-                if has_slot && busy.insert(destination) {
-                    under_way.push(ship_to(&router, &route, &group, destination));
+                if busy.len() < DESTINATIONS_AT_ONCE && busy.insert(destination) {
+                    under_way.push(ship_to(&router, &group, destination));
                 }
             }
         }
@@ -98,16 +64,11 @@ fn sorted_destinations(router: &Router, group: &Group) -> Vec<PartitionId> {
 }
 
 /// Ships to one destination until there is nothing more, or a shipment has failed.
-async fn ship_to(
-    router: &Router,
-    route: &Route,
-    group: &Group,
-    destination: PartitionId,
-) -> PartitionId {
+async fn ship_to(router: &Router, group: &Group, destination: PartitionId) -> PartitionId {
     // Up to which number the destination has applied everything, and up to which the source knows that.
     let (mut arrived, mut acknowledged) = (0, 0);
     while group.leader() == Some(router.node()) {
-        let is_news = arrived > acknowledged && !route.holds_acks(group);
+        let is_news = arrived > acknowledged;
         // The source still accepts sends, so shipping them would fill the destination's disk.
         if !router.has_space(destination) && router.has_space(group.id()) {
             acknowledge(router, group.id(), destination, arrived, is_news).await;
@@ -119,11 +80,7 @@ async fn ship_to(
             break;
         };
         if shipment.through() == 0 && !is_news {
-            if arrived == acknowledged {
-                break;
-            }
-            tokio::time::sleep(HOLD_POLL_INTERVAL).await;
-            continue;
+            break;
         }
         let through = shipment.through().max(arrived);
         let (sent, is_acknowledged) = tokio::join!(

@@ -26,7 +26,8 @@ pub(crate) async fn operate(
                 body: operator.backup_fetch(parse(name, body)?).await?,
             }));
         }
-        "backup/hold" => operator.backup_hold(parse(name, body)?).await,
+        // Sent by 0.2.0 clients. A cut needs no hold.
+        "backup/hold" => {}
         "backup/complete" => operator.record_backup(parse(name, body)?).await?,
         "backup/forget" => operator.forget_backups().await?,
         _ => return Ok(None),
@@ -89,16 +90,26 @@ pub(crate) fn last(operator: &Operator) -> Vec<LastBackup> {
             kind: backup.kind.name().to_owned(),
             age_ms: backup.age_ms,
             interval_ms: backup.interval_ms,
+            gaps: backup.gaps,
         });
     backups.collect()
 }
 
 pub(crate) fn write_metrics(page: &mut Page, backups: &[LastBackup]) {
     const AGE: &str = "levada_backup_age_seconds";
+    const GAPS: &str = "levada_backup_gaps";
     const INTERVAL: &str = "levada_backup_interval_seconds";
     page.family(AGE, "gauge", "Time since the last complete backup started, in seconds, by kind: full, incremental or continuous");
     for backup in backups {
         page.line(AGE, &[("kind", &backup.kind)], backup.age_ms as f64 / 1e3);
+    }
+    page.family(
+        GAPS,
+        "gauge",
+        "Tiered objects that the last backup could not read, by kind",
+    );
+    for backup in backups {
+        page.line(GAPS, &[("kind", &backup.kind)], backup.gaps);
     }
     page.family(
         INTERVAL,

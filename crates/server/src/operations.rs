@@ -27,6 +27,8 @@ struct Request {
     address: Option<String>,
     count: Option<u32>,
     session: Option<u32>,
+    with_cut: bool,
+    cut: Option<u64>,
     rows_from: Option<usize>,
     blocks_from: Option<usize>,
 }
@@ -58,7 +60,7 @@ pub(crate) fn operate(
             return read(&operator, &request).await;
         }
         if name == "backup/begin" {
-            return begin_backup(&operator, &status, master_keys).await;
+            return begin_backup(&operator, &status, master_keys, request.with_cut).await;
         }
         let names = NodeNames::new(status.members.iter().map(|m| (m.node, &m.peer_address)));
         for node in [&mut request.node, &mut request.to].into_iter().flatten() {
@@ -84,6 +86,7 @@ async fn begin_backup(
     operator: &Operator,
     status: &ClusterStatus,
     master_keys: Option<MasterKeys>,
+    with_cut: bool,
 ) -> AdminAnswer {
     let partitions = match operator.backup_begin().await {
         Ok(partitions) => partitions.into_iter(),
@@ -92,6 +95,7 @@ async fn begin_backup(
     let mut begin = backup::Begin {
         cluster: format!("{:016x}", status.cluster),
         partitions: partitions.map(|(id, seen)| (id, transfers(seen))).collect(),
+        cut: None,
         encryption: None,
     };
     if let Some(keys) = master_keys {
@@ -100,7 +104,14 @@ async fn begin_backup(
             Err(why) => return AdminAnswer::failed(503, &why),
         }
     }
-    AdminAnswer::json(200, &json!(begin))
+    let taken = match with_cut {
+        true => operator.backup_cut().await.map(|cut| begin.cut = cut),
+        false => operator.backup_implicit_cut().await,
+    };
+    match taken {
+        Ok(()) => AdminAnswer::json(200, &json!(begin)),
+        Err(e) => AdminAnswer::failed(status_of(&e), &e.to_string()),
+    }
 }
 
 /// A new key for a backup, in clear for who makes it, and wrapped for whoever restores it.
@@ -180,7 +191,9 @@ async fn run(
             }
             "backup/open" => {
                 let partition = request.partition.ok_or_else(|| missing("a partition"))?;
-                let opened = operator.backup_open(PartitionId(partition)).await?;
+                let opened = operator
+                    .backup_open(PartitionId(partition), request.cut)
+                    .await?;
                 json!(backup::Session {
                     id: opened.session,
                     applied_index: opened.applied_index,

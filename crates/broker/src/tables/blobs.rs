@@ -1,7 +1,7 @@
 //! Blob stores: internal tables whose data is on disk (ADR 66).
 //!
-//! A store has a cluster-wide name and lives in one partition, so that a write of several blobs is atomic and a backup captures
-//! the whole store at one point in time. The leader serves all metadata. Chunks are immutable, so any replica can serve them.
+//! A store has a cluster-wide name and lives in one partition, so that a write of several blobs is atomic .
+//!  The leader serves all metadata. Chunks are immutable, so any replica can serve them.
 
 use std::collections::BTreeMap;
 use std::slice;
@@ -13,9 +13,9 @@ use bytes::Bytes;
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
     Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, MeasureBlobs, ReadChunk,
-    TableRow, ValueWrite, WriteBlobs, WriteBlobsOutcome, command, outcome,
+    TableRow, WriteBlobs, WriteBlobsOutcome, command, outcome,
 };
-use levada_router::{Change, REFERENCE_MARKER, RouteError, method};
+use levada_router::{Change, RouteError, method};
 use levada_types::{AccountId, PartitionId, QueueId, boxed};
 
 use super::Table;
@@ -34,8 +34,6 @@ const ATTEMPTS_MAX: usize = 2;
 const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
 const PAUSE: Duration = Duration::from_millis(10);
 const PAUSES_MAX: usize = 500;
-/// A new reference waits up to ten seconds for a backup that is repeating captures.
-const BACKUP_PAUSES_MAX: usize = 1_000;
 
 /// One version of a store's catalog row.
 #[derive(Clone, Debug)]
@@ -183,26 +181,6 @@ impl Broker {
             }
         }
         Err(RouteError::Unavailable)
-    }
-
-    /// Makes running backups include the store's current blobs. Call this between writing a blob and referring to it in the catalog.
-    #[boxed]
-    pub async fn prepare_blob_reference(&self, store: &BlobStore) -> Change<()> {
-        // Without this pause, frequent references would outdate every capture.
-        for _ in 0..BACKUP_PAUSES_MAX {
-            let route = self.router.route(store.partition());
-            if !route.is_some_and(|route| route.is_held_by_backup()) {
-                break;
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-        let marker = ValueWrite {
-            kind: REFERENCE_MARKER.to_owned(),
-            name: store.partition().0.to_string(),
-            value: Some(Bytes::new()),
-            if_version: None,
-        };
-        self.set_values(vec![marker]).await
     }
 
     async fn wait_for_disk(&self) {

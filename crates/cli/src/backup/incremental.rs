@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::block_in_place;
 
-use super::{BackupOptions, connect, log, now_ms, record, time_of, warn};
+use super::{BackupOptions, completeness, connect, log, now_ms, record, time_of, warn};
 use crate::error::Error;
 use crate::place::Place;
 use crate::words::{bytes_in_words, in_words, print};
@@ -132,7 +132,7 @@ impl Job<'_> {
             warn: &warn,
         };
         let summary = block_in_place(|| self.writer.back_up(&context, began_ms))?;
-        record(&node.0, kind, began, interval).await;
+        record(&node.0, kind, began, interval, summary.gaps).await;
         let line = self.describe(summary, began_ms, began.elapsed().as_millis() as u64);
         if let Err(error) = print(&line) {
             warn(&format!("failed to write to standard output: {error}"));
@@ -147,16 +147,18 @@ impl Job<'_> {
                 "partitions": summary.partitions,
                 "bytes": summary.bytes,
                 "uploaded_bytes": summary.uploaded_bytes,
+                "gaps": summary.gaps,
                 "began_ms": began_ms,
                 "duration_ms": duration_ms,
             });
             return format!("{document}\n");
         }
         format!(
-            "{}: backup {} to {} is complete: uploaded {} in {}, total size {}\n",
+            "{}: backup {} to {} is {}: uploaded {} in {}, total size {}\n",
             time_of(began_ms),
             summary.id,
             self.place,
+            completeness(summary.gaps),
             bytes_in_words(summary.uploaded_bytes),
             in_words(duration_ms),
             bytes_in_words(summary.bytes),

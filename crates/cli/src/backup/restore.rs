@@ -129,13 +129,18 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             "cluster": format!("{:016x}", restored.cluster),
             "partitions": restored.partitions,
             "queues": restored.queues,
+            "gaps": restored.gaps,
             "may_reuse_sequence_numbers": restored.may_reuse_sequence_numbers,
         });
         return Ok(print(&format!("{document:#}\n"))?);
     }
     let name = id.map_or_else(|| "the backup".to_owned(), |id| format!("backup {id}"));
+    let exception = match restored.gaps {
+        0 => String::new(),
+        gaps => format!(", except for {gaps} tiered objects"),
+    };
     log(&format!(
-        "{name} contains all data that was acknowledged before {}",
+        "{name} contains all data that was acknowledged before {}{exception}",
         time_of(restored.began_ms)
     ));
     print_restored(&data, target.peers_address, &restored)
@@ -180,6 +185,7 @@ async fn list(place: &Place, layout: Layout, aws: &ProfileArgs) -> Result<Vec<Li
             id: id.to_owned(),
             began_ms: Some(manifest.began_ms),
             bytes: Some(manifest.partitions.iter().map(|file| file.bytes).sum()),
+            gaps: manifest.gaps(),
             error: None,
         })
     };
@@ -215,7 +221,10 @@ fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
             &backup.id,
             &started,
             &size,
-            backup.error.as_deref().unwrap_or("complete"),
+            backup
+                .error
+                .as_deref()
+                .unwrap_or(&super::completeness(backup.gaps)),
         )?;
     }
     Ok(())

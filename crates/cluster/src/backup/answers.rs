@@ -47,8 +47,8 @@ async fn carry_out(
     };
     Ok(match kind {
         Kind::Seen(_) => with(seen_here(&cluster.router, &group).await?),
-        Kind::Open(_) => {
-            let opened = open_here(cluster, group).await?;
+        Kind::Open(request) => {
+            let opened = open_here(cluster, group, request).await?;
             BackupReply {
                 session: opened.session,
                 applied_index: opened.applied_index,

@@ -1,8 +1,16 @@
 //! What the maker of a backup gets of a partition.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use levada_engine::Partition;
+use levada_replica::{CutPoint, Frozen, Group};
+use levada_router::{REQUEST_TIMEOUT, Router};
 
 use super::Seen;
+use super::payloads::{Payloads, StoreOutage};
+use crate::Cluster;
+use crate::operations::OperationError;
 
 /// A partition that was frozen.
 #[derive(Clone, Debug)]
@@ -22,3 +30,89 @@ pub struct Opened {
 /// Some rows, then some blocks, encoded as a part of a snapshot.
 #[derive(Clone, Debug)]
 pub struct Chunk(pub Bytes);
+
+/// The state of a local replica that a backup is about to read.
+pub(super) struct Capture {
+    group: Arc<Group>,
+    point: Arc<CutPoint>,
+    outage: StoreOutage,
+    /// Empty for a cut.
+    pub(super) seen: Seen,
+}
+
+impl Capture {
+    /// Selects the partition's state in `cut`, or else its current state.
+    pub(super) async fn select(
+        cluster: &Cluster,
+        group: Arc<Group>,
+        cut: Option<u64>,
+    ) -> Result<Self, OperationError> {
+        if let Some(cut) = cut {
+            let (point, outage) = cluster.state.cuts.take_point(cut, group.id())?;
+            return Ok(Self {
+                group,
+                point,
+                outage,
+                seen: Seen::default(),
+            });
+        }
+        catch_up(&cluster.router, &group).await?;
+        // In this order, a concurrent transfer can only cause an unnecessary repetition.
+        let applied = group.read(seen_in).applied;
+        let point = group.cut_point(0);
+        let seen = Seen {
+            applied,
+            ..group.read(seen_in)
+        };
+        Ok(Self {
+            group,
+            point,
+            outage: StoreOutage::default(),
+            seen,
+        })
+    }
+
+    pub(super) fn index(&self) -> u64 {
+        self.point.index
+    }
+
+    /// Serializes the state. With `allows_gaps`, an unreadable tiered object does not fail the backup.
+    pub(super) async fn freeze(
+        &self,
+        router: &Router,
+        allows_gaps: bool,
+    ) -> Result<(Arc<Frozen>, Payloads), OperationError> {
+        let (group, point) = (self.group.clone(), self.point.clone());
+        group.wait_applied(point.index, REQUEST_TIMEOUT).await;
+        let frozen = router
+            .records()
+            .blocking
+            .run(move || group.freeze(&point))
+            .await;
+        let frozen = frozen.ok().flatten().ok_or_else(|| OperationError::Refused(format!(
+"the replica of {} on {} has fallen behind; try again, or use --endpoint to back up from another node", self.group.id(), router.node())))?;
+        let payloads = Payloads::of(&frozen, allows_gaps.then(|| self.outage.clone()));
+        Ok((frozen, payloads))
+    }
+}
+
+/// Waits until this node's replica has everything that was acknowledged before the call.
+pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), OperationError> {
+    router.catch_up(group).await.map_err(|e| {
+        let partition = group.id();
+        OperationError::Refused(format!(
+            "cannot verify that this node's replica of {partition} is up to date: {e}. \
+             Run `levada doctor` to find the cause, then try again, \
+             or use --endpoint to back up from another node"
+        ))
+    })
+}
+
+pub(super) fn seen_in(state: &Partition) -> Seen {
+    let [acknowledged, applied] = [state.outbox_acknowledged(), state.inbox_applied()]
+        .map(|marks| marks.into_iter().map(|(id, mark)| (id.0, mark)).collect());
+    Seen {
+        acknowledged,
+        applied,
+    }
+}

@@ -1,4 +1,5 @@
-//! Checks that the captures of all partitions, which are made one after the other, are consistent.
+//! The fallback for clusters with a 0.2.0 node, which cannot take a cut: checks captures that are made one after the other.
+//! The captures of a cut report no transfers, so they pass in one round.
 //!
 //! A transfer is in its source's outbox until the destination has applied it. So if the destination is captured before
 //! a transfer and its source after it, both captures lack the transfer. Then the destination is captured again: a later
@@ -14,6 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::files::BackupError;
 
+/// Printed for a backup that is not a consistent cut.
+pub const NO_CUT_WARNING: &str = "warning: some nodes run version 0.2.0, so partitions are copied at different times, and the backup can lack records that move between resources meanwhile; take another backup after the upgrade";
+
 /// The first round of captures, and ten repetitions.
 const ROUNDS_MAX: usize = 11;
 /// After this many captures of the catalog, a backup completes with a warning, so that deployments cannot prevent backups.
@@ -23,7 +27,7 @@ const CATALOG_CAPTURES_MAX: usize = 5;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
     /// By destination: the number through which transfers have left the outbox. The catalog has no outbox, and reports the
-    /// version of each partition's [`levada_router::REFERENCE_MARKER`].
+    /// version of each partition's marker for function packages, which only 0.2.0 writes.
     pub acknowledged: BTreeMap<u32, u64>,
     /// By source: the number through which transfers were applied.
     pub applied: BTreeMap<u32, u64>,

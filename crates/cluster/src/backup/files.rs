@@ -136,6 +136,9 @@ pub struct FileSummary {
     pub bytes: u64,
     /// The CRC32C of the whole file.
     pub crc32c: u32,
+    /// The tiered objects that could not be read.
+    #[serde(default)]
+    pub gaps: super::Gaps,
 }
 
 impl Manifest {
@@ -152,6 +155,11 @@ impl Manifest {
             partitions: Vec::new(),
             encryption,
         }
+    }
+
+    /// The number of tiered objects that the backup lacks.
+    pub fn gaps(&self) -> u64 {
+        self.partitions.iter().map(|file| file.gaps.count).sum()
     }
 
     /// What the manifest's file holds.
@@ -253,6 +261,9 @@ impl Framer {
         let summary = &mut self.summary;
         summary.rows += read.rows.len();
         summary.blocks += read.blocks.len();
+        read.blocks
+            .iter()
+            .for_each(|block| summary.gaps.record(block));
         for piece in [&header[..], &part] {
             summary.bytes += piece.len() as u64;
             summary.crc32c = crc32c::crc32c_append(summary.crc32c, piece);

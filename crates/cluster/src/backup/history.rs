@@ -47,6 +47,9 @@ pub struct Completion {
     pub age_ms: u64,
     /// The interval of a continuous backup.
     pub interval_ms: Option<u64>,
+    /// The number of tiered objects that it lacks.
+    #[serde(default)]
+    pub gaps: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -54,6 +57,8 @@ struct Stored {
     /// In cluster time.
     began_ms: u64,
     interval_ms: Option<u64>,
+    #[serde(default)]
+    gaps: u64,
 }
 
 impl Operator {
@@ -65,6 +70,7 @@ impl Operator {
                 kind,
                 age_ms: self.backup_clock_ms().saturating_sub(stored.began_ms),
                 interval_ms: stored.interval_ms,
+                gaps: stored.gaps,
             })
         };
         KINDS.into_iter().filter_map(last).collect()
@@ -76,6 +82,7 @@ impl Operator {
         let stored = Stored {
             began_ms: self.backup_clock_ms().saturating_sub(completion.age_ms),
             interval_ms: completion.interval_ms,
+            gaps: completion.gaps,
         };
         self.set_backup_values(vec![write(completion.kind.name(), encode(&stored))])
             .await

@@ -1,14 +1,14 @@
 //! Backups of a live cluster, and directories made from them.
 //!
-//! Each partition is captured by itself, at one applied entry: from the replica of the node that is asked, after that
-//! has caught up with the partition's leader, or from the leader if the node has none. Two things must hold between
-//! partitions. No transfer between them may fall between two captures: one that has left its source must be at its
-//! destination (`consistent`). And the catalog is captured last, so that it knows every queue that the others hold.
+//! A backup is the state of all partitions at one instant (`cut`). Each partition is read from the replica of the node
+//! that receives the request, or from its leader if that node has none.
 
 mod answers;
 mod capture;
 mod consistent;
+pub(crate) mod cut;
 mod files;
+mod gaps;
 mod history;
 pub mod incremental;
 mod new_cluster;
@@ -22,10 +22,11 @@ mod session;
 
 pub(crate) use answers::answer;
 pub use capture::{Chunk, Opened};
-pub use consistent::{Captures, Seen};
+pub use consistent::{Captures, NO_CUT_WARNING, Seen};
 pub use files::{
     BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,
 };
+pub use gaps::Gaps;
 pub use history::{Completion, Kind};
 pub use levada_storage::{Seal, WrappedKey};
 pub use partition_restore::{Restored, Target};

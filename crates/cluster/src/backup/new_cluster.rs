@@ -35,6 +35,8 @@ pub(super) struct NewCluster {
     /// The work directory. Temporary files in it are deleted at the end.
     pub(super) dir: PathBuf,
     pub(super) blocks: BlockStore,
+    /// The number of tiered objects that the backup lacks.
+    pub(super) gaps: u64,
     node: NodeId,
     address: String,
     partitions: Vec<Partition>,
@@ -47,6 +49,7 @@ pub(super) struct Created {
     pub(super) cluster: u64,
     /// The number of users' queues.
     pub(super) queues: usize,
+    pub(super) gaps: u64,
     pub(super) has_streams: bool,
     pub(super) inconsistencies: Vec<(PartitionId, Inconsistency)>,
 }
@@ -113,6 +116,7 @@ impl NewCluster {
             node: self.node,
             cluster: self.cluster,
             queues,
+            gaps: self.gaps,
             has_streams,
             inconsistencies,
         })
@@ -158,6 +162,7 @@ fn build(
         node: data.node_id(),
         address: peers_address.to_owned(),
         partitions: Vec::new(),
+        gaps: 0,
         applied_indexes: BTreeMap::new(),
     };
     fill(&mut new)?;

@@ -1,5 +1,6 @@
 //! Restores one partition from its rows and payloads, for both kinds of backup.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,9 +14,10 @@ use levada_storage::blocks::BlockId;
 use levada_types::{NodeId, PartitionId, QueueId};
 use tokio::runtime::Handle;
 
+use super::Gaps;
 use super::files::BackupError;
 use super::new_cluster::{NewCluster, create_cluster, failed};
-use super::payloads::PIECE_POSITION;
+use super::payloads::{PIECE_POSITION, gap_reason};
 
 /// The node that a restore creates.
 pub struct Target<'a> {
@@ -42,6 +44,8 @@ pub struct Restored {
     pub partitions: usize,
     /// Number of users' queues in the catalog.
     pub queues: usize,
+    /// The number of tiered objects that the backup lacks.
+    pub gaps: u64,
     /// Whether there are streams, whose shards reuse the sequence numbers of lost records.
     pub may_reuse_sequence_numbers: bool,
     /// When the backup began, in milliseconds since the epoch.
@@ -70,6 +74,7 @@ impl Target<'_> {
             cluster: created.cluster,
             partitions,
             queues: created.queues,
+            gaps: created.gaps,
             may_reuse_sequence_numbers: created.has_streams,
             began_ms,
         })
@@ -85,6 +90,10 @@ pub(super) struct PartitionRestore<'a> {
     state: Partition,
     /// The pieces of the current tiered object.
     pieces: BytesMut,
+    gaps: Gaps,
+    /// The log and first position of each gap.
+    unreadable: BTreeSet<(u64, u64)>,
+    progress: &'a dyn Fn(&str),
     /// Restored objects, with the extents of the local blocks that replace them.
     objects: Vec<(TieredObject, Vec<(u64, u64)>)>,
 }
@@ -92,7 +101,7 @@ pub(super) struct PartitionRestore<'a> {
 impl<'a> PartitionRestore<'a> {
     pub(super) fn new(
         new: &'a mut NewCluster,
-        target: &Target<'_>,
+        target: &Target<'a>,
         path: PathBuf,
         partition: PartitionId,
         rows: Vec<(Bytes, Bytes)>,
@@ -106,6 +115,9 @@ impl<'a> PartitionRestore<'a> {
             path,
             state,
             pieces: BytesMut::new(),
+            gaps: Gaps::default(),
+            unreadable: BTreeSet::new(),
+            progress: target.progress,
             objects: Vec::new(),
         })
     }
@@ -115,6 +127,12 @@ impl<'a> PartitionRestore<'a> {
         let name = block
             .name
             .ok_or_else(|| self.damaged("a data block has no ID"))?;
+        if gap_reason(&block).is_some() || self.unreadable.contains(&(name.queue, name.first)) {
+            self.gaps.record(&block);
+            self.unreadable.insert((name.queue, name.first));
+            self.pieces.clear();
+            return Ok(());
+        }
         if let [piece] = block.records.as_slice()
             && piece.position == PIECE_POSITION
         {
@@ -180,6 +198,12 @@ impl<'a> PartitionRestore<'a> {
 
     /// Checks that no payload is missing, and adds the partition to the new cluster.
     pub(super) fn finish(mut self, applied_index: u64) -> Result<(), BackupError> {
+        self.state
+            .discard_objects(|object| self.unreadable.contains(&(object.log, object.first)));
+        self.gaps
+            .warnings()
+            .for_each(|warning| (self.progress)(&warning));
+        self.new.gaps += self.gaps.count;
         let (live, expired): (Vec<_>, Vec<_>) = std::mem::take(&mut self.objects)
             .into_iter()
             .partition(|(object, _)| {

@@ -2,22 +2,42 @@
 //!
 //! A tiered object is copied verbatim, in pieces. Each piece is encoded as a block with the object's log and first
 //! position, and one record at [`PIECE_POSITION`]. An empty record means that the object expired during the backup.
+//! A piece that could not be read has the reason as its record, at [`GAP_POSITION`].
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use bytes::Bytes;
-use levada_engine::Partition;
+
 use levada_engine::proto::TieredObject;
-use levada_replica::{Group, proto};
+use levada_replica::{Frozen, Group, proto};
 use levada_router::Router;
+use levada_router::tier::StoreError;
 use levada_storage::blocks::BlockId;
 use levada_types::QueueId;
 use tokio::sync::Mutex;
 
 /// Real positions start at 1.
 pub(super) const PIECE_POSITION: u64 = 0;
+const GAP_POSITION: u64 = u64::MAX;
+/// Below the timeout of a request between nodes.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(45);
 /// Small enough for one response between nodes.
 const PIECE_BYTES: u32 = 2 << 20;
+
+/// The error of a tiering store that failed during this backup, which then does not wait for it again.
+pub(super) type StoreOutage = Arc<OnceLock<String>>;
+/// An object's content, which is empty if it has expired.
+type Download = Result<Bytes, String>;
+
+/// Why a piece of a tiered object is missing, if it is.
+pub(super) fn gap_reason(block: &proto::Block) -> Option<String> {
+    let record = block
+        .records
+        .first()
+        .filter(|record| record.position == GAP_POSITION)?;
+    Some(String::from_utf8_lossy(&record.record).into_owned())
+}
 
 /// Identifies immutable content within a partition, on every replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
@@ -36,15 +56,17 @@ pub(super) struct Payloads {
     pub(super) ids: Vec<PayloadId>,
     /// Sorted by log and first position.
     objects: Vec<TieredObject>,
-    /// The object that was downloaded last; empty if it has expired.
-    downloaded: Mutex<Option<(TieredObject, Bytes)>>,
+    /// The object that was downloaded last.
+    downloaded: Mutex<Option<(TieredObject, Download)>>,
+    /// `None` if the client cannot record gaps, so that an unreadable object must fail its backup.
+    outage: Option<StoreOutage>,
 }
 
 impl Payloads {
-    pub(super) fn of(state: &Partition) -> Self {
-        let objects: Vec<_> = state.tiered_objects().collect();
-        let blocks = state.blocks().into_iter().map(|block| PayloadId {
-            log: block.queue.0,
+    pub(super) fn of(frozen: &Frozen, outage: Option<StoreOutage>) -> Self {
+        let objects = frozen.objects.clone();
+        let blocks = frozen.blocks.iter().map(|block| PayloadId {
+            log: block.log,
             first: block.first,
             piece: 0,
         });
@@ -59,6 +81,7 @@ impl Payloads {
             ids: blocks.chain(pieces).collect(),
             objects,
             downloaded: Mutex::default(),
+            outage,
         }
     }
 
@@ -71,10 +94,12 @@ impl Payloads {
     ) -> Result<proto::Block, String> {
         let records = match id.piece {
             0 => read_block(router, group, id).await,
-            _ => self
-                .read_piece(router, group, id)
-                .await
-                .map(|piece| Arc::from([(PIECE_POSITION, piece)])),
+            _ => match self.read_piece(router, group, id).await {
+                Err(reason) if self.outage.is_some() => {
+                    Ok(Arc::from([(GAP_POSITION, reason.into())]))
+                }
+                result => result.map(|piece| Arc::from([(PIECE_POSITION, piece)])),
+            },
         };
         let records = records.map_err(|error| format!("failed to read {}: {error}", group.id()))?;
         let records = records.iter().cloned();
@@ -100,23 +125,57 @@ impl Payloads {
             .binary_search_by_key(&(id.log, id.first), |o| (o.log, o.first));
         let object = self.objects[found.map_err(|_| "unknown tiered object")?];
         let mut downloaded = self.downloaded.lock().await;
-        let bytes = match downloaded.take() {
-            Some((cached, bytes)) if cached == object => bytes,
-            _ => download(router, group, &object).await?,
+        let result = match downloaded.take() {
+            Some((cached, result)) if cached == object => result,
+            _ => {
+                download(
+                    router,
+                    group,
+                    &object,
+                    self.outage.clone().unwrap_or_default(),
+                )
+                .await
+            }
         };
+        let bytes = downloaded.insert((object, result)).1.clone()?;
         let end = |piece: u32| bytes.len().min(piece as usize * PIECE_BYTES as usize);
-        let piece = bytes.slice(end(id.piece - 1)..end(id.piece));
-        *downloaded = Some((object, bytes));
-        Ok(piece)
+        Ok(bytes.slice(end(id.piece - 1)..end(id.piece)))
     }
 }
 
 /// Objects are not pinned. Returns no bytes if retention has deleted this one since the capture.
-async fn download(router: &Router, group: &Group, object: &TieredObject) -> Result<Bytes, String> {
-    let error = match router.records().tier.download(object).await {
-        Ok(bytes) => return Ok(bytes),
-        Err(error) => error.to_string(),
+async fn download(
+    router: &Router,
+    group: &Group,
+    object: &TieredObject,
+    outage: StoreOutage,
+) -> Download {
+    let cause = match outage.get() {
+        Some(cause) => cause.clone(),
+        None => {
+            match tokio::time::timeout(DOWNLOAD_TIMEOUT, router.records().tier.download(object))
+                .await
+            {
+                Ok(Ok(bytes)) => return Ok(bytes),
+                Ok(Err(error))
+                    if matches!(error.cause, StoreError::NotFound | StoreError::Damaged(_)) =>
+                {
+                    error.to_string()
+                }
+                Ok(Err(error)) => outage.get_or_init(|| error.to_string()).clone(),
+                Err(_) => outage
+                    .get_or_init(|| StoreError::TimedOut.to_string())
+                    .clone(),
+            }
+        }
     };
+    let resource = router
+        .catalog()
+        .read(|catalog| super::recovery_report::resource_name(QueueId(object.log), catalog));
+    let error = format!(
+        "records {} to {} of {resource}: {cause}",
+        object.first, object.last
+    );
     let has_expired = router.catch_up(group).await.is_ok()
         && group.read(|state| {
             state

@@ -15,7 +15,7 @@ use super::capture::{Chunk, Opened};
 use crate::operations::OperationError;
 
 /// Time-out of one request. A leader may have to write much to its disk first.
-const ASK_TIMEOUT: Duration = Duration::from_secs(30);
+const ASK_TIMEOUT: Duration = Duration::from_secs(50);
 
 async fn ask(
     router: &Router,
@@ -60,21 +60,27 @@ pub(super) async fn seen(router: &Router, route: &Route) -> Result<Seen, Operati
     Ok(seen_of(&reply))
 }
 
+/// This node if its replica is current, or else the leader.
+pub(super) fn nearest_replica(router: &Router, route: &Route) -> Result<NodeId, OperationError> {
+    route
+        .serving_group()
+        .map_or_else(|| leader(route), |_| Ok(router.node()))
+}
+
 pub(super) async fn open(
     router: &Router,
-    route: &Route,
-) -> Result<(NodeId, Opened), OperationError> {
-    let node = leader(route)?;
-    let kind = Kind::Open(proto::BackupOpen {});
-    let reply = ask(router, node, route.partition(), kind).await?;
-    let opened = Opened {
+    node: NodeId,
+    partition: PartitionId,
+    request: proto::BackupOpen,
+) -> Result<Opened, OperationError> {
+    let reply = ask(router, node, partition, Kind::Open(request)).await?;
+    Ok(Opened {
         session: reply.session,
         applied_index: reply.applied_index,
         rows: reply.rows as usize,
         blocks: reply.blocks as usize,
         seen: seen_of(&reply),
-    };
-    Ok((node, opened))
+    })
 }
 
 pub(super) async fn read(

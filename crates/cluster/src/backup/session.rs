@@ -5,13 +5,14 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use levada_replica::{Frozen, Group, proto};
-use levada_router::{REFERENCE_MARKER, Router};
+use levada_router::Router;
+use levada_router::proto::BackupOpen;
 use levada_types::{NodeId, PartitionId, boxed};
 use prost::Message as _;
 
-use super::capture::{Chunk, Opened};
+use super::capture::{Capture, Chunk, Opened, catch_up, seen_in};
 use super::payloads::Payloads;
-use super::{Seen, remote};
+use super::{Seen, cut, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
 
@@ -30,10 +31,13 @@ pub(crate) struct Sessions(Mutex<Table>);
 struct Table {
     last: u32,
     open: BTreeMap<u32, Session>,
+    /// The cut of a client that does not name one in its requests.
+    implicit_cut: Option<u64>,
 }
 
 struct Session {
     partition: PartitionId,
+    cut: Option<u64>,
     held: Held,
     used: Instant,
 }
@@ -51,7 +55,7 @@ impl Sessions {
         self.0.lock().unwrap_or_else(|e| e.into_inner())
     }
 
-    fn open(&self, partition: PartitionId, held: Held) -> Option<u32> {
+    fn open(&self, partition: PartitionId, cut: Option<u64>, held: Held) -> Option<u32> {
         let mut table = self.lock();
         table
             .open
@@ -63,6 +67,7 @@ impl Sessions {
         let number = table.last;
         let session = Session {
             partition,
+            cut,
             held,
             used: Instant::now(),
         };
@@ -70,11 +75,11 @@ impl Sessions {
         Some(number)
     }
 
-    fn get(&self, number: u32) -> Option<(PartitionId, Held)> {
+    fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, Held)> {
         let mut table = self.lock();
         let session = table.open.get_mut(&number)?;
         session.used = Instant::now();
-        Some((session.partition, session.held.clone()))
+        Some((session.partition, session.cut, session.held.clone()))
     }
 
     fn close(&self, number: u32) -> Option<(PartitionId, Held)> {
@@ -98,22 +103,61 @@ impl Operator {
         Ok(all)
     }
 
-    /// Freezes a partition, with all that was acknowledged before the call.
+    /// Takes the cut of a full backup, and returns its ID. `None` if a node is too old for that.
     #[boxed]
-    pub async fn backup_open(&self, partition: PartitionId) -> Result<Opened, OperationError> {
-        let router = &self.cluster.router;
+    pub async fn backup_cut(&self) -> Result<Option<u64>, OperationError> {
+        let id = rand::random::<u32>().into();
+        Ok(cut::take(&self.cluster, id).await?.then_some(id))
+    }
+
+    /// Takes a cut for a 0.2.0 client, whose requests name none. Concurrent ones cannot be told apart, so they get no cut.
+    #[boxed]
+    pub async fn backup_implicit_cut(&self) -> Result<(), OperationError> {
+        let (cut, state) = (self.backup_cut().await?, &self.cluster.state);
+        let previous = std::mem::replace(&mut state.backups.lock().implicit_cut, cut);
+        if previous.is_some_and(|id| state.cuts.release(id))
+            && let Some(cut) = cut
+        {
+            state.cuts.release(cut);
+        }
+        Ok(())
+    }
+
+    /// Freezes a partition in its state at `cut`. The default is the implicit cut, or else the current state.
+    #[boxed]
+    pub async fn backup_open(
+        &self,
+        partition: PartitionId,
+        cut: Option<u64>,
+    ) -> Result<Opened, OperationError> {
+        let (router, state) = (&self.cluster.router, &self.cluster.state);
         let unknown = || OperationError::Unknown(format!("{partition} does not exist"));
         let route = router.route(partition).ok_or_else(unknown)?;
-        if let Some(group) = route.serving_group() {
-            return open_here(&self.cluster, group).await;
+        let holder_in = |id| {
+            state
+                .cuts
+                .take_holder(id, partition)
+                .map(|node| (Some(id), node))
+        };
+        let (allows_gaps, implicit) = (cut.is_some(), state.backups.lock().implicit_cut);
+        let (cut, node) = match cut
+            .map(holder_in)
+            .or_else(|| implicit.map(holder_in).filter(Result::is_ok))
+        {
+            Some(found) => found?,
+            None => (None, remote::nearest_replica(router, &route)?),
+        };
+        let request = BackupOpen { cut, allows_gaps };
+        if let Some(group) = route.group().filter(|_| node == router.node()) {
+            return open_here(&self.cluster, group, request).await;
         }
-        let (node, mut opened) = remote::open(router, &route).await?;
+        let mut opened = remote::open(router, node, partition, request).await?;
         let held = Held::At(node, opened.session);
         opened.session = self
             .cluster
             .state
             .backups
-            .open(partition, held)
+            .open(partition, cut, held)
             .ok_or_else(too_many)?;
         Ok(opened)
     }
@@ -142,66 +186,50 @@ fn too_many() -> OperationError {
     ))
 }
 
-/// Waits until this node's copy has all that was acknowledged before the call.
-pub(super) async fn catch_up(router: &Router, group: &Group) -> Result<(), OperationError> {
-    let caught_up = router.catch_up(group).await;
-    caught_up.map_err(|e| {
-        let partition = group.id();
-        OperationError::Refused(format!(
-            "cannot verify that this node's replica of {partition} is up to date: {e}. Run `levada doctor` to find the cause, then try again, or use --endpoint to back up from another node"
-        ))
-    })
-}
-
 /// The transfers that the copy here has seen by now.
 pub(super) async fn seen_here(router: &Router, group: &Group) -> Result<Seen, OperationError> {
     catch_up(router, group).await?;
-    Ok(Seen {
-        acknowledged: group.read(acknowledged_in),
-        applied: BTreeMap::new(),
-    })
+    Ok(group.read(seen_in))
 }
 
 /// Freezes the copy here and opens a session for it.
 pub(super) async fn open_here(
     cluster: &Cluster,
     group: Arc<Group>,
+    request: BackupOpen,
 ) -> Result<Opened, OperationError> {
     let partition = group.id();
-    catch_up(&cluster.router, &group).await?;
-    let frozen = tokio::task::spawn_blocking(move || {
-        let frozen = group.freeze()?;
-        // The transfers must be those of the frozen state, not of the live one: they are read back from its rows.
-        let state = levada_engine::Partition::restore(group.id(), frozen.rows.iter().cloned());
-        Some((frozen, state))
-    })
-    .await
-    .map_err(|e| OperationError::Refused(e.to_string()))?;
-    let (frozen, state) = frozen.ok_or_else(|| {
-        OperationError::Refused(format!(
-            "{partition} is not initialized yet; try again in a moment"
-        ))
-    })?;
-    let state = state.map_err(|e| {
+    let capture = Capture::select(cluster, group, request.cut).await?;
+    let (frozen, payloads) = capture.freeze(&cluster.router, request.allows_gaps).await?;
+    let rows = frozen.rows.clone();
+    let verify = move || levada_engine::Partition::restore(partition, rows).map(drop);
+    let state = cluster
+        .router
+        .records()
+        .blocking
+        .run(verify)
+        .await
+        .map_err(|e| OperationError::Refused(e.to_string()))?;
+    state.map_err(|e| {
         OperationError::Refused(format!(
             "the snapshot of {partition} failed verification: {e}; this is a bug in Levada"
         ))
     })?;
-    let (seen, payloads) = (seen_in(&state), Payloads::of(&state));
+
     let (applied_index, rows, blocks) =
         (frozen.applied_index, frozen.rows.len(), payloads.ids.len());
-    let held = Held::Here(Arc::new(frozen), Arc::new(payloads));
+    let held = Held::Here(frozen, Arc::new(payloads));
     let session = cluster
         .state
         .backups
-        .open(partition, held)
+        .open(partition, request.cut, held)
         .ok_or_else(too_many)?;
     Ok(Opened {
         session,
         applied_index,
         rows,
         blocks,
-        seen,
+        seen: capture.seen,
     })
 }
 
@@ -219,12 +247,15 @@ pub(super) async fn read_session(
     rows_from: usize,
     blocks_from: usize,
 ) -> Result<Chunk, OperationError> {
-    let (partition, held) = cluster.state.backups.get(session).ok_or_else(|| {
+    let (partition, cut, held) = cluster.state.backups.get(session).ok_or_else(|| {
         OperationError::Unknown(
             "the backup session expired after being idle for too long; start the backup again"
                 .into(),
         )
     })?;
+    if let Some(cut) = cut {
+        cluster.state.cuts.renew(cut);
+    }
     let (frozen, payloads) = match held {
         Held::Here(frozen, payloads) => (frozen, payloads),
         Held::At(node, number) => {
@@ -268,26 +299,4 @@ pub(super) async fn read_session(
         }
     }
     Ok(Chunk(part.encode_to_vec().into()))
-}
-
-pub(super) fn seen_in(state: &levada_engine::Partition) -> Seen {
-    Seen {
-        acknowledged: acknowledged_in(state),
-        applied: by_number(state.inbox_applied()),
-    }
-}
-
-fn acknowledged_in(state: &levada_engine::Partition) -> BTreeMap<u32, u64> {
-    let Some(catalog) = state.catalog() else {
-        return by_number(state.outbox_acknowledged());
-    };
-    catalog
-        .values(REFERENCE_MARKER, "", None, usize::MAX)
-        .into_iter()
-        .filter_map(|(partition, marker)| Some((partition.parse().ok()?, marker.version)))
-        .collect()
-}
-
-fn by_number(numbers: BTreeMap<PartitionId, u64>) -> BTreeMap<u32, u64> {
-    numbers.into_iter().map(|(p, n)| (p.0, n)).collect()
 }

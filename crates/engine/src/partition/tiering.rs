@@ -130,6 +130,22 @@ impl Partition {
         }
     }
 
+    /// Removes the objects that a backup lacks. Readers skip their positions.
+    pub fn discard_objects(&mut self, is_missing: impl Fn(&TieredObject) -> bool) {
+        for shard in self.shards.values_mut() {
+            for object in std::mem::take(&mut shard.tier.objects).iter() {
+                if is_missing(&object) {
+                    shard
+                        .queues
+                        .values_mut()
+                        .for_each(|queue| queue.discard(object.first..object.last + 1));
+                } else {
+                    shard.tier.objects.push(&object);
+                }
+            }
+        }
+    }
+
     /// Expires the records of an object that was deleted during the backup, and all earlier records of its shard.
     pub fn expire_object(&mut self, object: &TieredObject) {
         let log = QueueId(object.log);

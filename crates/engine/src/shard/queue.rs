@@ -203,6 +203,15 @@ impl ShardQueue {
         }
     }
 
+    /// Removes records that the log has lost.
+    pub(crate) fn discard(&mut self, positions: std::ops::Range<u64>) {
+        for position in positions {
+            self.live.untouched.remove(position);
+            self.live.forget(position);
+            self.dead.forget(position);
+        }
+    }
+
     /// Applies newer settings. Waiting records that reach a lower receive limit become dead letters at once; dead
     /// letters stay what they are.
     pub(crate) fn configure(&mut self, config: ShardQueueConfig, effects: &mut Effects) {

@@ -27,6 +27,10 @@ pub(super) fn check(backup: &LastBackup) -> Finding {
                 interval_ms / 1_000
             ))
         }
+        _ if backup.gaps > 0 => Finding::warning(format!(
+            "the last {} backup, which started {age} ago, lacks {} unreadable tiered objects; its output names them",
+            backup.kind, backup.gaps
+        )),
         _ => Finding::fine(format!("the last {} backup started {age} ago", backup.kind)),
     }
 }

@@ -9,6 +9,7 @@ use super::manifest::{Blob, Link};
 use super::packs::{Packs, Usage};
 use super::set::Set;
 use crate::backup::BackupError;
+use crate::backup::payloads::PayloadId;
 
 /// The newest links of a chain are merged at this length.
 const LINKS_MAX: usize = 16;
@@ -24,6 +25,9 @@ pub(super) struct State {
     /// The location of each of the image's payloads.
     #[prost(message, repeated, tag = "2")]
     pub(super) payloads: Vec<Blob>,
+    /// The payloads that only record a gap. The next backup requests them again.
+    #[prost(message, repeated, tag = "3")]
+    pub(super) gaps: Vec<PayloadId>,
 }
 
 impl State {

@@ -1,7 +1,6 @@
 //! The command's requests to a node.
 
 use std::collections::HashMap;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use levada_replica::proto::{Block, SnapshotPart};
@@ -9,13 +8,11 @@ use prost::Message as _;
 use serde_json::{Value, json};
 
 use super::image::{chunk_length, chunks};
-use super::protocol::{Fetch, Hold, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
+use super::protocol::{Fetch, ImageInfo, Opened, READ_BYTES_MAX, Started, Step};
 use crate::backup::BackupError;
 
 /// Ranges or payloads in one request.
 const BATCH_MAX: usize = 1_024;
-/// How often a hold is renewed at most.
-const HOLD_RENEWAL: Duration = Duration::from_secs(5);
 
 /// A node's admin API.
 pub trait Node {
@@ -33,37 +30,15 @@ pub(super) fn start(node: &dyn Node) -> Result<Started, BackupError> {
     serde_json::from_slice(&node.call("backup/start", &json!({}))?).map_err(invalid_response)
 }
 
-/// Makes partitions retain delivered transfers, so that repeated captures become consistent under steady traffic.
-/// Failures are ignored: a hold expires by itself.
-pub(super) struct AckHold<'a> {
-    node: &'a dyn Node,
-    renewed: Option<Instant>,
-}
-
-impl<'a> AckHold<'a> {
-    /// A hold that has not started.
-    pub(super) fn new(node: &'a dyn Node) -> Self {
-        Self {
-            node,
-            renewed: None,
-        }
+/// Releases the cut of an unfinished run. After a failure, the cut expires by itself.
+pub(super) fn abort(node: &dyn Node, run: u64) {
+    let _ = Snapshot {
+        node,
+        run,
+        partition: 0,
+        holder: None,
     }
-
-    /// Starts or extends the hold. Dropping it ends it.
-    pub(super) fn renew(&mut self) {
-        if self.renewed.is_none_or(|at| at.elapsed() > HOLD_RENEWAL) {
-            let _ = self.node.call("backup/hold", &json!(Hold { hold: true }));
-            self.renewed = Some(Instant::now());
-        }
-    }
-}
-
-impl Drop for AckHold<'_> {
-    fn drop(&mut self) {
-        if self.renewed.is_some() {
-            let _ = self.node.call("backup/hold", &json!(Hold { hold: false }));
-        }
-    }
+    .fetch(Step::Abort);
 }
 
 /// A partition's snapshot on a node, released when this is dropped.
@@ -99,6 +74,8 @@ impl<'a> Snapshot<'a> {
             partition: self.partition,
             node: self.holder,
             step,
+            allows_gaps: true,
+            has_cut: false,
         };
         self.node.call("backup/fetch", &json!(request))
     }

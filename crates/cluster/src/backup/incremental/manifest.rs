@@ -46,6 +46,9 @@ pub(super) struct Chain {
     pub(super) applied_index: u64,
     #[prost(message, repeated, tag = "2")]
     pub(super) links: Vec<Link>,
+    /// The number of tiered objects that could not be read.
+    #[prost(uint64, tag = "3")]
+    pub(super) gaps: u64,
 }
 
 /// One encoded delta, split into blobs.
@@ -97,6 +100,10 @@ impl Manifest {
             master: self.master_key.clone(),
             key: self.wrapped_key.clone(),
         })
+    }
+
+    pub(super) fn gaps(&self) -> u64 {
+        self.partitions.iter().map(|chain| chain.gaps).sum()
     }
 
     pub(super) fn stored_bytes(&self) -> u64 {

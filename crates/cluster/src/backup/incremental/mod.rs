@@ -21,7 +21,7 @@ mod writer;
 
 pub use client::Node;
 pub(crate) use node::{Runs, answer};
-pub use protocol::{Fetch, Hold, Started};
+pub use protocol::{Fetch, Started};
 pub use restore::{Listed, list, restore};
 pub use set::{Store, is_backup_set};
 pub use writer::{Context, Options, Summary, Writer};

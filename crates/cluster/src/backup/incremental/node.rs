@@ -5,22 +5,23 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
+
 use levada_replica::proto::SnapshotPart;
-use levada_replica::{Group, block_id};
+use levada_replica::{Frozen, Group};
 use levada_router::{Question, Router, method};
 use levada_rpc::{Class, RemoteError};
-use levada_storage::blocks::PinGuard;
+
 use levada_types::{NodeId, PartitionId, boxed};
 use prost::Message as _;
+use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use super::image::{Image, chunks};
-use super::protocol::{Fetch, Hold, ImageInfo, Opened, PeerRequest, READ_BYTES_MAX, Started, Step};
+use super::protocol::{Fetch, ImageInfo, Opened, PeerRequest, READ_BYTES_MAX, Started, Step};
 use crate::Cluster;
+use crate::backup::capture::Capture;
 use crate::backup::payloads::Payloads;
-use crate::backup::session::{catch_up, seen_in};
-use crate::backup::{Seen, remote};
+use crate::backup::{cut, remote};
 use crate::operations::{OperationError, Operator};
 
 /// Runs that a node remembers. The least recently used one is evicted.
@@ -30,16 +31,16 @@ const SNAPSHOTS_MAX: usize = 4;
 /// The snapshot of an idle run is released after this time, which allows for a slow upload.
 const IDLE_MAX: Duration = Duration::from_secs(300);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(50);
-const HOLD_TIMEOUT: Duration = Duration::from_secs(1);
-/// A hold that is not renewed ends after this time.
-const HOLD_MAX: Duration = Duration::from_secs(30);
 
 /// The runs that use this node, by ID.
 #[derive(Default)]
 pub(crate) struct Runs(Mutex<BTreeMap<u64, Run>>);
 
+#[derive(Clone)]
 struct Run {
     used: Instant,
+    /// Set when the first partition is opened, so that a run that fails earlier pauses no writes.
+    has_cut: Arc<OnceCell<bool>>,
     snapshot: Option<Arc<Snapshot>>,
 }
 
@@ -48,7 +49,8 @@ struct Snapshot {
     /// The image, followed by its chunk list.
     bytes: Vec<u8>,
     payloads: Payloads,
-    _pin: PinGuard,
+    /// Pins the blocks.
+    _frozen: Arc<Frozen>,
 }
 
 impl Runs {
@@ -60,7 +62,20 @@ impl Runs {
     fn set(&self, id: u64, snapshot: Option<Arc<Snapshot>>) -> bool {
         let mut runs = self.lock();
         let used = Instant::now();
-        let is_new = runs.insert(id, Run { used, snapshot }).is_none();
+        let has_cut = runs
+            .get(&id)
+            .map(|run| run.has_cut.clone())
+            .unwrap_or_default();
+        let is_new = runs
+            .insert(
+                id,
+                Run {
+                    used,
+                    has_cut,
+                    snapshot,
+                },
+            )
+            .is_none();
         let too_many_snapshots =
             runs.values().filter(|run| run.snapshot.is_some()).count() > SNAPSHOTS_MAX;
         if too_many_snapshots || runs.len() > RUNS_MAX {
@@ -74,11 +89,11 @@ impl Runs {
         is_new
     }
 
-    fn touch(&self, id: u64) -> Result<Option<Arc<Snapshot>>, OperationError> {
+    fn touch(&self, id: u64) -> Result<Run, OperationError> {
         let mut runs = self.lock();
         let run = runs.get_mut(&id).ok_or_else(expired)?;
         run.used = Instant::now();
-        Ok(run.snapshot.clone())
+        Ok(run.clone())
     }
 
     /// Removes the run if it is idle; otherwise returns when to check again.
@@ -129,16 +144,29 @@ impl Operator {
 
     /// Executes one step of a run that was started on this node.
     #[boxed]
-    pub async fn backup_fetch(&self, fetch: Fetch) -> Result<Bytes, OperationError> {
-        self.cluster.state.backup_runs.touch(fetch.run)?;
+    pub async fn backup_fetch(&self, mut fetch: Fetch) -> Result<Bytes, OperationError> {
+        let (run, cuts) = (
+            self.cluster.state.backup_runs.touch(fetch.run)?,
+            &self.cluster.state.cuts,
+        );
+        cuts.renew(fetch.run);
         let (router, partition) = (&self.cluster.router, PartitionId(fetch.partition));
         let route = router
             .route(partition)
             .ok_or_else(|| refused(format!("{partition} does not exist")))?;
         let node = match fetch.node {
             Some(node) => NodeId(node),
-            None if route.serving_group().is_some() => router.node(),
-            None => remote::leader(&route)?,
+            None if matches!(fetch.step, Step::Open { .. }) => {
+                fetch.has_cut = *run
+                    .has_cut
+                    .get_or_try_init(|| cut::take(&self.cluster, fetch.run))
+                    .await?;
+                match fetch.has_cut {
+                    true => cuts.take_holder(fetch.run, partition)?,
+                    false => remote::nearest_replica(router, &route)?,
+                }
+            }
+            None => router.node(),
         };
         if node == router.node() {
             return execute(&self.cluster, fetch).await;
@@ -146,21 +174,6 @@ impl Operator {
         let response = call(router, node, &PeerRequest::Fetch(fetch), FETCH_TIMEOUT).await;
         response
             .map_err(|error| refused(format!("failed to read {partition} from {node}: {error}")))
-    }
-
-    /// Applies a hold on every reachable node. The consistency of a backup is checked independently of it.
-    #[boxed]
-    pub async fn backup_hold(&self, hold: Hold) {
-        let router = &self.cluster.router;
-        hold_acks(router, hold);
-        let request = PeerRequest::Hold(hold);
-        let mut peers = router.members().all();
-        peers.remove(&router.node());
-        let calls: Vec<_> = peers
-            .into_keys()
-            .map(|node| call(router, node, &request, HOLD_TIMEOUT))
-            .collect();
-        join_all(calls).await;
     }
 }
 
@@ -182,22 +195,11 @@ async fn call(
 
 /// Handles a request that another node forwards.
 pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Bytes, RemoteError> {
-    match serde_json::from_slice(&question.body).map_err(method::malformed)? {
-        PeerRequest::Hold(hold) => {
-            hold_acks(&cluster.router, hold);
-            Ok(Bytes::new())
-        }
-        PeerRequest::Fetch(fetch) => execute(cluster, fetch)
-            .await
-            .map_err(|error| RemoteError::new(method::UNREADABLE, error.to_string())),
-    }
-}
-
-fn hold_acks(router: &Router, Hold { hold }: Hold) {
-    let until = hold.then(|| Instant::now() + HOLD_MAX);
-    for route in router.routes() {
-        route.hold_acks(until);
-    }
+    let PeerRequest::Fetch(fetch) =
+        serde_json::from_slice(&question.body).map_err(method::malformed)?;
+    execute(cluster, fetch)
+        .await
+        .map_err(|error| RemoteError::new(method::UNREADABLE, error.to_string()))
 }
 
 async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationError> {
@@ -212,7 +214,7 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
         })
     };
     let snapshot = || {
-        let snapshot = cluster.state.backup_runs.touch(fetch.run)?;
+        let snapshot = cluster.state.backup_runs.touch(fetch.run)?.snapshot;
         snapshot
             .filter(|snapshot| snapshot.partition == partition)
             .ok_or_else(expired)
@@ -221,7 +223,7 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
     let mut response = Vec::new();
     match fetch.step {
         Step::Open { unless_index } => {
-            let opened = open(cluster, group()?, fetch.run, unless_index).await?;
+            let opened = open(cluster, group()?, &fetch, unless_index).await?;
             response = serde_json::to_vec(&opened).map_err(refused)?;
         }
         Step::Ranges(ranges) => {
@@ -249,6 +251,9 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
                 }
             }
         }
+        Step::Abort => {
+            cluster.state.cuts.release(fetch.run);
+        }
         Step::Close => set_run(cluster, fetch.run, None),
     }
     Ok(response.into())
@@ -257,49 +262,38 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
 async fn open(
     cluster: &Cluster,
     group: Arc<Group>,
-    run: u64,
+    fetch: &Fetch,
     unless_index: Option<u64>,
 ) -> Result<Opened, OperationError> {
-    let router = cluster.router.clone();
-    catch_up(&router, &group).await?;
-    // The index is read second: if it is unchanged, so were the transfers.
-    let mut seen = group.read(seen_in);
-    let applied_index = group.applied_index();
+    let (router, partition) = (&cluster.router, group.id());
+    let capture = Capture::select(cluster, group, fetch.has_cut.then_some(fetch.run)).await?;
     let mut image = None;
-    if unless_index != Some(applied_index) {
-        let captured = tokio::task::spawn_blocking(move || capture(&router, &group));
-        let (snapshot, info, transfers) = captured.await.map_err(refused)?;
-        set_run(cluster, run, Some(snapshot));
-        (image, seen) = (Some(info), transfers);
+    if unless_index != Some(capture.index()) {
+        let (frozen, payloads) = capture.freeze(router, fetch.allows_gaps).await?;
+        let encoded = router
+            .records()
+            .blocking
+            .run(move || encode(partition, frozen, payloads));
+        let (snapshot, info) = encoded.await.map_err(refused)?;
+        set_run(cluster, fetch.run, Some(snapshot));
+        image = Some(info);
     }
-    let router = &cluster.router;
-    let placed = router.catalog().read(|catalog| {
-        catalog
-            .all_placed()
-            .map(|row| row.partition as usize + 1)
-            .max()
-    });
     Ok(Opened {
         node: router.node().0,
-        applied_index,
-        partition_count: router.routes().len().max(placed.unwrap_or(0)),
-        seen,
+        applied_index: capture.index(),
+        partition_count: cut::partition_count(cluster),
+        seen: capture.seen,
+        has_cut: fetch.has_cut,
         image,
     })
 }
 
-fn capture(router: &Router, group: &Group) -> (Snapshot, ImageInfo, Seen) {
-    let partition = group.id();
-    let (pin, rows, payloads, seen) = group.read(|state| {
-        let blocks: Vec<_> = state
-            .blocks()
-            .into_iter()
-            .map(|block| block_id(partition, block))
-            .collect();
-        let pin = router.records().blocks.pin(&blocks);
-        (pin, state.snapshot(), Payloads::of(state), seen_in(state))
-    });
-    let mut bytes = Image::new(rows, payloads.ids.clone()).encode_to_vec();
+fn encode(
+    partition: PartitionId,
+    frozen: Arc<Frozen>,
+    payloads: Payloads,
+) -> (Snapshot, ImageInfo) {
+    let mut bytes = Image::new(frozen.rows.clone(), payloads.ids.clone()).encode_to_vec();
     let chunk_list: Vec<u8> = chunks(&bytes).flat_map(|(id, _)| id).collect();
     let info = ImageInfo {
         bytes: bytes.len(),
@@ -312,7 +306,7 @@ fn capture(router: &Router, group: &Group) -> (Snapshot, ImageInfo, Seen) {
         partition,
         bytes,
         payloads,
-        _pin: pin,
+        _frozen: frozen,
     };
-    (snapshot, info, seen)
+    (snapshot, info)
 }

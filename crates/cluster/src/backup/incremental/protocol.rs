@@ -21,13 +21,6 @@ pub struct Started {
     pub encryption: Option<(String, WrappedKey)>,
 }
 
-/// `backup/hold`: pauses or resumes the acknowledgement of transfers between partitions.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub struct Hold {
-    /// True starts or extends the hold, false ends it.
-    pub hold: bool,
-}
-
 /// `backup/fetch`.
 #[derive(Serialize, Deserialize)]
 pub struct Fetch {
@@ -36,6 +29,12 @@ pub struct Fetch {
     /// The node that holds the snapshot; absent when opening one.
     pub(super) node: Option<u64>,
     pub(super) step: Step,
+    /// Whether the client can record an unreadable tiered object as a gap.
+    #[serde(default)]
+    pub(super) allows_gaps: bool,
+    /// Set by the coordinator if the run has a cut, whose ID is that of the run.
+    #[serde(default)]
+    pub(super) has_cut: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -49,13 +48,14 @@ pub(super) enum Step {
     Payloads(Vec<usize>),
     /// Releases the snapshot.
     Close,
+    /// Releases the partitions that the run has not opened.
+    Abort,
 }
 
 /// A request between nodes.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum PeerRequest {
-    Hold(Hold),
     Fetch(Fetch),
 }
 
@@ -66,6 +66,8 @@ pub(super) struct Opened {
     pub(super) applied_index: u64,
     pub(super) partition_count: usize,
     pub(super) seen: Seen,
+    #[serde(default)]
+    pub(super) has_cut: bool,
     /// Absent if the partition is unchanged.
     pub(super) image: Option<ImageInfo>,
 }

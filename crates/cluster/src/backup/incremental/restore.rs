@@ -27,6 +27,8 @@ pub struct Listed {
     pub began_ms: Option<u64>,
     /// The size of the objects that it needs.
     pub bytes: Option<u64>,
+    /// The number of tiered objects that it lacks.
+    pub gaps: u64,
     /// The damage that prevents a restore, as far as it is known without reading the data.
     pub error: Option<String>,
 }
@@ -63,6 +65,7 @@ pub fn list(store: &dyn Store) -> Result<Vec<Listed>, BackupError> {
         let error = match set.manifest(*id) {
             Ok(manifest) => {
                 listed.began_ms = Some(manifest.began_ms);
+                listed.gaps = manifest.gaps();
                 listed.bytes = Some(manifest.stored_bytes());
                 Packs::new(manifest.packs, None)
                     .check_listing(set, &listing)

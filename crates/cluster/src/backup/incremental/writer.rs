@@ -12,14 +12,14 @@ use levada_types::PartitionId;
 use prost::Message as _;
 
 use super::chain::{self, State};
-use super::client::{self, AckHold, Node, Snapshot, invalid_response};
+use super::client::{self, Node, Snapshot, invalid_response};
 use super::image::Image;
 use super::manifest::{Blob, Chain, FORMAT, Link, Manifest};
 use super::packs::{Packs, Usage};
 use super::protocol::{ImageInfo, Opened, Started};
 use super::set::{Set, Store, pack_name};
-use crate::backup::payloads::PayloadId;
-use crate::backup::{BackupError, Captures};
+use crate::backup::payloads::{PayloadId, gap_reason};
+use crate::backup::{BackupError, Captures, Gaps, NO_CUT_WARNING};
 
 /// One hour of backups at the default interval.
 const KEEP_DEFAULT: u32 = 240;
@@ -78,6 +78,8 @@ pub struct Summary {
     pub bytes: u64,
     /// The size of the objects that it uploaded.
     pub uploaded_bytes: u64,
+    /// The number of tiered objects that could not be read.
+    pub gaps: u64,
 }
 
 /// Writes the backups of one set.
@@ -181,8 +183,11 @@ impl Writer {
             cx.set().check_owner(self.base.cluster, started.cluster)?;
         }
         self.compacting = self.packs.to_compact(&self.usage());
-        if !self.capture_all(cx, started)? {
-            return Ok(None);
+        let run = started.run;
+        let captured = self.capture_all(cx, started);
+        if !matches!(captured, Ok(true)) {
+            client::abort(cx.node, run);
+            return captured.map(|_| None);
         }
         self.commit(cx, began_ms)
     }
@@ -330,13 +335,10 @@ impl Writer {
     fn capture_all(&mut self, cx: &Context<'_>, started: Started) -> Result<bool, BackupError> {
         let count = started.partitions.len();
         let mut captures = Captures::new(started.partitions);
-        let mut hold = AckHold::new(cx.node);
+
         loop {
             while let Some(numbers) = captures.next_round()? {
                 for number in numbers {
-                    if captures.is_repeating() {
-                        hold.renew();
-                    }
                     let Some(opened) = self.capture(cx, started.run, number)? else {
                         return Ok(false);
                     };
@@ -348,6 +350,9 @@ impl Writer {
                 return Ok(false);
             };
             if captures.take_catalog(catalog.seen, cx.warn) {
+                if !catalog.has_cut {
+                    (cx.warn)(NO_CUT_WARNING);
+                }
                 return Ok(self.partitions.keys().copied().eq(0..count as u32));
             }
         }
@@ -364,6 +369,7 @@ impl Writer {
         let tracked = self.partitions.entry(number).or_default();
         let is_usable = |pack: &u64| self.packs.contains(*pack) && !self.compacting.contains(pack);
         let is_reusable = !tracked.is_truncated
+            && tracked.chain.gaps == 0
             && !tracked.chain.links.is_empty()
             && tracked
                 .usage
@@ -404,7 +410,9 @@ impl Writer {
             let (state, image) = State::parse(previous.clone())?;
             let stored = image.payloads.into_iter().zip(state.payloads);
             known.retain(|_, blob| packs.contains(blob.pack));
-            known.extend(stored.filter(|(_, blob)| packs.contains(blob.pack)));
+            known.extend(stored.filter(|(id, blob)| {
+                packs.contains(blob.pack) && state.gaps.binary_search(id).is_err()
+            }));
             snapshot.image(info, &state.image)?
         };
         let ids = Image::decode(image.clone())
@@ -413,14 +421,20 @@ impl Writer {
         let missing: Vec<_> = (0..ids.len())
             .filter(|index| !known.contains_key(&ids[*index]))
             .collect();
-        let mut done = 0;
+        let (mut done, mut gaps, mut unreadable) = (0, Gaps::default(), BTreeMap::new());
         while done < missing.len() {
             (cx.progress)(&format!(
                 "copying partition {number}: {done} of {} new blocks",
                 missing.len()
             ));
             for block in snapshot.payloads(&missing[done..])? {
-                known.insert(
+                gaps.record(&block);
+                let blobs = if gap_reason(&block).is_some() {
+                    &mut unreadable
+                } else {
+                    &mut *known
+                };
+                blobs.insert(
                     ids[missing[done]],
                     packs.append(set, &block.encode_to_vec())?,
                 );
@@ -428,9 +442,14 @@ impl Writer {
             }
         }
         drop(snapshot);
+        gaps.warnings().for_each(|warning| (cx.warn)(&warning));
         let mut state = State {
             image,
-            payloads: ids.iter().map(|id| known[id]).collect(),
+            payloads: ids
+                .iter()
+                .map(|id| *unreadable.get(id).unwrap_or_else(|| &known[id]))
+                .collect(),
+            gaps: unreadable.into_keys().collect(),
         };
         packs.relocate(set, &mut state.payloads, &self.compacting)?;
         let encoded = Bytes::from(state.encode_to_vec());
@@ -444,6 +463,7 @@ impl Writer {
             ..Tracked::default()
         };
         tracked.chain.links = links;
+        tracked.chain.gaps = gaps.count;
         Ok(self.cache(number, encoded))
     }
 
@@ -487,6 +507,7 @@ impl Writer {
             id,
             partitions: manifest.partitions.len(),
             bytes: manifest.stored_bytes(),
+            gaps: manifest.gaps(),
             uploaded_bytes: std::mem::take(&mut self.packs.uploaded_bytes)
                 + manifest.to_bytes().len() as u64,
         };

@@ -61,10 +61,7 @@ pub(crate) async fn put(
     zip: &Bytes,
 ) -> Result<(), RouteError> {
     let store = open(broker, account).await?;
-    write_package(broker, &store, sha256, zip).await?;
-    // Only a full catalog rejects this write.
-    let prepared = broker.prepare_blob_reference(&store).await?;
-    prepared.map_err(|_| RouteError::DiskFull)
+    write_package(broker, &store, sha256, zip).await
 }
 
 async fn write_package(

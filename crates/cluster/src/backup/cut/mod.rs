@@ -1,0 +1,136 @@
+//! Finds the state that all partitions had at one instant (ADR 16).
+//!
+//! Each leader reports its commit index twice, and the second round starts after the first has ended. If no index has
+//! changed, all partitions were at those indexes between the rounds. Leaders pause their writes meanwhile so that this
+//! succeeds under load, but the result does not depend on the pause, which expires by itself.
+
+mod peer;
+mod registry;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use levada_types::{NodeId, PartitionId};
+
+pub(crate) use self::peer::answer;
+use self::peer::{Failure, Indexes, Request, call};
+pub(crate) use self::registry::Cuts;
+use super::remote;
+use crate::Cluster;
+use crate::operations::OperationError;
+
+/// The longest pause of writes in each attempt. A pause normally takes one commit and two round trips.
+const PAUSE_MS_MAX: [u64; 6] = [250, 250, 500, 1_000, 2_000, 2_000];
+/// The delay between attempts. It is random so that concurrent backups stop blocking each other.
+const RETRY_DELAY_MS: std::ops::Range<u64> = 50..500;
+
+/// Takes a cut under `id`. Returns false if a leader runs a release that does not support cuts.
+pub(super) async fn take(cluster: &Cluster, id: u64) -> Result<bool, OperationError> {
+    let mut reason = String::new();
+    for pause_ms in PAUSE_MS_MAX {
+        match attempt(cluster, id, pause_ms).await {
+            Ok(()) => return Ok(true),
+            Err(Failure::Unsupported) => return Ok(false),
+            Err(Failure::Retryable(cause)) => reason = cause,
+        }
+        tokio::time::sleep(Duration::from_millis(rand::random_range(RETRY_DELAY_MS))).await;
+    }
+    Err(OperationError::Refused(format!(
+        "failed to capture all partitions at one point in time: {reason}. Run `levada doctor`, then try again"
+    )))
+}
+
+async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failure> {
+    let router = &cluster.router;
+    let mut led = BTreeMap::<NodeId, Vec<u32>>::new();
+    // A local replica holds its partition's state, so that the data need not cross the network.
+    let (mut local, mut holders) = (BTreeMap::new(), BTreeMap::new());
+    for route in router.routes() {
+        let (partition, leader) = (
+            route.partition(),
+            remote::leader(&route).map_err(Failure::retryable)?,
+        );
+        led.entry(leader).or_default().push(partition.0);
+        let group = route.serving_group();
+        holders.insert(
+            partition,
+            if group.is_some() {
+                router.node()
+            } else {
+                leader
+            },
+        );
+        local.extend(group.map(|group| (partition.0, group)));
+    }
+
+    let barrier = rand::random();
+    let first = round(cluster, &led, |partitions| Request::Pause {
+        cut: id,
+        barrier,
+        pause_ms,
+        preserve: partitions
+            .iter()
+            .copied()
+            .filter(|number| !local.contains_key(number))
+            .collect(),
+        partitions,
+    })
+    .await;
+    let points: BTreeMap<_, _> = first
+        .iter()
+        .flatten()
+        .filter_map(|(number, index)| {
+            Some((PartitionId(*number), local.get(number)?.cut_point(*index)))
+        })
+        .collect();
+    let second = round(cluster, &led, |partitions| Request::Resume {
+        barrier,
+        partitions,
+    })
+    .await;
+    if first? != second? {
+        return Err(Failure::retryable(format!(
+            "the leaders did not all pause within {pause_ms} ms"
+        )));
+    }
+
+    router
+        .catch_up_catalog()
+        .await
+        .map_err(Failure::retryable)?;
+    if partition_count(cluster) != holders.len() {
+        return Err(Failure::retryable("partitions are being added"));
+    }
+    registry::insert(cluster, id, points, holders);
+    Ok(())
+}
+
+/// Sends each leader a request about its partitions.
+async fn round(
+    cluster: &Cluster,
+    led: &BTreeMap<NodeId, Vec<u32>>,
+    request: impl Fn(Vec<u32>) -> Request,
+) -> Result<Indexes, Failure> {
+    let calls: Vec<_> = led
+        .iter()
+        .map(|(node, partitions)| call(cluster, *node, request(partitions.clone())))
+        .collect();
+    let mut indexes = Indexes::new();
+    for response in join_all(calls).await {
+        indexes.extend(response?);
+    }
+    Ok(indexes)
+}
+
+/// Includes partitions that the catalog lists, but to which this node has no route yet.
+pub(super) fn partition_count(cluster: &Cluster) -> usize {
+    let router = &cluster.router;
+    let placed = router.catalog().read(|catalog| {
+        catalog
+            .all_placed()
+            .map(|row| row.partition as usize + 1)
+            .max()
+    });
+    router.partition_count().max(placed.unwrap_or(0))
+}

@@ -1,0 +1,183 @@
+//! The requests with which a node coordinates a cut, and their execution on the leaders.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use levada_replica::Group;
+use levada_router::{Question, method};
+use levada_rpc::{CallError, Class, RemoteError};
+use levada_types::{NodeId, PartitionId, boxed};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::registry;
+use crate::Cluster;
+
+/// Longer than the longest pause.
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Commit indexes by partition number.
+pub(super) type Indexes = BTreeMap<u32, u64>;
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Request {
+    /// Pauses the writes of `partitions`, and adds the states of `preserve` to the cut.
+    Pause {
+        cut: u64,
+        barrier: u64,
+        pause_ms: u64,
+        partitions: Vec<u32>,
+        preserve: Vec<u32>,
+    },
+    /// Confirms the leadership of `partitions`, and ends the pause.
+    Resume { barrier: u64, partitions: Vec<u32> },
+    /// Prevents the cut from expiring.
+    Renew { cut: u64 },
+}
+
+pub(super) enum Failure {
+    /// The node runs a release without cuts.
+    Unsupported,
+    Retryable(String),
+}
+
+impl Failure {
+    pub(super) fn retryable(reason: impl ToString) -> Self {
+        Self::Retryable(reason.to_string())
+    }
+}
+
+#[boxed]
+pub(super) async fn call(
+    cluster: &Cluster,
+    node: NodeId,
+    request: Request,
+) -> Result<Indexes, Failure> {
+    if node == cluster.router.node() {
+        let response = timeout(CALL_TIMEOUT, execute(cluster, request)).await;
+        return response
+            .map_err(Failure::retryable)?
+            .map_err(Failure::Retryable);
+    }
+    let peer = cluster.router.members().peer(node);
+    let peer = peer.ok_or_else(|| Failure::retryable(format!("{node} has left the cluster")))?;
+    let body = serde_json::to_vec(&request).map_err(Failure::retryable)?;
+    match peer
+        .call(
+            Class::Request,
+            method::BACKUP_CUT,
+            0,
+            body.into(),
+            CALL_TIMEOUT,
+        )
+        .await
+    {
+        Ok(response) => serde_json::from_slice(&response).map_err(Failure::retryable),
+        Err(CallError::Remote(error)) if error.code == method::MALFORMED => {
+            Err(Failure::Unsupported)
+        }
+        Err(error) => Err(Failure::retryable(format!("{node}: {error}"))),
+    }
+}
+
+pub(crate) async fn answer(cluster: &Cluster, question: Question) -> Result<Bytes, RemoteError> {
+    let request = serde_json::from_slice(&question.body).map_err(method::malformed)?;
+    let indexes = execute(cluster, request)
+        .await
+        .map_err(|reason| RemoteError::new(method::UNREADABLE, reason))?;
+    Ok(serde_json::to_vec(&indexes)
+        .map_err(method::malformed)?
+        .into())
+}
+
+async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String> {
+    match request {
+        Request::Pause {
+            cut,
+            barrier,
+            pause_ms,
+            partitions,
+            preserve,
+        } => {
+            let groups = led_groups(cluster, &partitions)?;
+            pause(cluster, barrier, &groups, Duration::from_millis(pause_ms)).await?;
+            let mut points: BTreeMap<_, _> = groups
+                .iter()
+                .map(|group| (group.id(), group.cut_point(0)))
+                .collect();
+            let indexes = points
+                .iter()
+                .map(|(id, point)| (id.0, point.index))
+                .collect();
+            points.retain(|id, _| preserve.contains(&id.0));
+            if !points.is_empty() {
+                registry::insert(cluster, cut, points, BTreeMap::new());
+            }
+            Ok(indexes)
+        }
+        Request::Resume {
+            barrier,
+            partitions,
+        } => {
+            let indexes = confirmed_indexes(cluster, &partitions).await;
+            cluster.state.cuts.barriers().remove(&barrier);
+            indexes
+        }
+        Request::Renew { cut } => {
+            cluster.state.cuts.renew(cut);
+            Ok(Indexes::new())
+        }
+    }
+}
+
+async fn pause(
+    cluster: &Cluster,
+    id: u64,
+    groups: &[Arc<Group>],
+    duration: Duration,
+) -> Result<(), String> {
+    let deadline = Instant::now() + duration;
+    let mut pauses = Vec::new();
+    for group in groups {
+        pauses.push(async move {
+            group
+                .pause_writes(duration)
+                .await
+                .ok_or_else(|| format!("{} is slow to commit writes", group.id()))
+        });
+    }
+    let barriers = try_join_all(pauses).await?;
+    let state = cluster.state.clone();
+    state.cuts.barriers().insert(id, barriers);
+    cluster.router.spawn(async move {
+        sleep_until(deadline).await;
+        state.cuts.barriers().remove(&id);
+    });
+    Ok(())
+}
+
+async fn confirmed_indexes(cluster: &Cluster, partitions: &[u32]) -> Result<Indexes, String> {
+    let reads = led_groups(cluster, partitions)?
+        .into_iter()
+        .map(|group| async move { group.read_index().await.map(|index| (group.id().0, index)) });
+    let indexes = try_join_all(reads)
+        .await
+        .map_err(|error| error.to_string())?;
+    Ok(indexes.into_iter().collect())
+}
+
+fn led_groups(cluster: &Cluster, partitions: &[u32]) -> Result<Vec<Arc<Group>>, String> {
+    partitions
+        .iter()
+        .map(|number| {
+            let route = cluster.router.route(PartitionId(*number));
+            route
+                .and_then(|route| route.led_group())
+                .ok_or_else(|| format!("the leader of partition {number} has changed"))
+        })
+        .collect()
+}

@@ -1,0 +1,137 @@
+//! The cuts that this node coordinates or holds states for. Each partition of a cut can be opened once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::future::join_all;
+use levada_replica::{CutPoint, WriteBarrier};
+use levada_types::{NodeId, PartitionId};
+use tokio::time::{Instant, sleep};
+
+use super::peer::{Request, call};
+use crate::Cluster;
+use crate::backup::payloads::StoreOutage;
+use crate::operations::OperationError;
+
+/// Cuts on one node. The least recently used one is evicted, so that a killed command cannot block its successor.
+const CUTS_MAX: usize = 4;
+/// The coordinator releases a cut after this time without a request, which allows for a slow upload.
+const IDLE_MAX: Duration = Duration::from_secs(300);
+/// Other nodes release it after this time without a renewal from the coordinator.
+const UNRENEWED_MAX: Duration = Duration::from_secs(30);
+const RENEW_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Default)]
+pub(crate) struct Cuts {
+    by_id: Mutex<BTreeMap<u64, Cut>>,
+    barriers: Mutex<BTreeMap<u64, Vec<WriteBarrier>>>,
+}
+
+struct Cut {
+    used: Instant,
+    /// The unopened partitions that this node holds.
+    points: BTreeMap<PartitionId, Arc<CutPoint>>,
+    /// On the coordinator: the node that holds each unopened partition.
+    holders: BTreeMap<PartitionId, NodeId>,
+    outage: StoreOutage,
+}
+
+impl Cuts {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Cut>> {
+        let mut cuts = self.by_id.lock().unwrap_or_else(PoisonError::into_inner);
+        cuts.retain(|_, cut| match cut.holders.is_empty() {
+            true => !cut.points.is_empty() && cut.used.elapsed() < UNRENEWED_MAX,
+            false => cut.used.elapsed() < IDLE_MAX,
+        });
+        cuts
+    }
+
+    pub(super) fn barriers(&self) -> MutexGuard<'_, BTreeMap<u64, Vec<WriteBarrier>>> {
+        self.barriers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(in crate::backup) fn renew(&self, id: u64) {
+        if let Some(cut) = self.lock().get_mut(&id) {
+            cut.used = Instant::now();
+        }
+    }
+
+    /// Returns whether the cut had unopened partitions.
+    pub(in crate::backup) fn release(&self, id: u64) -> bool {
+        self.lock().remove(&id).is_some()
+    }
+
+    pub(in crate::backup) fn take_holder(
+        &self,
+        id: u64,
+        partition: PartitionId,
+    ) -> Result<NodeId, OperationError> {
+        self.renew(id);
+        self.lock()
+            .get_mut(&id)
+            .and_then(|cut| cut.holders.remove(&partition))
+            .ok_or_else(expired)
+    }
+
+    pub(in crate::backup) fn take_point(
+        &self,
+        id: u64,
+        partition: PartitionId,
+    ) -> Result<(Arc<CutPoint>, StoreOutage), OperationError> {
+        self.lock()
+            .get_mut(&id)
+            .and_then(|cut| Some((cut.points.remove(&partition)?, cut.outage.clone())))
+            .ok_or_else(expired)
+    }
+
+    fn holders(&self, id: u64) -> Option<BTreeSet<NodeId>> {
+        Some(self.lock().get(&id)?.holders.values().copied().collect())
+    }
+}
+
+fn expired() -> OperationError {
+    OperationError::Refused(format!(
+        "the backup session expired because it was idle, a node restarted, or more than {CUTS_MAX} backups were running; start the backup again"
+    ))
+}
+
+pub(super) fn insert(
+    cluster: &Cluster,
+    id: u64,
+    points: BTreeMap<PartitionId, Arc<CutPoint>>,
+    holders: BTreeMap<PartitionId, NodeId>,
+) {
+    let mut cuts = cluster.state.cuts.lock();
+    let cut = Cut {
+        used: Instant::now(),
+        points,
+        holders,
+        outage: StoreOutage::default(),
+    };
+    if cuts.insert(id, cut).is_none() {
+        cluster
+            .router
+            .spawn(renew_until_released(cluster.clone(), id));
+    }
+    if cuts.len() > CUTS_MAX
+        && let Some((&oldest, _)) = cuts.iter().min_by_key(|(_, cut)| cut.used)
+    {
+        cuts.remove(&oldest);
+    }
+}
+
+/// Also expires the cut, which happens when the registry is locked.
+async fn renew_until_released(cluster: Cluster, cut: u64) {
+    while let Some(mut holders) = cluster.state.cuts.holders(cut) {
+        holders.remove(&cluster.router.node());
+        // A node that has lost the cut fails the backup when one of its partitions is opened.
+        join_all(
+            holders
+                .into_iter()
+                .map(|node| call(&cluster, node, Request::Renew { cut })),
+        )
+        .await;
+        sleep(RENEW_INTERVAL).await;
+    }
+}

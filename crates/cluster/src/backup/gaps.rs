@@ -1,0 +1,46 @@
+//! The tiered objects of a partition that a backup could not read.
+
+use levada_replica::proto::Block;
+use serde::{Deserialize, Serialize};
+
+use super::payloads::gap_reason;
+
+/// Gaps that are described individually. An outage of the store can cause millions.
+const REASONS_MAX: usize = 5;
+
+/// Counts the gaps among the payloads of one partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gaps {
+    /// The number of objects.
+    pub count: u64,
+    #[serde(skip)]
+    reasons: Vec<String>,
+    /// The log and first position of the last object, whose pieces are consecutive.
+    #[serde(skip)]
+    last: Option<(u64, u64)>,
+}
+
+impl Gaps {
+    pub(super) fn record(&mut self, block: &Block) {
+        let object = block.name.map(|name| (name.queue, name.first));
+        if let Some(reason) = gap_reason(block)
+            && std::mem::replace(&mut self.last, object) != object
+        {
+            self.count += 1;
+            self.reasons.push(reason);
+            self.reasons.truncate(REASONS_MAX);
+        }
+    }
+
+    /// Lines for the operator.
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        let others = self.count - self.reasons.len() as u64;
+        let others =
+            (others > 0).then(|| format!("{others} more tiered objects in the same partition"));
+        self.reasons
+            .iter()
+            .cloned()
+            .chain(others)
+            .map(|gap| format!("warning: the backup has a gap; it lacks {gap}"))
+    }
+}

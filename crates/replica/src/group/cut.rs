@@ -1,0 +1,43 @@
+//! A replica's part in a backup: pausing writes, and preserving the state at a log index.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_types::boxed;
+use tokio::sync::OwnedRwLockWriteGuard;
+
+use super::Group;
+use crate::backup::{CutPoint, Frozen};
+
+/// Delays a leader's new writes until it is dropped.
+pub struct WriteBarrier {
+    _guard: OwnedRwLockWriteGuard<()>,
+}
+
+impl Group {
+    /// Delays new writes, and waits until those in flight are applied. Returns `None` after `timeout`.
+    #[boxed]
+    pub async fn pause_writes(&self, timeout: Duration) -> Option<WriteBarrier> {
+        let pause = async {
+            let barrier = WriteBarrier {
+                _guard: self.writes.clone().write_owned().await,
+            };
+            // A cancelled write releases the lock before it is applied.
+            self.wait_applied(self.status().last_log_index, timeout)
+                .await
+                .then_some(barrier)
+        };
+        tokio::time::timeout(timeout, pause).await.ok()?
+    }
+
+    /// Preserves the state at `index`, or the current state if the replica is past that.
+    pub fn cut_point(&self, index: u64) -> Arc<CutPoint> {
+        self.applied.add_cut_point(index)
+    }
+
+    /// The state at a cut point. `None` if the replica has not reached it, or skipped it by installing a snapshot. Blocks the thread.
+    pub fn freeze(&self, point: &CutPoint) -> Option<Arc<Frozen>> {
+        self.applied.freeze_cut_points();
+        point.frozen.get().cloned()
+    }
+}

@@ -1,0 +1,75 @@
+//! Preserves the applied state at the indexes that backups have chosen.
+
+use std::io;
+use std::sync::{Arc, MutexGuard, OnceLock, Weak};
+
+use super::{Applied, State, block_id};
+use crate::backup::{CutPoint, Frozen};
+
+impl State {
+    fn index(&self) -> u64 {
+        self.last.map_or(0, |id| id.index)
+    }
+
+    fn due_cut_points(&self) -> impl Iterator<Item = Arc<CutPoint>> {
+        self.cut_points
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|point| point.index == self.index())
+    }
+}
+
+impl Applied {
+    /// Registers `index`, or the current index if that is higher.
+    pub(crate) fn add_cut_point(&self, index: u64) -> Arc<CutPoint> {
+        let mut state = self.lock();
+        let point = Arc::new(CutPoint {
+            index: index.max(state.index()),
+            frozen: OnceLock::new(),
+        });
+        state.cut_points.retain(|point| point.strong_count() > 0);
+        state.cut_points.push(Arc::downgrade(&point));
+        point
+    }
+
+    /// Serializes the current state if a cut point refers to it. Blocks the thread.
+    pub(crate) fn freeze_cut_points(&self) {
+        let mut state = self.lock();
+        let (index, due) = (state.index(), state.due_cut_points().collect::<Vec<_>>());
+        state
+            .cut_points
+            .retain(|point| point.upgrade().is_some_and(|point| point.index > index));
+        if due.is_empty() {
+            return;
+        }
+        let blocks = state.partition.blocks().into_iter();
+        let blocks: Vec<_> = blocks.map(|block| block_id(self.id, block)).collect();
+        let frozen = Arc::new(Frozen {
+            applied_index: index,
+            rows: state.partition.snapshot(),
+            objects: state.partition.tiered_objects().collect(),
+            _pin: self.blocks.pin(&blocks),
+            blocks,
+        });
+        for point in due {
+            point.frozen.get_or_init(|| frozen.clone());
+        }
+    }
+
+    /// Locks the state once no cut point needs its current version.
+    pub(super) async fn lock_for_apply(self: &Arc<Self>) -> io::Result<MutexGuard<'_, State>> {
+        loop {
+            {
+                let state = self.lock();
+                if state.due_cut_points().next().is_none() {
+                    return Ok(state);
+                }
+            }
+            let applied = self.clone();
+            self.host
+                .blocking
+                .run(move || applied.freeze_cut_points())
+                .await?;
+        }
+    }
+}

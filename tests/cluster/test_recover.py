@@ -14,7 +14,6 @@ from support import panics
 from support.aws import arn_of, client, receive_all, sqs_client
 from support.backups import back_up, restored
 from support.firehose import kinesis_stream
-from support.kinesis import iterator, read, wait_active
 from support.nodes import ROOT, Cluster, binary
 from support.operate import address, eventually, levada, refused
 from support.s3_server import S3Server
@@ -146,34 +145,6 @@ def test_tiered_records_are_read_in_place():
         with new:
             assert sum(p["tiered_objects"] for p in report["partitions"]) == len(old.objects())
             stream.check(new.nodes[0])
-
-
-def test_reused_sequence_numbers_are_reported_and_the_documented_remedies_work(tmp_path):
-    def put(data):
-        return kinesis.put_record(StreamName="events", Data=data, PartitionKey="k")["SequenceNumber"]
-
-    with cluster_of(1) as old:
-        kinesis = client("kinesis", old.endpoints[0])
-        kinesis.create_stream(StreamName="events", ShardCount=1)
-        wait_active(kinesis, "events")
-        put(b"retained")
-        levada("backup", tmp_path / "backup", endpoint=old.endpoints[0])
-        lost = [put(b"lost") for _ in range(3)]
-    restore = levada("restore", tmp_path / "backup", "--data", tmp_path / "lagging")
-    new, report = recovered(tmp_path / "lagging")
-    with new:
-        kinesis = client("kinesis", new.endpoints[0])
-        assert put(b"new") == lost[0]
-        [partition] = [p for p in report["partitions"] if "stream 000000000000/us-east-1/events" in p["resources"]]
-        at = iterator(kinesis, "events", kind="AT_TIMESTAMP", Timestamp=partition["last_write_ms"] // 1_000)
-        assert read(kinesis, at, 1)[0][-1]["Data"] == b"new"
-        kinesis.split_shard(StreamName="events", ShardToSplit="shardId-000000000000", NewStartingHashKey=str(2**127))
-        wait_active(kinesis, "events")
-        with pytest.raises(kinesis.exceptions.InvalidArgumentException):
-            iterator(kinesis, "events", kind="AFTER_SEQUENCE_NUMBER", StartingSequenceNumber=lost[-1])
-    assert report["may_reuse_sequence_numbers"]
-    assert "Stream checkpoints" in restore.stderr
-    assert "Stream checkpoints" in levada("recover", tmp_path / "lagging", "--data", tmp_path / "again").stdout
 
 
 @pytest.mark.slow

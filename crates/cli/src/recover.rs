@@ -5,7 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use clap::Args;
-use levada_server::backup::{CHECKPOINT_WARNING, Origin, Recovered, RecoveredPartition, recover};
+use levada_server::backup::{Origin, Recovered, RecoveredPartition, recover};
 use levada_types::calendar::utc;
 
 use crate::backup::peers_address;
@@ -93,9 +93,6 @@ fn render(report: &Recovered, dir: &str, address: &str) -> String {
     if !affected.is_empty() {
         lines.push("warning: these resources lost their data in the missing partitions; if another node survived, specify its directory too:".into());
         lines.extend(affected.iter().map(|name| format!("  {name}")));
-    }
-    if report.may_reuse_sequence_numbers {
-        lines.push(CHECKPOINT_WARNING.into());
     }
     let objects: usize = partitions.iter().map(|p| p.tiered_objects).sum();
     if objects > 0 {

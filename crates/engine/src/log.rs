@@ -76,6 +76,8 @@ pub(crate) struct Log {
     quantum_ms: u64,
     /// The position that the next record gets.
     next: u64,
+    /// The number of positions that restores have skipped.
+    skipped: u64,
     /// The position of `tail[0]`, which is live; `next` if the tail is empty.
     tail_first: u64,
     /// Encoded records of `tail_first..next`; `None` is dead.
@@ -103,6 +105,7 @@ impl Log {
             queue,
             quantum_ms,
             next: 1,
+            skipped: 0,
             tail_first: 1,
             tail: VecDeque::new(),
             tail_bytes: 0,
@@ -478,6 +481,9 @@ impl Log {
     pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         let mut header = Writer::default();
         header.u64(self.next);
+        if self.skipped > 0 {
+            header.u64(self.skipped);
+        }
         rows.put(PART_HEADER, 0, header.finish());
         rows.put_all(PART_BLOCKS, &self.blocks, |w, (first, meta)| {
             w.u64(*first);
@@ -507,6 +513,7 @@ impl Log {
             PART_HEADER => {
                 let next = Some(r.u64()?).filter(|n| (1..POSITION_MAX).contains(n));
                 self.next = next.ok_or(RestoreError::Row("log"))?;
+                self.skipped = if r.is_empty() { 0 } else { r.u64()? };
                 self.tail_first = self.next;
             }
             PART_BLOCKS => {

@@ -43,20 +43,6 @@ impl<'a> ShardReader<'a> {
         self.expired
     }
 
-    /// The end of an open shard, if this cursor is beyond it. A restore or recovery can leave a shard older than a stored
-    /// checkpoint, which must then be rewound so that new records are not skipped.
-    ///
-    /// # Errors
-    /// The shard is unavailable.
-    #[boxed]
-    pub async fn overrun_end(&self) -> Result<Option<u64>, RouteError> {
-        if self.shard.end != 0 || self.next == 1 {
-            return Ok(None);
-        }
-        let end = self.broker.shard_ends(self.shard, None).await?.next;
-        Ok((end < self.next).then_some(end))
-    }
-
     /// Reads the next records before `end`, or `None` once there are no more. Another node may have chosen `end`, so
     /// this asks the leader if the local replica ends earlier.
     ///

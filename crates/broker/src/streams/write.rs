@@ -35,6 +35,8 @@ pub enum Put {
         shard: u32,
         /// When the shard was opened, in milliseconds since the epoch.
         opened_at: u64,
+        /// See [`ShardRow::epoch`].
+        epoch: u64,
         /// The record's position in it, from 1.
         position: u64,
     },
@@ -84,6 +86,7 @@ impl Broker {
                                 position => Put::Kept {
                                     shard: shard.number,
                                     opened_at: shard.opened_at,
+                                    epoch: shard.epoch(),
                                     position,
                                 },
                             };

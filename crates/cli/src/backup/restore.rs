@@ -4,9 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use levada_server::backup::incremental::{self, Listed, is_backup_set};
-use levada_server::backup::{
-    CHECKPOINT_WARNING, MANIFEST_FILE, Manifest, Restored, Target, restore,
-};
+use levada_server::backup::{MANIFEST_FILE, Manifest, Restored, Target, restore};
 use levada_server::config::Config;
 use serde_json::json;
 use tokio::task::block_in_place;
@@ -130,7 +128,7 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             "partitions": restored.partitions,
             "queues": restored.queues,
             "gaps": restored.gaps,
-            "may_reuse_sequence_numbers": restored.may_reuse_sequence_numbers,
+            "may_reuse_sequence_numbers": false,
         });
         return Ok(print(&format!("{document:#}\n"))?);
     }
@@ -231,9 +229,6 @@ fn print_list(backups: &[Listed], as_json: bool) -> Result<(), Error> {
 }
 
 fn print_restored(data: &Path, address: &str, restored: &Restored) -> Result<(), Error> {
-    if restored.may_reuse_sequence_numbers {
-        log(CHECKPOINT_WARNING);
-    }
     let next = if address.is_empty() {
         format!("levada serve --data {}", data.display())
     } else {

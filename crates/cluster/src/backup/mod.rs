@@ -31,6 +31,6 @@ pub use history::{Completion, Kind};
 pub use levada_storage::{Seal, WrappedKey};
 pub use partition_restore::{Restored, Target};
 pub use recover::recover;
-pub use recovery_report::{CHECKPOINT_WARNING, Origin, Recovered, RecoveredPartition};
+pub use recovery_report::{Origin, Recovered, RecoveredPartition};
 pub use restore::restore;
 pub(crate) use session::Sessions;

@@ -50,7 +50,7 @@ pub(super) struct Created {
     /// The number of users' queues.
     pub(super) queues: usize,
     pub(super) gaps: u64,
-    pub(super) has_streams: bool,
+
     pub(super) inconsistencies: Vec<(PartitionId, Inconsistency)>,
 }
 
@@ -91,14 +91,18 @@ impl NewCluster {
         let checkpoints = CheckpointStore::open(&data.checkpoints_path())
             .map_err(failed)?
             .sealed_with(seal);
-        self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
         let inconsistencies = Partition::reconcile(&mut self.partitions);
-        let (mut queues, mut has_streams) = (0, false);
+        for (partition, sealed) in
+            Partition::start_epoch(&mut self.partitions, levada_types::clock::wall())
+        {
+            self.put_block(block_id(partition, sealed.block), sealed.records)?;
+        }
+        self.blocks.sync_all().map_err(BackupError::io(&self.dir))?;
+        let mut queues = 0;
         for mut state in std::mem::take(&mut self.partitions) {
             make_only_member(&mut state, &self);
             if let Some(catalog) = state.catalog() {
                 queues = catalog.queues().filter(|row| row.subscription == 0).count();
-                has_streams = catalog.streams().next().is_some();
             }
             let (id, member) = (state.id(), (self.node, self.address.as_str()));
             let index = self.applied_indexes[&id];
@@ -117,7 +121,7 @@ impl NewCluster {
             cluster: self.cluster,
             queues,
             gaps: self.gaps,
-            has_streams,
+
             inconsistencies,
         })
     }

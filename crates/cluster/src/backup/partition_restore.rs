@@ -46,8 +46,6 @@ pub struct Restored {
     pub queues: usize,
     /// The number of tiered objects that the backup lacks.
     pub gaps: u64,
-    /// Whether there are streams, whose shards reuse the sequence numbers of lost records.
-    pub may_reuse_sequence_numbers: bool,
     /// When the backup began, in milliseconds since the epoch.
     pub began_ms: u64,
 }
@@ -75,7 +73,7 @@ impl Target<'_> {
             partitions,
             queues: created.queues,
             gaps: created.gaps,
-            may_reuse_sequence_numbers: created.has_streams,
+
             began_ms,
         })
     }

@@ -74,7 +74,7 @@ pub fn recover(
         cluster: format!("{:016x}", created.cluster),
         node: created.node.to_string(),
         queues: created.queues,
-        may_reuse_sequence_numbers: created.has_streams,
+        may_reuse_sequence_numbers: false,
         partitions,
     })
 }

@@ -6,11 +6,6 @@ use levada_engine::{Catalog, Inconsistency};
 use levada_types::{LogId, PartitionId};
 use serde::Serialize;
 
-/// Printed after a recovery or a restore of a cluster that has streams.
-pub const CHECKPOINT_WARNING: &str = "warning: streams reuse the sequence numbers of lost records, so a consumer \
-    with a later checkpoint skips new records. Before clients resume, restart such consumers (KCL, Flink) from a \
-    timestamp; see \"Stream checkpoints\" in docs/operations/lost-majority.md";
-
 /// The result of a recovery, and the output of `levada recover --json`.
 #[derive(Clone, Debug, Serialize)]
 pub struct Recovered {
@@ -22,7 +17,7 @@ pub struct Recovered {
     pub node: String,
     /// The number of users' queues.
     pub queues: usize,
-    /// Whether there are streams, whose shards reuse the sequence numbers of lost records.
+    /// Always false. Scripts written for 0.2.0 read it.
     pub may_reuse_sequence_numbers: bool,
     /// All partitions, starting with the catalog.
     pub partitions: Vec<RecoveredPartition>,

@@ -8,6 +8,7 @@
 //! partitions derive from it (see `config.rs`), which includes that its redrive target comes or goes.
 
 mod attributes;
+mod epochs;
 mod members;
 mod move_tasks;
 mod placement;

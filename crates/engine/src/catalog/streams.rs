@@ -186,6 +186,18 @@ impl Catalog {
         }
     }
 
+    /// Starts an epoch in each open shard, at the position that `ends` has for its log. For `partition::recovery`.
+    pub(crate) fn start_epoch(&mut self, at: Timestamp, ends: &BTreeMap<u64, u64>) {
+        let shards = self
+            .streams
+            .rows
+            .values_mut()
+            .flat_map(|row| &mut row.shards);
+        for shard in shards.filter(|shard| shard.end == 0) {
+            shard.start_epoch(at.as_millis(), ends.get(&shard.log).copied().unwrap_or(1));
+        }
+    }
+
     fn begin_stream(&mut self, at: Timestamp, row: &mut StreamRow) -> Result<(), Refusal> {
         Name::check([&row.account, &row.region, &row.name])?;
         if self

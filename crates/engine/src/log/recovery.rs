@@ -3,12 +3,26 @@
 use std::ops::Range;
 
 use super::{Log, POSITION_MAX};
+use crate::Effects;
 
 impl Log {
     /// Sets the first position of a new log.
     pub(crate) fn start_at(&mut self, position: u64) {
         self.next = position.clamp(1, POSITION_MAX / 2);
         self.tail_first = self.next;
+    }
+
+    /// Continues at `position`, unless the log is past it. Seals the tail, whose positions must be contiguous.
+    pub(crate) fn skip_to(&mut self, position: u64, effects: &mut Effects) {
+        self.seal(effects);
+        let next = position.min(POSITION_MAX / 2).max(self.next);
+        self.skipped += next - self.next;
+        (self.next, self.tail_first) = (next, next);
+    }
+
+    /// The number of records that were ever appended.
+    pub(crate) fn appended(&self) -> u64 {
+        (self.next - 1).saturating_sub(self.skipped)
     }
 
     /// Removes a block. Returns the positions that it spanned, and the number of its live records.

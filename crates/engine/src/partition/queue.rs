@@ -174,7 +174,7 @@ impl Queue {
             fifo: self.config.fifo,
             counts,
             oldest_ready_at: oldest_ready.and_then(|p| self.log.time_of(p)),
-            taken: self.log.next_position() - 1,
+            taken: self.log.appended(),
             in_flight_full,
             claimable: !in_flight_full && index!(&self.index, has_claimable()),
         }

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 
 use super::Partition;
-use crate::{BlockRef, Catalog, Effects};
+use crate::{BlockRef, Catalog, Effects, SealedBlock};
 
-/// A lost shard resumes at the cluster's last time in milliseconds, multiplied by this. No shard accepts as many records in a
-/// millisecond, so new records follow every position that a consumer has stored, even after an earlier recovery.
+/// Queues, topics, lost shards and resource IDs resume at the time in milliseconds, multiplied by this. None of them advances
+/// that fast, so the result exceeds every number that the lost cluster has used, even after an earlier restore.
 const POSITIONS_PER_MS: u64 = 1_000;
 
 /// An inconsistency in a partition that an operator should know about.
@@ -59,6 +59,42 @@ impl Partition {
             owner.catalog = Some(catalog);
         }
         found
+    }
+
+    /// Ensures that the new cluster reuses no sequence number or receipt handle of the lost one, which ran until `now` at most.
+    /// Returns the blocks that the caller must store.
+    pub fn start_epoch(partitions: &mut [Self], now: Timestamp) -> Vec<(PartitionId, SealedBlock)> {
+        let now = partitions
+            .iter()
+            .map(|p| p.at.plus_millis(1))
+            .fold(now, Ord::max);
+        let first = now.as_millis().saturating_mul(POSITIONS_PER_MS);
+        let (mut sealed, mut shard_ends) = (Vec::new(), BTreeMap::new());
+        for partition in partitions.iter_mut() {
+            let mut effects = Effects::default();
+            let queues = partition.queues.values_mut().map(|queue| &mut queue.log);
+            for log in queues.chain(partition.topics.values_mut().map(|topic| &mut topic.log)) {
+                log.skip_to(first, &mut effects);
+            }
+            sealed.extend(
+                effects
+                    .sealed
+                    .into_iter()
+                    .map(|block| (partition.id, block)),
+            );
+            shard_ends.extend(
+                partition
+                    .shards
+                    .iter()
+                    .map(|(id, shard)| (id.0, shard.log.next_position())),
+            );
+        }
+        if let Some(catalog) = partitions.iter_mut().find_map(|p| p.catalog.as_mut()) {
+            catalog.start_epoch(now, &shard_ends);
+            // A recreated queue must not accept the receipt handles of one that was created after the backup.
+            catalog.reserve_ids_through(QueueId(first));
+        }
+        sealed
     }
 
     /// Removes an unreadable block and its messages, which would otherwise block readers, transfers and snapshots.

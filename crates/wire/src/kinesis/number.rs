@@ -21,7 +21,7 @@ const SEQUENCE_PREFIX: &str = "49";
 /// Where a record stands in its shard, in 56 digits as AWS's have:
 ///
 /// ```text
-/// "49" | 11 digits: when the shard was opened | 33 digits: the position in it | 10 digits: the shard's number
+/// "49" | 11 digits: when the shard was opened | 13 digits: the epoch | 20 digits: the position | 10 digits: the shard's number
 /// ```
 ///
 /// They rise within a shard, and a child's are above its parents', for it was opened in a later second.
@@ -29,6 +29,8 @@ const SEQUENCE_PREFIX: &str = "49";
 pub struct SequenceNumber {
     /// When the shard was opened, in seconds since the epoch.
     pub opened_secs: u64,
+    /// The time of the last restore before the record was written, in milliseconds; 0 if there was none.
+    pub epoch: u64,
     /// The position in the shard, from 1. At 0 the shard begins; its end is at the position behind its last record.
     pub position: u64,
     /// The shard's number.
@@ -46,7 +48,8 @@ impl SequenceNumber {
         let mut digits = [b'0'; SEQUENCE_LEN];
         digits[..2].copy_from_slice(SEQUENCE_PREFIX.as_bytes());
         put_digits(&mut digits[2..13], self.opened_secs.min(OPENED_SECS_MAX));
-        put_digits(&mut digits[13..46], self.position);
+        put_digits(&mut digits[13..26], self.epoch);
+        put_digits(&mut digits[26..46], self.position);
         put_digits(&mut digits[46..], u64::from(self.shard));
         digits
     }
@@ -94,7 +97,8 @@ impl FromStr for SequenceNumber {
         let part = |from: usize, to: usize| digits[from..to].parse().map_err(|_| NotANumber);
         Ok(Self {
             opened_secs: part(0, 11)?,
-            position: part(11, 44)?,
+            epoch: part(11, 24)?,
+            position: part(24, 44)?,
             shard: u32::try_from(part(44, 54)?).map_err(|_| NotANumber)?,
         })
     }
@@ -197,6 +201,7 @@ mod tests {
     fn sequence_numbers_have_three_parts() {
         let number = SequenceNumber {
             opened_secs: 1_700_000_000,
+            epoch: 0,
             position: 17,
             shard: 3,
         };
@@ -205,12 +210,14 @@ mod tests {
         assert_eq!(text.parse(), Ok(number));
         let last = SequenceNumber {
             opened_secs: 99_999_999_999,
+            epoch: 0,
             position: u64::MAX,
             shard: u32::MAX,
         };
         assert_eq!(last.to_string().parse(), Ok(last));
         let child = SequenceNumber {
             opened_secs: 1_700_000_001,
+            epoch: 0,
             position: 0,
             shard: 4,
         };

@@ -19,6 +19,7 @@ fn time() -> EpochTime {
 fn number(position: u64) -> SequenceNumber {
     SequenceNumber {
         opened_secs: 1_700_000_000,
+        epoch: 0,
         position,
         shard: 1,
     }

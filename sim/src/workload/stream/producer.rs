@@ -100,6 +100,7 @@ async fn put(shared: &Shared, random: &mut Random, records: Vec<Known>) -> Vec<K
             shard,
             opened_at,
             position,
+            ..
         } = put
         else {
             left.push(known);

@@ -9,6 +9,7 @@ import pytest
 from support.balancer import Balancer
 from support.guarded import ACCOUNT, may
 from support.kcl import (
+    ROOT,
     Load,
     Worker,
     all_shards,
@@ -21,7 +22,9 @@ from support.kcl import (
     read_whole,
     wait_for,
 )
+from support.keys import client
 from support.kinesis import kinesis_client, wait_active
+from support.operate import levada
 
 LONG = os.environ.get("LEVADA_LONG") == "1"
 SHARDS, WORKERS = 6, 3
@@ -197,3 +200,38 @@ def test_an_application_goes_on(application, cluster):
     figures = judge(contents, shards, app.workers)
     mark("judged")
     print(f"\n{app.name}: {figures}, {app.load.retries} retries of the load; {', '.join(marks)}")
+
+
+@pytest.mark.parametrize(("line", "mode"), FORMS)
+def test_a_checkpoint_from_before_a_restore_skips_no_new_record(tmp_path, line, mode):
+    def put(count):
+        records = kinesis.put_records(StreamName="events", Records=[{"Data": b"k:0", "PartitionKey": "k"}] * count)["Records"]
+        return [record["SequenceNumber"] for record in records]
+
+    def consume(name, last):
+        worker = Worker(os.environ[f"LEVADA_BUILD_{line.upper()}"], tmp_path, node.endpoint, "events", "leases", name, mode, "quick")
+        try:
+            wait_for(lambda: any(e.what == "record" and e.rest[0] == last for e in worker.events), [worker], "the last record")
+        finally:
+            worker.tell_to_end()
+            worker.ends()
+        return [event.rest[0] for event in worker.events if event.what == "record"]
+
+    with enforcing(1) as cluster:
+        [node] = cluster.nodes
+        kinesis, dynamodb = kinesis_client(node.endpoint), client(node, "dynamodb", ROOT)
+        kinesis.create_stream(StreamName="events", ShardCount=1)
+        wait_active(kinesis, "events")
+        consume("first", put(5)[-1])
+        keys = {"AWS_ACCESS_KEY_ID": ROOT[0], "AWS_SECRET_ACCESS_KEY": ROOT[1]}
+        levada("backup", tmp_path / "backup", endpoint=node.endpoint, environment=keys)
+        lost = put(10)
+        node.kill()
+        node.wipe()
+        levada("restore", tmp_path / "backup", "--data", node.data_dir)
+        node.start()
+        # As if the lease table were outside the restored cluster.
+        lease = dynamodb.get_item(TableName="leases", Key={"leaseKey": {"S": "shardId-000000000000"}})["Item"]
+        dynamodb.put_item(TableName="leases", Item=lease | {"checkpoint": {"S": lost[-1]}})
+        new = put(20)
+        assert consume("second", new[-1]) == new

@@ -24,6 +24,8 @@ pub(crate) struct Progress {
     /// Aggregated records that are partly delivered, at most one for each shard.
     pub(crate) offsets: Vec<Offset>,
     pub(crate) closed: ClosedShards,
+    /// The shard epoch that the positions refer to.
+    pub(crate) as_of_ms: u64,
     /// The batch in flight.
     pub(crate) sealed: Option<SealedBatch>,
     #[serde(rename = "refusal")]

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use levada_broker::Broker;
 use levada_pipeline::ShardReader;
-use levada_wire::kinesis::SequenceNumber;
 
 use crate::model::checkpoint::Checkpoint;
 use crate::model::{Offset, Progress, SealedBatch};
@@ -136,11 +135,7 @@ pub(crate) async fn read(
                     }
                     let origin = with_origins.then(|| {
                         Arc::new(KinesisOrigin {
-                            sequence_number: SequenceNumber {
-                                opened_secs: shard.opened_at / 1_000,
-                                position,
-                                shard: number,
-                            },
+                            sequence_number: levada_service::sequence_number(shard, position),
                             subsequence_number: index,
                             partition_key: key.unwrap_or_else(|| record.group.as_str().into()),
                         })

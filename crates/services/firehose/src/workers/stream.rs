@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, DropReason, RouteError};
-use levada_pipeline::{Backoff, ConfigSource, Settled, ShardReader};
+use levada_pipeline::{Backoff, ConfigSource, Settled};
 use levada_service::random;
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -54,7 +54,6 @@ pub(crate) async fn run(
             version: 0,
         }),
         last_error: None,
-        is_progress_checked: false,
     };
     // This worker retries every error.
     let _ = levada_pipeline::run(&rows, &mut worker).await;
@@ -100,8 +99,6 @@ struct Worker<'a> {
     flush: Flush,
     attempts: Attempts,
     last_error: Option<String>,
-    /// Whether the progress is known to lie within the shards.
-    is_progress_checked: bool,
 }
 
 /// What a worker does next.
@@ -149,14 +146,10 @@ impl levada_pipeline::Worker<Config> for Worker<'_> {
             }
             Some(_) => return Ok(Step::Send(progress, source)),
             None => {
-                if !self.is_progress_checked
-                    && rewind_to_ends(broker, &source, &mut progress)
-                        .await
-                        .map_err(to_message)?
-                {
+                if enter_epoch(&source, row, &mut progress) {
                     return Ok(Step::Store(progress, version));
                 }
-                self.is_progress_checked = true;
+
                 let destination = Destination::new(&row.destination)?;
                 let batch = gather(
                     self.context,
@@ -379,24 +372,24 @@ impl Worker<'_> {
     }
 }
 
-/// See [`ShardReader::overrun_end`]. Returns whether the progress changed.
-async fn rewind_to_ends(
-    broker: &Broker,
-    source: &Source,
-    progress: &mut Progress,
-) -> Result<bool, RouteError> {
-    let mut has_changed = false;
-    for shard in source.stream.shards() {
-        let reader = ShardReader::new(broker, shard, source.next(progress, shard.number));
-        if let Some(end) = reader.overrun_end().await? {
-            progress.next.insert(shard.number, end);
-            progress
-                .offsets
-                .retain(|offset| offset.shard != shard.number);
-            has_changed = true;
-        }
+/// Rewinds positions that are ahead of recovered shards. Returns whether the progress changed.
+fn enter_epoch(source: &Source, row: &DeliveryStream, progress: &mut Progress) -> bool {
+    let as_of_ms = progress.as_of_ms.max(row.created_ms);
+    for shard in source
+        .stream
+        .shards()
+        .filter(|shard| shard.epoch() > as_of_ms)
+    {
+        let end = shard.resume_position(u64::MAX, as_of_ms);
+        progress
+            .next
+            .insert(shard.number, source.next(progress, shard.number).min(end));
+        progress
+            .offsets
+            .retain(|offset| offset.shard != shard.number || offset.position < end);
+        progress.as_of_ms = progress.as_of_ms.max(shard.epoch());
     }
-    Ok(has_changed)
+    progress.as_of_ms > as_of_ms
 }
 
 /// Gives the records of `batch` that are not done new keys, and the current settings of the destination.

@@ -37,7 +37,10 @@ pub(super) async fn call(
     end_dry_run(cx, request.dry_run)?;
     let records_max = request.limit.and_then(|limit| usize::try_from(limit).ok());
     let records_max = records_max.unwrap_or(GET_RECORDS_MAX as usize);
-    let (broker, from) = (cx.broker, iterator.position);
+    let (broker, from) = (
+        cx.broker,
+        shard.resume_position(iterator.position, iterator.epoch),
+    );
     let throttled = || refusal::throttled(&shards::id_of(shard.number).to_string(), &stream);
     let _reading = reserve_shard_read().await.map_err(|_| throttled())?;
     let is_view = cx.delivery_stream(&reference_to(&arn)).is_some();
@@ -79,6 +82,7 @@ pub(super) async fn call(
     let next = || {
         let next = ShardIterator {
             position: read.next,
+            epoch: shard.epoch(),
             issued_ms: cx.host.now_ms(),
             ..iterator.clone()
         };

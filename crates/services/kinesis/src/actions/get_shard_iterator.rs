@@ -28,6 +28,7 @@ pub(super) async fn call(
         name: reference.name.to_owned(),
         shard: shard.number,
         position,
+        epoch: shard.epoch(),
         issued_ms: cx.host.now_ms(),
     };
     Ok(GetShardIteratorResponse {

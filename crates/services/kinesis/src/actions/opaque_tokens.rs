@@ -19,6 +19,8 @@ pub(super) struct ShardIterator {
     pub(super) shard: u32,
     /// The next position to read.
     pub(super) position: u64,
+    /// The shard's epoch when the iterator was issued.
+    pub(super) epoch: u64,
     pub(super) issued_ms: u64,
 }
 
@@ -33,6 +35,10 @@ impl ShardIterator {
         ];
         let mut fields = numbers.map(u64::to_be_bytes).concat();
         fields.extend_from_slice(self.name.as_bytes());
+        // Omitted until the first restore, so that 0.2.0 nodes can read the iterator.
+        if self.epoch != 0 {
+            fields.extend(format!("\0{}", self.epoch).bytes());
+        }
         seal.seal(Kind::ShardIterator, &fields)
     }
 
@@ -57,14 +63,19 @@ impl ShardIterator {
     }
 
     fn parse(mut fields: Fields<'_>) -> Option<Self> {
-        Some(Self {
+        let mut iterator = Self {
+            epoch: 0,
             account: AccountId::from_number(fields.u64()?)?,
             stream: fields.u64()?,
             shard: u32::try_from(fields.u64()?).ok()?,
             position: fields.u64()?,
             issued_ms: fields.u64()?,
             name: fields.text()?,
-        })
+        };
+        if let Some((name, epoch)) = iterator.name.split_once('\0') {
+            (iterator.epoch, iterator.name) = (epoch.parse().ok()?, name.to_owned());
+        }
+        Some(iterator)
     }
 }
 
@@ -74,6 +85,7 @@ mod tests {
 
     fn iterator() -> ShardIterator {
         ShardIterator {
+            epoch: 0,
             account: AccountId::DEFAULT,
             stream: 7,
             name: "n".repeat(128),

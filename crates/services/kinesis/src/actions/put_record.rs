@@ -41,10 +41,11 @@ pub(super) async fn call(
         Some(Put::Kept {
             shard,
             opened_at,
+            epoch,
             position,
         }) => Ok(PutRecordResponse {
             shard_id: shards::id_of(*shard),
-            sequence_number: shards::number_of(*shard, *opened_at, *position),
+            sequence_number: shards::number_of(*shard, *opened_at, *epoch, *position),
             encryption_type: shards::encryption_of(&stream, cx.host.encryption()),
         }),
         Some(Put::Throttled) => {

@@ -39,10 +39,11 @@ pub(super) async fn call(
         Put::Kept {
             shard,
             opened_at,
+            epoch,
             position,
         } => PutRecordsResultEntry::kept(
             shards::id_of(shard),
-            shards::number_of(shard, opened_at, position),
+            shards::number_of(shard, opened_at, epoch, position),
         ),
         Put::Throttled => PutRecordsResultEntry::failed(throttled(&stream, hash)),
         Put::Failed => PutRecordsResultEntry::failed(KinesisError::new(

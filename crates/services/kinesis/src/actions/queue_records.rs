@@ -23,7 +23,7 @@ use super::access::{Attached, check_access};
 use super::context::Context;
 use super::encryption;
 use super::opaque_tokens::{Fields, Kind, Seal};
-use super::{queues, shards};
+use super::queues;
 use levada_service::Caller;
 use levada_service::Failure;
 
@@ -133,23 +133,26 @@ fn record(
     let find = |queue: &StreamQueue| {
         let mut shards = queue.stream.row.shards.iter();
         let shard = shards.find(|shard| shard.log == log.0)?;
-        Some((shard.number, shard.opened_at))
+        Some(levada_service::sequence_number(
+            shard,
+            message.record.position,
+        ))
     };
     // A shard that was opened during the wait is only in the current row.
     let now = || find(&cx.broker.stream_queue(queue.row().queue)?);
-    let (shard, opened_at) = find(queue)
-        .filter(|(_, opened)| *opened != 0)
+    let number = find(queue)
+        .filter(|number| number.opened_secs != 0)
         .or_else(now)?;
     let stored = message.record;
     let receipt = StreamReceipt {
-        shard,
+        shard: number.shard,
         position: stored.position,
         generation: message.receipt.generation,
     };
     Some(QueueRecord {
         receipt_handle: handle(seal, queue, letters, &receipt),
         // The sequence number: the same on every queue, and unique in the stream.
-        record_id: shards::number_of(shard, opened_at, stored.position).to_string(),
+        record_id: number.to_string(),
         partition_key: Some(stored.group).filter(|key| !key.is_empty()),
         data: Blob(stored.payload),
         approximate_arrival_timestamp: Timestamp::from_millis(stored.sent_at).into(),
@@ -171,6 +174,7 @@ fn handle(seal: &Seal, queue: &StreamQueue, letters: Letters, receipt: &StreamRe
         u64::from(receipt.shard),
         receipt.position,
         u64::from(receipt.generation),
+        epoch_of(queue, receipt),
     ];
     let fields = numbers.map(u64::to_be_bytes).concat();
     seal.seal(kind_of(letters), &fields)
@@ -191,7 +195,15 @@ fn receipt_of(
         position: fields.u64()?,
         generation: u32::try_from(fields.u64()?).ok()?,
     };
-    is_of_queue.then_some(receipt)
+    let is_of_record = fields.u64().unwrap_or(0) == epoch_of(queue, &receipt);
+    (is_of_queue && is_of_record).then_some(receipt)
+}
+
+fn epoch_of(queue: &StreamQueue, receipt: &StreamReceipt) -> u64 {
+    queue
+        .stream
+        .shard(receipt.shard)
+        .map_or(0, |shard| shard.epoch_of(receipt.position))
 }
 
 pub(super) async fn acknowledge(

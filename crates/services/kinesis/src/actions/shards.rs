@@ -13,13 +13,14 @@ use levada_wire::protocol::member::Blob;
 
 use super::context::Context;
 use super::refusal;
-use levada_service::Failure;
 use levada_service::encryption::Encryption;
+use levada_service::{Failure, sequence_number};
 
-/// The sequence number of a position.
-pub(super) fn number_of(shard: u32, opened_at: u64, position: u64) -> SequenceNumber {
+/// The sequence number of a record that was just stored.
+pub(super) fn number_of(shard: u32, opened_at: u64, epoch: u64, position: u64) -> SequenceNumber {
     SequenceNumber {
         opened_secs: opened_at / 1_000,
+        epoch,
         position,
         shard,
     }
@@ -39,7 +40,7 @@ fn hash_keys(shard: &ShardRow) -> HashKeyRange {
 
 /// A shard as a listing has it. It names its parents even after they have expired.
 pub(super) fn describe(shard: &ShardRow) -> Shard {
-    let number = |position| number_of(shard.number, shard.opened_at, position);
+    let number = |position| sequence_number(shard, position);
     Shard {
         shard_id: id_of(shard.number),
         parent_shard_id: shard.parent.map(id_of),
@@ -120,7 +121,7 @@ pub(super) fn record(
     encryption: Encryption,
 ) -> Record {
     Record {
-        sequence_number: number_of(shard.number, shard.opened_at, stored.position),
+        sequence_number: sequence_number(shard, stored.position),
         approximate_arrival_timestamp: Some(Timestamp::from_millis(stored.sent_at).into()),
         data: Blob(stored.payload),
         // A stream with the distribution strategy `AUTO` needs no partition keys.

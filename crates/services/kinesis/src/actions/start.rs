@@ -8,8 +8,8 @@ use levada_wire::kinesis::{KinesisError, Position, SequenceNumber};
 
 use super::context::Context;
 use super::refusal;
-use super::shards::{id_of, number_of};
-use levada_service::Failure;
+use super::shards::id_of;
+use levada_service::{Failure, sequence_number};
 
 /// How far a timestamp may lie in the future, in milliseconds, because the caller's clock may be ahead.
 const CLOCK_AHEAD_MS: u64 = 1_000;
@@ -23,10 +23,13 @@ pub(super) async fn position_of(
 ) -> Result<u64, Failure> {
     let fail = |error| refusal::of_route(error, stream);
     Ok(match position {
-        Position::AtSequenceNumber(number) => number_in(cx, stream, shard, number)?.position,
+        Position::AtSequenceNumber(number) => {
+            let number = number_in(cx, stream, shard, number)?;
+            shard.resume_position(number.position, number.epoch)
+        }
         Position::AfterSequenceNumber(number) => {
             let number = number_in(cx, stream, shard, number)?;
-            number.position.saturating_add(1)
+            shard.resume_position(number.position.saturating_add(1), number.epoch)
         }
         Position::TrimHorizon => 0,
         Position::Latest => cx.broker.shard_ends(shard, None).await.map_err(fail)?.next,
@@ -74,8 +77,9 @@ fn number_in(
             id_of(shard.number),
         )));
     }
-    let first = number_of(shard.number, shard.opened_at, 0);
-    let is_beyond = shard.end != 0 && number.position > shard.end;
+    let first = sequence_number(shard, 0);
+    let is_beyond = number.epoch > shard.epoch()
+        || (shard.end != 0 && shard.resume_position(number.position, number.epoch) > shard.end);
     if number.opened_secs == first.opened_secs && !is_beyond {
         Ok(number)
     } else {

@@ -281,7 +281,7 @@ impl Subscription {
     ) -> SubscribeToShardEvent {
         let is_last = !children.is_empty();
         let last = self.next.saturating_sub(1);
-        let number = shards::number_of(self.shard.number, self.shard.opened_at, last);
+        let number = levada_service::sequence_number(&self.shard, last);
         let records = read.records.into_iter();
         SubscribeToShardEvent {
             records: records

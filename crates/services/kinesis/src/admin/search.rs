@@ -6,7 +6,6 @@ use levada_engine::proto::{Record, ShardRow};
 use levada_service::admin::{AdminCall, Request, ViewError};
 use levada_service::search::{Matcher, Search};
 use levada_service::web::memory::reserve_shard_read;
-use levada_wire::kinesis::SequenceNumber;
 
 use crate::actions::{TO_READ, check_key};
 
@@ -68,11 +67,7 @@ pub(super) async fn step(
 fn examine(matcher: &Matcher, shard: &ShardRow, record: &Record) -> Option<Match> {
     let is_match =
         matcher.matches_body(&record.payload) || matcher.matches_metadata(record.group.as_bytes());
-    let number = SequenceNumber {
-        opened_secs: shard.opened_at / 1_000,
-        position: record.position,
-        shard: shard.number,
-    };
+    let number = levada_service::sequence_number(shard, record.position);
     is_match.then(|| Match {
         partition: shard.number,
         position: record.position,

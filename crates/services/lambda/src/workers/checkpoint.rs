@@ -27,6 +27,8 @@ pub(crate) struct Progress {
     pub(crate) is_over: bool,
     /// The mapping's rewind count. A checkpoint with another count is obsolete.
     pub(crate) rewound: u64,
+    /// The time or shard epoch that the positions refer to.
+    pub(crate) as_of_ms: u64,
 }
 
 impl Progress {
@@ -79,6 +81,11 @@ impl Checkpoint {
             _ => Progress {
                 next: mapping.starts.get(&shard).copied().unwrap_or(0),
                 rewound: mapping.rewound,
+                as_of_ms: if mapping.rewound == 0 {
+                    mapping.created_ms
+                } else {
+                    mapping.modified_ms
+                },
                 ..Progress::default()
             },
         };

@@ -83,29 +83,26 @@ pub(crate) async fn run(
         shard_count,
         checkpoint: Mutex::new(checkpoint),
     };
-    if let Err(exit) = rewind_to_end(&shard).await {
+    if let Err(exit) = enter_epoch(&shard).await {
         return exit;
     }
     let result = levada_pipeline::run(&shard.watch, &mut &shard).await;
     result.err().unwrap_or(Exit::Stopped)
 }
 
-/// See [`ShardReader::overrun_end`].
-async fn rewind_to_end(shard: &Shard) -> Result<(), Exit> {
+/// Rewinds a checkpoint that is ahead of a recovered shard.
+async fn enter_epoch(shard: &Shard) -> Result<(), Exit> {
     let mut checkpoint = shard.checkpoint.lock().await;
     let progress = &mut checkpoint.progress;
-    let furthest = progress
-        .lanes
-        .values()
-        .copied()
-        .fold(progress.next, u64::max);
-    let reader = ShardReader::new(&shard.cx.broker, &shard.row, furthest);
-    let Some(end) = reader.overrun_end().await? else {
+    if progress.as_of_ms >= shard.row.epoch() {
         return Ok(());
-    };
-    progress.next = progress.next.min(end);
-    progress.lanes.clear();
-    progress.failed.clear();
+    }
+    let end = shard.row.resume_position(u64::MAX, progress.as_of_ms);
+    for position in progress.lanes.values_mut().chain([&mut progress.next]) {
+        *position = end.min(*position);
+    }
+    progress.failed.retain(|_, batch| batch.to < end);
+    progress.as_of_ms = shard.row.epoch();
     shard.store(&mut checkpoint).await
 }
 

@@ -11,7 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use levada_engine::proto::{self, ShardRow};
 use levada_pipeline::Backoff;
-use levada_wire::kinesis::{SequenceNumber, ShardId, aggregated};
+use levada_wire::kinesis::{ShardId, aggregated};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -121,18 +121,14 @@ impl Batcher {
         records: Vec<proto::Record>,
         failed: Option<Failed>,
     ) -> Self {
-        let (opened_secs, shard) = (row.opened_at / 1_000, row.number);
+        let (shard, row) = (row.number, row.clone());
         // As on AWS, only a consumer's mapping deaggregates.
         let is_consumer = config.mapping.source == SourceKind::Consumer;
         let records = records.into_iter().flat_map(move |record| {
             let (position, at_ms) = (record.position, record.sent_at);
-            let number: Arc<str> = SequenceNumber {
-                opened_secs,
-                position,
-                shard,
-            }
-            .to_string()
-            .into();
+            let number: Arc<str> = levada_service::sequence_number(&row, position)
+                .to_string()
+                .into();
             let parts = is_consumer.then(|| aggregated::user_records(&record.payload));
             let parts = parts
                 .flatten()

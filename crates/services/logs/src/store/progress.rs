@@ -18,6 +18,8 @@ const PAGE: usize = 100;
 pub(crate) struct Progress {
     /// The position of the first undelivered record.
     pub(crate) next: u64,
+    /// The time or shard epoch that `next` refers to.
+    pub(crate) as_of_ms: u64,
     /// The last error, while deliveries fail.
     pub(crate) error: Option<String>,
     /// The stored value, which is the condition for the next write.
@@ -30,6 +32,7 @@ impl Progress {
         let Some(stored) = broker.checkpoint(READER, &filter.id).await? else {
             return Ok(Self {
                 next: filter.start,
+                as_of_ms: filter.created_ms,
                 ..Self::default()
             });
         };

@@ -112,14 +112,9 @@ impl Subscription<'_> {
         self.failed = None;
         let broker = self.host.broker();
         let mut progress = Progress::load(broker, &config.filter).await?;
-        let reader = ShardReader::new(broker, config.group.event_shard(), progress.next);
-        if let Some(end) = reader.overrun_end().await? {
-            progress.advance(end, Settled::skipped());
-            progress = progress
-                .store(broker, &config.filter)
-                .await?
-                .ok_or("another worker changed the checkpoint")?;
-        }
+        let shard = config.group.event_shard();
+        progress.next = shard.resume_position(progress.next, progress.as_of_ms);
+        progress.as_of_ms = progress.as_of_ms.max(shard.epoch());
         Ok(self.progress.insert(progress).next)
     }
 

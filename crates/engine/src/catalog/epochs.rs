@@ -1,0 +1,74 @@
+//! Distinguishes a shard's records from those that a restore or recovery has lost (ADR 16).
+//!
+//! A shard's positions stay contiguous. Each restore starts an epoch, named by its time in milliseconds, and whatever refers
+//! to a position from outside the shard also carries an epoch. The first epoch is 0.
+
+use crate::proto::{ShardEpoch, ShardRow};
+
+impl ShardRow {
+    /// The epoch of new records.
+    pub fn epoch(&self) -> u64 {
+        self.epoch_of(u64::MAX)
+    }
+
+    /// The epoch in which a position was written.
+    pub fn epoch_of(&self, position: u64) -> u64 {
+        self.epochs
+            .iter()
+            .rfind(|epoch| epoch.first <= position)
+            .map_or(0, |epoch| epoch.at)
+    }
+
+    /// Where to continue for a reader whose next position was `position` in the epoch, or at the time, `as_of`.
+    pub fn resume_position(&self, position: u64, as_of: u64) -> u64 {
+        self.epochs
+            .iter()
+            .find(|epoch| epoch.at > as_of)
+            .map_or(position, |epoch| position.min(epoch.first))
+    }
+
+    pub(super) fn start_epoch(&mut self, at: u64, first: u64) {
+        let at = at.max(self.epoch() + 1);
+        self.epochs.retain(|epoch| epoch.first < first);
+        self.epochs.push(ShardEpoch { at, first });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_position_resumes_at_the_first_record_of_the_next_epoch() {
+        let mut shard = ShardRow::default();
+        shard.start_epoch(1_000, 11);
+        shard.start_epoch(2_000, 21);
+        assert_eq!(
+            [10, 11, 20, 21].map(|at| shard.epoch_of(at)),
+            [0, 1_000, 1_000, 2_000]
+        );
+        let readers = [
+            (5, 0),
+            (15, 0),
+            (15, 1_000),
+            (99, 1_000),
+            (99, 1_500),
+            (99, 2_000),
+        ];
+        assert_eq!(
+            readers.map(|(at, epoch)| shard.resume_position(at, epoch)),
+            [5, 11, 15, 21, 21, 99]
+        );
+    }
+
+    #[test]
+    fn epochs_increase_even_if_the_clock_does_not() {
+        let mut shard = ShardRow::default();
+        shard.start_epoch(1_000, 11);
+        shard.start_epoch(900, 11);
+        assert_eq!(
+            (shard.epoch(), shard.resume_position(99, 1_000)),
+            (1_001, 11)
+        );
+    }
+}

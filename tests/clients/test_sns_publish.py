@@ -326,3 +326,13 @@ def test_a_function_that_is_gone_has_dead_letters(sns, sqs, topic, queue):
     sent = sns.publish(TopicArn=topic, Message="nobody runs it")["MessageId"]
     letter = document(receive_one(sqs, queue, 10))
     assert (letter["Message"], letter["MessageId"]) == ("nobody runs it", sent)
+
+
+def test_deduplication_ids_survive_a_change_of_scope(sns):
+    topic = sns.create_topic(Name="scope-change.fifo", Attributes={"FifoTopic": "true"})["TopicArn"]
+    message = {"TopicArn": topic, "Message": "x", "MessageDeduplicationId": "id"}
+    first = sns.publish(**message, MessageGroupId="a")["SequenceNumber"]
+    sns.set_topic_attributes(TopicArn=topic, AttributeName="FifoThroughputScope", AttributeValue="MessageGroup")
+    assert sns.publish(**message, MessageGroupId="a")["SequenceNumber"] == first
+    assert sns.publish(**message, MessageGroupId="b")["SequenceNumber"] != first
+    sns.delete_topic(TopicArn=topic)

@@ -8,7 +8,7 @@ import json
 import tarfile
 
 import pytest
-from support import format_3_fixture, format_5_fixture
+from support import format_3_fixture, format_5_fixture, format_6_fixture
 from support.nodes import ROOT, Node, free_ports
 from support.sqs import Client
 
@@ -48,7 +48,7 @@ def test_what_a_released_version_wrote_is_found(found):
     use_up(Client(node.endpoint, timeout_s=30), expected)
 
 
-@pytest.mark.parametrize(("number", "fixture"), [(3, format_3_fixture), (5, format_5_fixture)], ids=["3", "5"])
+@pytest.mark.parametrize(("number", "fixture"), [(3, format_3_fixture), (5, format_5_fixture), (6, format_6_fixture)], ids=["3", "5", "6"])
 def test_stored_data_of_a_partition_format_is_readable(number, fixture, store, tmp_path):
     # Format 3 has no built-in buckets.
     node = Node(tmp_path / "n1", free_ports(1)[0], environment=store.environment if number == 3 else None)

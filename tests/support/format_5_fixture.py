@@ -9,6 +9,7 @@ import sys
 import tarfile
 import tempfile
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 from chaos import shim
@@ -28,6 +29,11 @@ MODES = {"group": fifo.HIGH_THROUGHPUT, "queue": fifo.QUEUE_SCOPE}
 def content(stage: str) -> bytes:
     """Is large enough to be stored in a block, and compresses well."""
     return stage.encode() * 500_000
+
+
+def create(node: Node) -> None:
+    client("s3", node.endpoint).create_bucket(Bucket=BUCKET)
+    fifo.create(sqs_client(node.endpoint), QUEUE.removesuffix(".fifo"))
 
 
 def fill(node: Node, stage: str) -> None:
@@ -52,7 +58,7 @@ def check(node: Node) -> None:
     assert fifo.bodies_by_group(messages) == {group: [*bodies, "new"] for group in fifo.GROUPS}
 
 
-def write(target: Path, scratch: Path) -> None:
+def write(target: Path, scratch: Path, create: Callable[[Node], None], fill: Callable[[Node, str], None]) -> None:
     """Writes the archive with a clock in 2100, so that nothing expires."""
     clock = shim.Shim(shim.build(scratch), scratch / "clock")
     clock.set(clock_offset_s=YEAR_2100_S - time.time())
@@ -61,8 +67,7 @@ def write(target: Path, scratch: Path) -> None:
         member.environment |= clock.environment()
     with cluster:
         first = cluster.nodes[0]
-        client("s3", first.endpoint).create_bucket(Bucket=BUCKET)
-        fifo.create(sqs_client(first.endpoint), QUEUE.removesuffix(".fifo"))
+        create(first)
         fill(first, STAGES[0])
         levada("backup", "--to", scratch / "backup", endpoint=first.endpoint)
     # A restore writes checkpoints, and puts all parts on one node.
@@ -80,4 +85,4 @@ def write(target: Path, scratch: Path) -> None:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="levada-format-") as directory:
-        write(Path(sys.argv[1]), Path(directory))
+        write(Path(sys.argv[1]), Path(directory), create, fill)

@@ -5,7 +5,7 @@
 //! and refuses the rows of a later one.
 
 /// The newest format that this version knows.
-pub const FORMAT: u32 = 5;
+pub const FORMAT: u32 = 6;
 /// The first format whose catalog stores values.
 pub const VALUES_FORMAT: u32 = 3;
 
@@ -33,6 +33,11 @@ impl Format {
     /// the time of its first receive.
     pub(crate) fn has_turns(self) -> bool {
         self.0 >= 2
+    }
+
+    /// Whether a FIFO topic detects a retried publish after its deduplication scope has changed.
+    pub(crate) fn deduplicates_topics_across_scopes(self) -> bool {
+        self.0 >= 6
     }
 
     /// Whether shards can move blocks to an object store.

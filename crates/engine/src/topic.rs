@@ -16,6 +16,7 @@ use levada_types::{PartitionId, QueueId, Timestamp};
 
 use crate::effects::Effects;
 use crate::fifo::dedup::{self, Deduplication};
+use crate::format::Format;
 use crate::log::Log;
 use crate::proto::{
     Destination, Published, PublishedMessage, Record, Replay, ReplayOutcome, ReplayStatus,
@@ -36,6 +37,8 @@ pub(crate) const PART_CONFIG: u8 = 0x00;
 pub(crate) const PART_STATE: u8 = 0x01;
 pub(crate) const PART_REPLAYS: u8 = 0x06;
 pub(crate) const PART_DEDUPLICATION: u8 = 0x07;
+/// Replaces the previous part if any ID has a group tag (format 6).
+const PART_TAGGED_DEDUPLICATION: u8 = 0x08;
 
 /// The progress of a replay.
 #[derive(Clone, Copy, Debug)]
@@ -127,13 +130,23 @@ impl Topic {
     pub(crate) fn publish(
         &mut self,
         at: Timestamp,
+        format: Format,
         message: PublishedMessage,
         out: &mut Out<'_>,
     ) -> Published {
         self.deduplication.forget(at);
         let scope = self.config.deduplicate_by_group.then_some(&*message.group);
         let key = dedup::key_of(&message.deduplication, scope).filter(|_| self.config.fifo);
-        if let Some(first) = key.and_then(|key| self.deduplication.first(&key)) {
+        let across_scopes = format.deduplicates_topics_across_scopes();
+        let mut first = key.and_then(|key| self.deduplication.first(&key));
+        if first.is_none() && across_scopes {
+            first = self.deduplication.first_in_other_scope(
+                &message.deduplication,
+                &message.group,
+                scope.is_some(),
+            );
+        }
+        if let Some(first) = first {
             return Published {
                 position: first.position,
                 message_id: first.message_id.to_vec().into(),
@@ -142,7 +155,7 @@ impl Topic {
         }
         let message_id = message.message_id.clone();
         let position = self.log.next_position();
-        self.append(at, message, out);
+
         // Gateways make ids of 16 bytes. Any other could not be returned for a duplicate, so the deduplication id is
         // not stored.
         if let (Some(key), Ok(id)) = (key, message_id[..].try_into()) {
@@ -150,8 +163,14 @@ impl Topic {
                 position,
                 message_id: id,
             };
-            self.deduplication.insert(at, key, first);
+            if across_scopes && scope.is_none() {
+                self.deduplication
+                    .insert_tagged(at, key, first, &message.group);
+            } else {
+                self.deduplication.insert(at, key, first);
+            }
         }
+        self.append(at, message, out);
         Published {
             position,
             message_id,
@@ -338,11 +357,19 @@ impl Topic {
             w.u64(of.live_from);
             w.u64(u64::from(of.is_done));
         });
-        rows.put_all(
-            PART_DEDUPLICATION,
-            self.deduplication.iter(),
-            Deduplication::write,
-        );
+        let ids = &self.deduplication;
+        if ids.has_tags() {
+            rows.put_all(
+                PART_TAGGED_DEDUPLICATION,
+                ids.tags().zip(ids.iter()),
+                |w, (tag, entry)| {
+                    w.u64(tag);
+                    Deduplication::write(w, entry);
+                },
+            );
+        } else {
+            rows.put_all(PART_DEDUPLICATION, ids.iter(), Deduplication::write);
+        }
     }
 
     /// Reads one row that `encode` wrote, except the first, which is the configuration.
@@ -370,6 +397,11 @@ impl Topic {
             PART_DEDUPLICATION => {
                 while !r.is_empty() {
                     self.deduplication.restore(&mut r)?;
+                }
+            }
+            PART_TAGGED_DEDUPLICATION => {
+                while !r.is_empty() {
+                    self.deduplication.restore_tagged(r.u64()?, &mut r)?;
                 }
             }
             _ => self.log.load(part, suffix, value)?,

@@ -84,7 +84,7 @@ impl Deduplication {
     }
 
     /// The message with this id and group that was sent before the scope changed. `by_group` is the current scope.
-    pub(super) fn first_in_other_scope(
+    pub(crate) fn first_in_other_scope(
         &self,
         id: &[u8],
         group: &str,
@@ -100,12 +100,12 @@ impl Deduplication {
         }
     }
 
-    pub(super) fn has_tags(&self) -> bool {
+    pub(crate) fn has_tags(&self) -> bool {
         self.tagged > 0
     }
 
     /// The tag of every entry, in the order of [`Self::iter`].
-    pub(super) fn tags(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn tags(&self) -> impl Iterator<Item = u64> {
         self.entries.iter().map(|entry| entry.tag)
     }
 
@@ -126,7 +126,7 @@ impl Deduplication {
     }
 
     /// As [`Self::insert`], for a key without the group. Records the group in case the scope changes.
-    pub(super) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: First, group: &str) {
+    pub(crate) fn insert_tagged(&mut self, at: Timestamp, key: Key, first: First, group: &str) {
         self.push(at, key, first, tag_of(group));
     }
 
@@ -212,7 +212,7 @@ impl Deduplication {
     }
 
     /// Reads the next entry, whose tag the caller has read.
-    pub(super) fn restore_tagged(
+    pub(crate) fn restore_tagged(
         &mut self,
         tag: u64,
         r: &mut Reader<'_>,

@@ -70,7 +70,7 @@ impl Partition {
             effects: fx,
         };
         let messages = c.messages.into_iter();
-        let published = messages.map(|message| topic.publish(at, message, out));
+        let published = messages.map(|message| topic.publish(at, self.format, message, out));
         let published = published.collect();
         self.reschedule(id);
         Ok(answer(PublishStatus::Done, published))

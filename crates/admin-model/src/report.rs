@@ -25,6 +25,7 @@ pub struct LastBackup {
     pub age_ms: u64,
     pub interval_ms: Option<u64>,
     /// The number of tiered objects that it lacks.
+    #[serde(default)]
     pub gaps: u64,
 }
 
@@ -57,6 +58,9 @@ pub struct Health {
     /// The recent utilization of its SNS signing threads.
     #[serde(default)]
     pub signing_percent: u32,
+    /// The background tasks that panicked in the last ten minutes.
+    #[serde(default)]
+    pub failed_tasks: Vec<String>,
     #[serde(default)]
     pub clock_ahead_ms: i64,
     #[serde(default)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_replica::Group;
-use levada_router::{DropReason, Dropped, RouteError, Router, Watcher};
+use levada_router::{DropReason, Dropped, RouteError, Router, Supervisor, Watcher};
 use levada_types::clock::Clock;
 use levada_types::{PartitionId, QueueId, boxed};
 
@@ -56,6 +56,11 @@ impl Broker {
     /// The cluster's number, the same on every node and another in every cluster.
     pub fn cluster(&self) -> u64 {
         self.router.members().cluster()
+    }
+
+    /// Restarts this node's background tasks.
+    pub fn supervisor(&self) -> &Supervisor {
+        self.router.supervisor()
     }
 
     /// The peer address of each member.

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt as _;
 use levada_router::{Router, follow_leaders};
 use levada_rpc::PeerState;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
 
 use crate::Cluster;
 use crate::bootstrap::{Bootstrap, Membership};
@@ -29,28 +28,32 @@ pub async fn watch_members(
 ) {
     let router = cluster.router.clone();
     let members_changed = &cluster.state.members_changed;
-    let mut watched: BTreeMap<String, CancellationToken> = BTreeMap::new();
+    let mut watched: BTreeMap<String, DropGuard> = BTreeMap::new();
     loop {
         let members = router.members().all();
         for (node, address) in &members {
             if *node != router.node() && !watched.contains_key(address) {
-                let left = CancellationToken::new();
-                let watching = left
-                    .clone()
-                    .run_until_cancelled_owned(watch_peer(router.clone(), address.clone()));
-                router.spawn(watching.map(|_| ()));
-                let listening = left
-                    .clone()
-                    .run_until_cancelled_owned(follow_leaders(router.clone(), address.clone()));
-                router.spawn(listening.map(|_| ()));
-                watched.insert(address.clone(), left);
+                let (left, supervisor) = (router.stop().child_token(), router.supervisor());
+                let link = (router.clone(), address.clone());
+                router.spawn_until(
+                    &left,
+                    supervisor.run("peer-link", link.clone(), |(router, address)| {
+                        watch_peer(router, address)
+                    }),
+                );
+                router.spawn_until(
+                    &left,
+                    supervisor.run("leader-gossip", link, |(router, address)| {
+                        follow_leaders(router, address)
+                    }),
+                );
+                watched.insert(address.clone(), left.drop_guard());
             }
         }
-        watched.retain(|address, left| {
+        watched.retain(|address, _| {
             // A node that was taken out may still have to vote on that in some groups.
             let stays = members.values().any(|at| at == address) || is_in_a_group(&router, address);
             if !stays {
-                left.cancel();
                 router.members().peers().forget(address);
             }
             stays

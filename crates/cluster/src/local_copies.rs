@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
+
 use futures::future::BoxFuture;
 use levada_placement::COPIES;
 use levada_replica::Group;
@@ -33,16 +33,38 @@ pub fn begin_copy(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
     let may_be_stale = group.id() != PartitionId::CATALOG && router.members().count() > COPIES;
     route.set_catching_up(may_be_stale);
     route.begin_copy(group.clone(), stop.clone());
-    let (router, route, group) = (|| router.clone(), || route.clone(), || group.clone());
-    let spawn = |task: BoxFuture<'static, ()>| router().spawn_until(&stop, task);
-    spawn(drive(router(), route(), group()).boxed());
-    spawn(follow_catalog(router(), route(), group()).boxed());
-    spawn(ship(router(), route(), group()).boxed());
-    for task in router().copy_tasks() {
-        spawn(task(router(), group()));
+    let (supervisor, copy) = (router.supervisor(), || {
+        (router.clone(), route.clone(), group.clone())
+    });
+    let spawn = |task: BoxFuture<'static, ()>| router.spawn_until(&stop, task);
+    spawn(
+        supervisor.run("partition-events", copy(), |(router, route, group)| {
+            drive(router, route, group)
+        }),
+    );
+    spawn(supervisor.run(
+        "partition-configuration",
+        copy(),
+        |(router, route, group)| follow_catalog(router, route, group),
+    ));
+    spawn(
+        supervisor.run("transfers", copy(), |(router, route, group)| {
+            ship(router, route, group)
+        }),
+    );
+    for index in 0..router.copy_tasks().len() {
+        spawn(
+            supervisor.run("partition-worker", copy(), move |(router, _, group)| {
+                router.copy_tasks()[index](router.clone(), group)
+            }),
+        );
     }
     if may_be_stale {
-        spawn(serve_when_current(router(), route(), group()).boxed());
+        spawn(
+            supervisor.run("catch-up", copy(), |(router, route, group)| {
+                serve_when_current(router, route, group)
+            }),
+        );
     }
 }
 
@@ -83,7 +105,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
     for partition in placed {
         if router.route(partition).is_none() {
             let route = router.add_route(partition);
-            router.spawn(watch_health(router.clone(), route));
+            watch_health(router, route);
         }
     }
     if router.partition_count() != known {

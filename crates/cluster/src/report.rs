@@ -60,6 +60,8 @@ pub struct NodeReport {
     pub workers_paused: bool,
     /// The recent utilization of its SNS signing threads.
     pub signing_percent: u32,
+    /// The background tasks that panicked recently.
+    pub failed_tasks: Vec<String>,
     /// Free bytes of the file system that has its data.
     pub disk_free_bytes: u64,
     /// Size of that file system, in bytes.
@@ -205,6 +207,13 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
         led: led.collect(),
         format: levada_engine::FORMAT,
         dropped: recently_dropped(router),
+        failed_tasks: router
+            .supervisor()
+            .failures()
+            .into_iter()
+            .filter(|(_, failures)| failures.is_recent())
+            .map(|(name, _)| name.to_owned())
+            .collect(),
         workers_paused: state.workers_paused.load(Ordering::Relaxed),
         signing_percent: state.signing_percent.get().map_or(0, |read| read()),
         ..clocks_of_this_node(router)
@@ -354,6 +363,7 @@ fn add_reply(
         clock_ahead_ms,
         clock_error_ms,
         dropped: reply.dropped,
+        failed_tasks: reply.failed_tasks,
         workers_paused: reply.workers_paused,
         signing_percent: reply.signing_percent,
         clock_skewed: reply.clock_skewed,

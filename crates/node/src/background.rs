@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use levada_broker::{Broker, keep_streams, keep_topics, run_tiering};
+use levada_broker::{Broker, TIERING_TASK, keep_streams, keep_topics, run_tiering};
 use levada_cluster::{
     Bootstrap, Cluster, Membership, Own, balance_leaders, begin_copy, compare_clocks, keep_copies,
     keep_formats, see_changes_through, settle, watch_members, watch_standing,
@@ -38,40 +38,56 @@ pub(crate) fn start(
     caught_up: Arc<AtomicBool>,
 ) {
     for route in router.routes() {
-        router.spawn(watch_health(router.clone(), route.clone()));
+        watch_health(&router, route.clone());
         if let Some(group) = route.group() {
             begin_copy(&router, &route, &group);
         }
     }
-    router.spawn(compare_clocks(cluster.clone()));
-    router.spawn(keep_copies(cluster.clone()));
-    router.spawn(measure_loads(router.clone()));
-    let (bootstrap, membership) = (|| bootstrap.clone(), || membership.clone());
-    router.spawn(watch_members(cluster.clone(), bootstrap(), membership()));
-    router.spawn(beat(router.clone()));
-    router.spawn(checkpoint(router.clone()));
-    router.spawn(balance_leaders(router.clone()));
-    router.spawn(catch_up(router.clone(), caught_up, options.repair));
-    router.spawn(see_changes_through(cluster.clone()));
-    router.spawn(keep_formats(cluster.clone()));
-    router.spawn(keep_streams(broker.clone(), options.on_demand_window));
-    router.spawn(run_tiering(broker.clone()));
-    router.spawn(keep_topics(broker));
+    router.supervise("clocks", &cluster, compare_clocks);
+    router.supervise("replicas", &cluster, keep_copies);
+    router.supervise("load", &router, measure_loads);
+    let member = (cluster.clone(), bootstrap.clone(), membership.clone());
+    router.supervise("members", &member, |(cluster, bootstrap, membership)| {
+        watch_members(cluster, bootstrap, membership)
+    });
+    router.supervise("heartbeats", &router, beat);
+    router.supervise("checkpoints", &router, checkpoint);
+    router.supervise("leader-balance", &router, balance_leaders);
+    let (repair, window) = (options.repair, options.on_demand_window);
+    router.supervise("catch-up", &router, move |router| {
+        catch_up(router, caught_up.clone(), repair)
+    });
+    router.supervise("membership-changes", &cluster, see_changes_through);
+    router.supervise("formats", &cluster, keep_formats);
+    router.supervise("streams", &broker, move |broker| {
+        keep_streams(broker, window)
+    });
+    router.supervise(TIERING_TASK, &broker, run_tiering);
+    router.supervise("topics", &broker, keep_topics);
     let configured = options.members.clone();
-    router.spawn(watch_standing(
-        cluster.clone(),
-        bootstrap(),
-        configured,
-        membership(),
-    ));
+    router.supervise(
+        "removal",
+        &member,
+        move |(cluster, bootstrap, membership)| {
+            watch_standing(cluster, bootstrap, configured.clone(), membership)
+        },
+    );
     let (dir, space) = (options.data_dir.clone(), environment.space.clone());
-    router.spawn(watch_space(router.clone(), dir, space));
+    router.supervise("disk-space", &router, move |router| {
+        watch_space(router, dir.clone(), space.clone())
+    });
     let own = Own {
         http_address: options.http_address.clone(),
         zone: options.zone.clone(),
     };
     let values = options.initial_values.clone();
-    router.spawn(settle(cluster, bootstrap(), membership(), own, values));
+    router.supervise(
+        "cluster-creation",
+        &member,
+        move |(cluster, bootstrap, membership)| {
+            settle(cluster, bootstrap, membership, own.clone(), values.clone())
+        },
+    );
 }
 
 async fn beat(router: Router) {

@@ -188,7 +188,10 @@ async fn start_once(environment: &Environment, options: &NodeOptions) -> Result<
         stop: early.stop,
         server: early.server,
     };
-    router.spawn(watch_disk(router.clone(), node.storage.log.clone()));
+    let log = node.storage.log.clone();
+    router.supervise("disk-health", router, move |router| {
+        watch_disk(router, log.clone())
+    });
     background::start(
         environment,
         options,

@@ -12,8 +12,12 @@ use crate::Router;
 use crate::location::Location;
 use crate::partition::Route;
 
-/// Keeps `route.healthy` up to date. Runs as long as the node.
-pub async fn watch_health(router: Router, route: Arc<Route>) {
+/// Starts the task that keeps `route.healthy` up to date.
+pub fn watch_health(router: &Router, route: Arc<Route>) {
+    router.supervise("partition-health", &(router.clone(), route), run);
+}
+
+async fn run((router, route): (Router, Arc<Route>)) {
     let is_alive = |leader| router.is_healthy(leader);
     keep(&route.location, &route.recheck, is_alive, &route.healthy).await;
 }

@@ -29,7 +29,7 @@ use crate::proposer::Proposer;
 use crate::records::Records;
 use crate::standing::StandingClaims;
 use crate::waiters::Waiters;
-use crate::{CopyTask, RouteError};
+use crate::{CopyTask, RouteError, Supervisor};
 
 /// The outcome of a change of the catalog: what it gave, or why it was refused.
 pub type Change<T> = Result<Result<T, CatalogRefusal>, RouteError>;
@@ -84,6 +84,7 @@ pub(crate) struct Shared {
     leaving: AtomicBool,
     stop: CancellationToken,
     tasks: TaskTracker,
+    supervisor: Supervisor,
     /// The catalog's generation, for tasks that act on its changes.
     pub(crate) catalog_generation: watch::Sender<u64>,
     /// Changes whenever this node begins or ceases to lead a partition.
@@ -112,6 +113,7 @@ impl Router {
             leaving: AtomicBool::new(false),
             stop: parts.stop,
             tasks: TaskTracker::new(),
+            supervisor: Supervisor::default(),
             catalog_generation: watch::Sender::new(0),
             // Random, as a peer may remember a number from before a restart of this node; not 0, which stands for a
             // peer that remembers none.
@@ -315,7 +317,28 @@ impl Router {
         &self.shared.stop
     }
 
-    /// Spawns a task that is cancelled when the node stops.
+    /// Restarts this node's background tasks.
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.shared.supervisor
+    }
+
+    /// Spawns a background task that is restarted after a panic, and cancelled when the node stops.
+    pub fn supervise<I, F>(
+        &self,
+        name: &'static str,
+        input: &I,
+        task: impl Fn(I) -> F + Send + 'static,
+    ) where
+        I: Clone + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.spawn_until(
+            self.stop(),
+            self.supervisor().run(name, input.clone(), task),
+        );
+    }
+
+    /// Spawns a short task that is cancelled when the node stops.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_until(self.stop(), Box::pin(task));
     }

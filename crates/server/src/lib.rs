@@ -36,7 +36,6 @@ mod tiering;
 mod tls;
 mod topology;
 mod transports;
-mod workers;
 
 pub use certs::{CertsError, create as create_certificates};
 pub use config::{Config, ConfigError, PEER_NAME_DEFAULT, Peers, Spoken};

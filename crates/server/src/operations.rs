@@ -277,6 +277,7 @@ fn health(report: &NodeReport) -> report::Health {
         dropped: dropped.collect(),
         workers_paused: report.workers_paused,
         signing_percent: report.signing_percent,
+        failed_tasks: report.failed_tasks.clone(),
         clock_skewed: report.clock_skewed,
         disk_stalled: report.disk_stalled,
         clock_ahead_ms: report.clock_ahead_ms,

@@ -93,6 +93,7 @@ pub(crate) fn page(
         write_queues(&mut page, node);
         write_stream_queues(&mut page, node);
         write_dropped(&mut page, node);
+        write_task_failures(&mut page, &node.broker);
         crate::tiering::write_metrics(&mut page, &node.broker);
         write_partitions(&mut page, &node.status);
         crate::backups::write_metrics(&mut page, &node.backups);
@@ -100,6 +101,16 @@ pub(crate) fn page(
         write_disk(&mut page, &node.stats);
     }
     page.0
+}
+
+fn write_task_failures(page: &mut Page, broker: &Broker) {
+    let failures = broker.supervisor().failures();
+    page.single(
+        "levada_task_failures_total",
+        "counter",
+        "Background tasks that panicked and were restarted",
+        failures.values().map(|task| task.count).sum::<u64>(),
+    );
 }
 
 fn seconds(micros: u64) -> f64 {

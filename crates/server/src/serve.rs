@@ -30,7 +30,7 @@ use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::resource_types::resource_types;
 use crate::tls::{self, TlsStartError};
 use crate::transports::{Transports, TransportsError};
-use crate::workers::supervise;
+
 use crate::{auth, doctor, function_host, greeting, process, services, templates};
 
 /// Time for requests under way, once the process was told to stop.
@@ -289,14 +289,18 @@ async fn run(
     pages.put_node(node, Arc::clone(&host));
     // A node without a majority is the one that needs an operator.
     auth::let_operators_in(gateway, config);
-    let workers = host
-        .services()
-        .map(|service| supervise(service.api().signing_name, &may_work, || service.run(&host)));
+    let supervisor = host.broker().supervisor();
+    let workers = host.services().map(|service| {
+        let worker = supervisor.run(service.api().signing_name, &host, move |host| {
+            service.run(host)
+        });
+        may_work.clone().then(|()| worker)
+    });
     let serving = async {
         tokio::join!(
             has_time.then(|()| be_ready(pages, &host, config, http, begun)),
-            host.identity().stay_current(),
-            host.quotas.run(),
+            supervisor.run("identity", &host, |host| host.identity().stay_current()),
+            supervisor.run("quotas", &host, |host| host.quotas.run()),
             join_all(workers),
             ways.follow(|| pages.peer_addresses()),
         )

@@ -21,6 +21,9 @@ use crate::{Broker, broker};
 pub(crate) use state::State;
 pub use status::TieringStatus;
 
+/// The name under which [`run_tiering`] is supervised.
+pub const TIERING_TASK: &str = "tiering";
+
 /// Runs until the node stops. Returns at once if tiered storage is not configured.
 pub async fn run_tiering(broker: Broker) {
     if let Some(options) = &broker.router.records().tier.options {

@@ -66,12 +66,17 @@ impl Broker {
         let damage = tier
             .last_damage()
             .filter(|(at, _)| at.elapsed() < DAMAGE_REPORTED);
+        let failures = self.supervisor().failures().remove(super::TIERING_TASK);
+        let has_panicked = failures.is_some_and(|failures| failures.is_recent());
         let mut status = TieringStatus {
             url: options.map(|options| options.store.location().to_owned()),
             is_supported: self.router.catalog().group().read(|p| p.supports_tiering()),
             error: [&state.checks, &state.uploads, &state.deletes]
                 .iter()
-                .find_map(|health| health.error()),
+                .find_map(|health| health.error())
+                .or_else(|| {
+                    has_panicked.then(|| "its task panicked; see the node's log".to_owned())
+                }),
             damage: damage.map(|(_, error)| error.to_string()),
             local_bytes: state.local_bytes.load(Relaxed),
             local_bytes_limit: options.and_then(|options| options.local_bytes),

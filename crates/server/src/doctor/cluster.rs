@@ -151,6 +151,9 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
             health.signing_percent
         )));
     }
+    for task in &health.failed_tasks {
+        findings.push(Finding::problem(format!("the background task {task} on {node} panicked in the last ten minutes and was restarted; search the node's log for \"panicked\", and report it as a bug")));
+    }
     if health.workers_paused {
         findings.push(Finding::warning(format!(
             "service workers are paused on {node}, while retention periods keep running; restart it without --pause-workers"

@@ -44,12 +44,13 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
         while tasks.try_join_next().is_some() {}
         running.retain(|_, task| !task.is_finished());
         for rule in dispatcher.rules.all_rules(broker) {
+            let input = || (Arc::clone(host), Arc::clone(dispatcher), rule.key.clone());
             if leads_catalog && rule.schedule.is_some() {
                 running.entry(rule.arn.to_string()).or_insert_with(|| {
-                    tasks.spawn(scheduler::run(
-                        Arc::clone(host),
-                        Arc::clone(dispatcher),
-                        rule.key.clone(),
+                    tasks.spawn(broker.supervisor().run(
+                        "schedule",
+                        input(),
+                        |(host, dispatcher, rule)| scheduler::run(host, dispatcher, rule),
                     ))
                 });
             }
@@ -57,11 +58,12 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
                 let queue = retry_queue::find(broker, rule.key.bus.account, &target.row);
                 if let Some(queue) = queue.filter(|queue| retry::is_owner(broker, queue)) {
                     running.entry(target.row.uuid.clone()).or_insert_with(|| {
-                        tasks.spawn(retry::run(
-                            Arc::clone(host),
-                            Arc::clone(dispatcher),
-                            rule.key.clone(),
-                            queue,
+                        tasks.spawn(broker.supervisor().run(
+                            "event-retries",
+                            input(),
+                            move |(host, dispatcher, rule)| {
+                                retry::run(host, dispatcher, rule, queue.clone())
+                            },
                         ))
                     });
                 }

@@ -50,7 +50,7 @@ pub(crate) async fn run(host: Arc<Host>, stores: Stores) -> Infallible {
         if rounds.begin() {
             // Taken before the rows are read, so that no change in between is missed.
             let version = broker.values_version();
-            // A worker that panicked is restarted.
+
             let has_ended = handles.values().any(|handle| handle.worker.is_finished());
             if seen != Some(version) || has_ended {
                 seen = Some(version);
@@ -72,12 +72,16 @@ pub(crate) async fn run(host: Arc<Host>, stores: Stores) -> Infallible {
                         let done_ms = if is_old { row.flushed_ms } else { 0 };
                         let (flushed_ms, flushes) = watch::channel(done_ms);
                         let (version, versions) = watch::channel(row.version);
-                        let worker = stream::run(
-                            context.clone(),
-                            stream_key,
+                        let (input, created_ms) = (
+                            (context.clone(), stream_key, flushes, versions),
                             row.created_ms,
-                            flushes,
-                            versions,
+                        );
+                        let worker = broker.supervisor().run(
+                            "delivery-stream",
+                            input,
+                            move |(context, key, flushes, versions)| {
+                                stream::run(context, key, created_ms, flushes, versions)
+                            },
                         );
                         WorkerHandle {
                             created_ms: row.created_ms,

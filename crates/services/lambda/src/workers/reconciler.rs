@@ -97,6 +97,7 @@ impl Tasks {
         let mappings = rows.mappings.values();
         let running = mappings.filter(|row| row.is_enabled && is_local(&row.function));
         self.mapping_count.store(running.count(), Ordering::Relaxed);
+        let supervisor = dispatcher.broker.supervisor();
         let cx = |key: &str| WorkerContext {
             broker: dispatcher.broker.clone(),
             host: Arc::clone(host),
@@ -137,13 +138,20 @@ impl Tasks {
             let (cx, uuid, source) = (cx(&mapping.function), mapping.uuid.clone(), mapping.source);
             let pool = Arc::clone(&cx.pool);
             pool.begin_mapping(&uuid);
-            self.running.spawn(async move {
-                match source {
-                    SourceKind::Queue => queue_poller::run(cx, updates).await,
-                    SourceKind::Stream | SourceKind::Consumer => {
-                        stream_poller::run(cx, updates).await
+            let worker = supervisor.run(
+                "event-source-mapping",
+                (cx, updates),
+                move |(cx, updates)| async move {
+                    match source {
+                        SourceKind::Queue => queue_poller::run(cx, updates).await,
+                        SourceKind::Stream | SourceKind::Consumer => {
+                            stream_poller::run(cx, updates).await
+                        }
                     }
-                }
+                },
+            );
+            self.running.spawn(async move {
+                worker.await;
                 pool.end_mapping(&uuid);
             });
         }
@@ -163,15 +171,19 @@ impl Tasks {
                 } else if queue.find(&dispatcher.broker, &key).is_some() {
                     let (sender, functions) = watch::channel(Some(Arc::clone(function)));
                     self.events.insert(task, sender);
-                    let (cx, key) = (cx(name), key.clone());
-                    match queue {
-                        EventQueue::Pending => {
-                            self.running.spawn(event_poller::run(cx, key, functions))
-                        }
-                        EventQueue::Undelivered => {
-                            self.running.spawn(destinations::run(cx, key, functions))
-                        }
-                    };
+                    let input = (cx(name), key.clone(), functions);
+                    self.running.spawn(supervisor.run(
+                        "asynchronous-events",
+                        input,
+                        move |(cx, key, functions)| async move {
+                            match queue {
+                                EventQueue::Pending => event_poller::run(cx, key, functions).await,
+                                EventQueue::Undelivered => {
+                                    destinations::run(cx, key, functions).await
+                                }
+                            }
+                        },
+                    ));
                 }
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use levada_broker::{DropReason, RouteError, Stream};
 use levada_engine::proto::ShardRow;
 use levada_pipeline::ClosedShards;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 
 use crate::workers::checkpoint::Checkpoint;
@@ -54,13 +54,17 @@ pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
         tokio::select! {
             () = updated(&mut updates) => {}
             Some(done) = shards.tasks.join_next(), if !shards.tasks.is_empty() => {
-                if let Ok((number, end)) = done {
-                    shards.running.remove(&number);
-                    if end == Exit::Finished {
-                        shards.finished.insert(number);
-                    } else {
-                        tokio::time::sleep(RETRY_DELAY).await;
-                    }
+                let (number, end) = match done.map_err(JoinError::try_into_panic) {
+                    Ok(done) => done,
+                    // The supervisor restarts the mapping from its checkpoints.
+                    Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                    Err(Err(_)) => break,
+                };
+                shards.running.remove(&number);
+                if end == Exit::Finished {
+                    shards.finished.insert(number);
+                } else {
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
             () = cx.broker.catalog_changed(generation) => {}

@@ -34,10 +34,11 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
             for group in Group::all(broker) {
                 for filter in &group.settings.filters {
                     workers.entry(filter.id.clone()).or_insert_with(|| {
-                        tasks.spawn(subscription::run(
-                            Arc::clone(host),
-                            group.id(),
-                            filter.id.clone(),
+                        let input = (Arc::clone(host), group.id(), filter.id.clone());
+                        tasks.spawn(broker.supervisor().run(
+                            "log-subscription",
+                            input,
+                            |(host, group, filter)| subscription::run(host, group, filter),
                         ))
                     });
                 }

@@ -478,6 +478,11 @@ impl FifoQueue {
         self.groups.next().is_some()
     }
 
+    /// Whether a message is waiting or in flight.
+    pub(crate) fn contains(&self, group: &str, position: u64) -> bool {
+        self.flights.contains_key(&position) || self.groups.is_waiting(group, position)
+    }
+
     /// The lowest ready position.
     pub(crate) fn oldest_ready(&self) -> Option<u64> {
         self.groups

@@ -375,6 +375,11 @@ impl StandardQueue {
         self.tenants.ready() > 0
     }
 
+    /// Whether a message is ready or in flight.
+    pub(crate) fn contains(&self, group: &str, position: u64) -> bool {
+        self.claims.contains_key(&position) || self.tenants.is_ready(group, position)
+    }
+
     /// The lowest ready position.
     pub(crate) fn oldest_ready(&self) -> Option<u64> {
         self.tenants.lowest()

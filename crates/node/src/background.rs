@@ -10,7 +10,7 @@ use levada_cluster::{
     keep_formats, see_changes_through, settle, watch_members, watch_standing,
 };
 use levada_replica::Group;
-use levada_router::{Router, measure_loads, watch_health, watch_space};
+use levada_router::{Router, compact_blocks, measure_loads, watch_health, watch_space};
 use levada_types::PartitionId;
 
 use crate::environment::Environment;
@@ -52,6 +52,7 @@ pub(crate) fn start(
     });
     router.supervise("heartbeats", &router, beat);
     router.supervise("checkpoints", &router, checkpoint);
+    router.supervise("compaction", &router, compact_blocks);
     router.supervise("leader-balance", &router, balance_leaders);
     let (repair, window) = (options.repair, options.on_demand_window);
     router.supervise("catch-up", &router, move |router| {

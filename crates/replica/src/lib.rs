@@ -44,7 +44,7 @@ pub use detail::GroupDetail;
 pub use group::{Events, Group, GroupStatus, Lead, Pending, ProposeError, WriteBarrier};
 pub use host::{Blocking, Host, Started};
 pub use machine::block_id;
-pub use receive_limit::ReceiveLimit;
+pub use receive_limit::{ReceiveLimit, SpaceLimit};
 pub use removed_copies::is_mark;
 pub use replay::Replay;
 pub use replicas::{Replicas, is_raft_method};

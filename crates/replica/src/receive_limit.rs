@@ -1,6 +1,6 @@
 //! Limits the rate at which a node receives snapshots and the history of moved replicas, to protect client latency.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use futures::Stream;
 use levada_rpc::StreamReceiver;
 use levada_types::{NodeId, PartitionId};
 use openraft::raft::AppendEntriesRequest;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::TypeConfig;
@@ -23,6 +24,23 @@ const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// The interval at which a paused snapshot checks the block store.
 const DISK_POLL: Duration = Duration::from_millis(20);
 
+/// What a node with a full disk does not replicate. The catalog is exempt.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SpaceLimit {
+    /// The partitions that have a healthy majority without this node.
+    pub paused: BTreeSet<PartitionId>,
+    /// The reserve is nearly used up, so no replica may catch up. Current ones still store deletes.
+    pub is_exhausted: bool,
+}
+
+impl SpaceLimit {
+    /// Whether the replica rejects data. `is_catching_up` means a snapshot, or entries that were committed without it.
+    pub fn rejects(&self, partition: PartitionId, is_catching_up: bool) -> bool {
+        partition != PartitionId::CATALOG
+            && (self.paused.contains(&partition) || (self.is_exhausted && is_catching_up))
+    }
+}
+
 /// A node's limits, shared by all of its replicas.
 pub struct ReceiveLimit {
     resync: Throttle,
@@ -30,6 +48,7 @@ pub struct ReceiveLimit {
     /// The replicas that are being moved here, each with the first commit index that its leader sent. Later entries are
     /// not limited, so a busy partition can catch up.
     moving: Mutex<BTreeMap<PartitionId, Option<u64>>>,
+    space: watch::Sender<SpaceLimit>,
 }
 
 impl ReceiveLimit {
@@ -38,7 +57,34 @@ impl ReceiveLimit {
             resync: Throttle::new(RESYNC_BYTES_PER_S),
             moves: OnceLock::new(),
             moving: Mutex::default(),
+            space: watch::Sender::default(),
         }
+    }
+
+    /// The current limit.
+    pub fn space_limit(&self) -> SpaceLimit {
+        self.space.borrow().clone()
+    }
+
+    /// Replaces the limit.
+    pub fn set_space_limit(&self, limit: SpaceLimit) {
+        self.space.send_replace(limit);
+    }
+
+    /// See [`SpaceLimit::is_exhausted`].
+    pub fn is_out_of_space(&self) -> bool {
+        self.space.borrow().is_exhausted
+    }
+
+    /// Returns false if the entries are still rejected after a delay, which limits the leader's retries.
+    async fn wait_for_space(&self, partition: PartitionId, is_catching_up: bool) -> bool {
+        let accepts = |limit: &SpaceLimit| !limit.rejects(partition, is_catching_up);
+        if accepts(&self.space.borrow()) {
+            return true;
+        }
+        tokio::time::timeout(DELAY_MAX, self.space.subscribe().wait_for(accepts))
+            .await
+            .is_ok()
     }
 
     /// Limits the replicas that are opened from now on. Only the first call has an effect.
@@ -97,6 +143,12 @@ impl ReceiveLimit {
             {
                 log_end = last;
                 let commit = request.leader_commit;
+                if !limit
+                    .wait_for_space(partition, commit.is_some_and(|commit| commit.index >= last))
+                    .await
+                {
+                    return None;
+                }
                 if commit.is_some_and(|commit| limit.is_history(partition, last, commit.index)) {
                     limit.delay_move(bytes).await;
                 }

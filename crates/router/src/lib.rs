@@ -12,6 +12,7 @@ mod answers;
 mod assignment;
 mod catalog;
 mod catalog_rounds;
+mod compaction;
 mod configuration;
 mod dropped;
 mod duties;
@@ -47,6 +48,7 @@ pub mod proto {
 
 pub use catalog::CatalogCopy;
 pub use catalog_rounds::CatalogRounds;
+pub use compaction::compact_blocks;
 pub use dropped::{DropCounters, DropReason, Dropped};
 pub use duties::{Answer, CatalogChange, CopyTask, Duties, Question, Watcher};
 pub use error::RouteError;

@@ -1,5 +1,5 @@
 //! Reads stored messages: from memory, from this node's disk, or from a peer if the block on disk is damaged. Blocks
-//! are the same on every replica, so a damaged one is replaced by the peer's.
+//! have the same live records on every replica, so a damaged one is replaced by the peer's.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

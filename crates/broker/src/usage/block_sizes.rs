@@ -1,6 +1,6 @@
 //! The total size of a log's blocks, maintained incrementally so that a long backlog is not scanned for each measurement.
 //!
-//! A block never changes, and new blocks are only appended.
+//! A block never grows, and new blocks are only appended.
 
 use std::collections::BTreeMap;
 

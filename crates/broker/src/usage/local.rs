@@ -171,9 +171,12 @@ impl Cache {
         });
         for (&queue, blocks) in &mut self.blocks {
             let id = |first| block_id(group.id(), BlockRef { queue, first });
+            let store = &router.records().blocks;
+            let original = blocks.total(|first| store.record_bytes(id(first)));
+            // The store's figure includes headers, but is lower once blocks have been compacted.
             sizes.push((
                 queue,
-                blocks.total(|first| router.records().blocks.record_bytes(id(first))),
+                original.min(store.log_bytes(group.id(), queue.0..=queue.0)),
             ));
         }
         sizes.retain(|(_, bytes)| *bytes > 0);

@@ -91,6 +91,12 @@ impl Groups {
         self.waiting
     }
 
+    pub(super) fn is_waiting(&self, name: &str, position: u64) -> bool {
+        self.by_name
+            .get(name)
+            .is_some_and(|number| self.get(*number).waiting.binary_search(&position).is_ok())
+    }
+
     /// The group that is served next.
     pub(super) fn next(&self) -> Option<GroupNumber> {
         self.order.first_key_value().map(|(_, group)| *group)

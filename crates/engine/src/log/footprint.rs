@@ -5,6 +5,7 @@ use std::ops::Bound;
 use levada_types::LogId;
 
 use super::Log;
+use crate::BlockRef;
 
 /// The records of a log that are in memory, and its blocks. Only the block store knows the size of a block.
 #[derive(Clone, Copy)]
@@ -35,5 +36,25 @@ impl<'a> Footprint<'a> {
     pub fn blocks_after(self, position: u64) -> impl Iterator<Item = u64> + 'a {
         let range = (Bound::Excluded(position), Bound::Unbounded);
         self.0.blocks.range(range).map(|(first, _)| *first)
+    }
+}
+
+impl Log {
+    /// The blocks in which at most half of the positions are live, with the number of live records.
+    pub(crate) fn sparse_blocks(&self) -> impl Iterator<Item = (BlockRef, u32)> {
+        self.blocks
+            .iter()
+            .filter(|(first, meta)| 2 * u64::from(meta.live) <= meta.last - **first + 1)
+            .map(|(first, meta)| (self.block(*first), meta.live))
+    }
+
+    /// The number of live records in the block that starts at `first`.
+    pub(crate) fn live_in(&self, first: u64) -> Option<u32> {
+        Some(self.blocks.get(&first)?.live)
+    }
+
+    /// Whether an outbox refers to the position.
+    pub(crate) fn is_held(&self, position: u64) -> bool {
+        self.held.contains_key(&position)
     }
 }

@@ -5,6 +5,7 @@
 
 mod blobs;
 mod commands;
+mod compaction;
 mod queue;
 mod reads;
 mod recovery;

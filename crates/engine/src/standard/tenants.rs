@@ -328,6 +328,16 @@ impl TenantQueues {
         self.tenant_with(position).is_some()
     }
 
+    /// Whether a message of this group is ready.
+    pub(super) fn is_ready(&self, group: &str, position: u64) -> bool {
+        let tenant = self
+            .find(group)
+            .and_then(|id| self.grouped.as_ref()?.by_id.get(&id));
+        tenant
+            .map_or(&self.ungrouped, |tenant| &tenant.ready)
+            .contains(position)
+    }
+
     /// Removes every ready message up to `through`; returns them as ranges.
     pub(super) fn remove_through(&mut self, through: u64) -> Vec<(u64, u64)> {
         let mut gone = Vec::new();

@@ -4,6 +4,8 @@
 //! that have no place on disk, and `backlog` some of them; a segment's `live` holds exactly the blocks whose place is in it. A block
 //! that was dropped while pinned stays until its last pin is released. No I/O in here.
 
+mod sparse;
+
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +13,6 @@ use std::ops::{RangeBounds, RangeInclusive};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Instant;
 
 use levada_types::PartitionId;
 
@@ -21,10 +22,6 @@ use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
 
 /// What a record costs in memory beyond its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 48;
-/// A segment is sparse if less than one in this many of its bytes is live.
-const SPARSE_DIVISOR: u64 = 4;
-/// Segments that are small but not sparse are left alone up to this many: each restart begins a new one.
-const SMALL_SEGMENTS_MAX: usize = 32;
 
 #[derive(Default)]
 struct Block {
@@ -521,33 +518,6 @@ impl Index {
         self.segments
             .values()
             .any(|s| s.sealed && s.live.is_empty())
-    }
-
-    /// The segment that is most worth copying, if any is.
-    pub(super) fn sparse(&mut self, options: &BlockOptions) -> Option<u64> {
-        let now = Instant::now();
-        for segment in self.segments.values_mut() {
-            if segment.sealed && segment.live_bytes.saturating_mul(SPARSE_DIVISOR) < segment.bytes {
-                segment.sparse_since.get_or_insert(now);
-            }
-        }
-        let is_due = |since| now.duration_since(since) >= options.copy_delay;
-        let movable = || self.segments.iter().filter(|(_, s)| s.sealed && !s.stuck);
-        let sparse = movable()
-            .filter(|(_, s)| s.sparse_since.is_some_and(is_due))
-            .min_by_key(|(_, s)| s.live_bytes);
-        if let Some((number, _)) = sparse {
-            return Some(*number);
-        }
-        let segment_bytes = options.segment_bytes;
-        let small =
-            || movable().filter(|(_, s)| s.bytes.saturating_mul(SPARSE_DIVISOR) < segment_bytes);
-        if small().count() <= SMALL_SEGMENTS_MAX {
-            return None;
-        }
-        small()
-            .min_by_key(|(_, s)| s.bytes)
-            .map(|(number, _)| *number)
     }
 
     /// The blocks of a segment that have no newer copy.

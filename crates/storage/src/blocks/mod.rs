@@ -57,6 +57,14 @@ pub struct BlockId {
 /// A block's records, in rising order of position. Shared, never changed.
 pub type BlockRecords = Arc<[(u64, Bytes)]>;
 
+/// A block on disk. Rewriting blocks in this order empties one segment after another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StoredBlock {
+    segment: u64,
+    /// The number of its records.
+    pub records: u32,
+}
+
 /// Why a block can't be read.
 #[derive(Debug, thiserror::Error)]
 pub enum BlockError {
@@ -232,6 +240,26 @@ impl BlockStore {
         );
         let mut index = self.shared.index();
         index.put(id, records.into(), self.shared.options.backlog_blocks);
+        self.shared.release(index);
+    }
+
+    /// Describes a block that [`Self::shrink`] would accept: one that is on disk and not pinned. No I/O.
+    pub fn stored(&self, id: BlockId) -> Option<StoredBlock> {
+        self.shared.index().stored(id)
+    }
+
+    /// Replaces a block with some of its records. Does nothing if the block is gone, or pinned for an older state that may
+    /// need the others. The old copy is released by the next sync.
+    pub fn shrink(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
+        // A slice would retain the old block's memory.
+        let records = records
+            .iter()
+            .map(|(at, record)| (*at, Bytes::copy_from_slice(record)))
+            .collect();
+        let mut index = self.shared.index();
+        if index.stored(id).is_some() {
+            index.put(id, records, self.shared.options.backlog_blocks);
+        }
         self.shared.release(index);
     }
 

@@ -355,6 +355,11 @@ impl Writer {
     /// Writes the live blocks of a segment again. One that can't be read stays where it is, so that its readers get
     /// the error.
     fn copy(&mut self, segment: u64) -> io::Result<()> {
+        if let Some(current) = self.current.take_if(|current| current.number == segment) {
+            self.shared
+                .index()
+                .extend_segment(segment, current.offset, true);
+        }
         let live = self.shared.index().live_in(segment);
         for (put, place) in live {
             let id = place.header.id;

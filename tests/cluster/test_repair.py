@@ -238,9 +238,12 @@ def test_free_space_is_checked_on_the_nodes_that_store_a_partition(tmp_path):
         send(outsider, [first], "stored")
 
         disk_of[replica].fill(128 << 20)
+        disk_of[others[0]].fill(128 << 20)
         eventually(lambda: all(is_rejected(node, probed) for node in cluster.nodes))
         expect(outsider, [first], "stored")
 
+        disk_of[others[0]].empty()
+        eventually(lambda: metric(outsider, "levada_member_disk_full") == 1)
         disk_of[outsider].fill(128 << 20)
         eventually(lambda: metric(outsider, "levada_member_disk_full") == 2)
         replica.kill()

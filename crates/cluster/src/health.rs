@@ -121,9 +121,15 @@ impl Health {
             let reported = rounds.remote.iter().chain(&rounds.local);
             reported.copied().map(PartitionId).collect()
         };
+        let full = router.full_members();
         for route in router.routes() {
             let mut live = router.set_of(route.partition());
             live.retain(|node| router.is_healthy(Some(*node)));
+            // A full node is paused only while the others form a majority.
+            let paused = live.iter().filter(|node| full.contains(node)).count();
+            if 2 * paused < live.len() {
+                live.retain(|node| !full.contains(node));
+            }
             if live.len() < replication_factor(router) {
                 under_replicated.insert(route.partition());
             }
@@ -131,7 +137,7 @@ impl Health {
         RepairStatus {
             after: self.repair_after,
             dead: self.dead(),
-            disk_full: router.full_members(),
+            disk_full: full,
             under_replicated,
         }
     }

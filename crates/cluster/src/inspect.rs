@@ -88,11 +88,11 @@ pub fn judge_space(free_bytes: u64, whose: &str) -> Finding {
     let mib = free_bytes / (1024 * 1024);
     if free_bytes < FREE_SPACE_RESERVE_BYTES {
         Finding::problem(format!(
-            "{whose}: only {mib} MiB free, so sends are rejected; free up disk space, or receive and delete messages"
+            "{whose}: the disk is full ({mib} MiB free). Sends are rejected unless a majority has space, so do not stop another node; free up disk space, or receive and delete messages"
         ))
     } else if free_bytes < FREE_SPACE_LOW_BYTES {
         Finding::warning(format!(
-            "{whose}: only {mib} MiB free; sends are rejected below {} MiB. Free up disk space",
+            "{whose}: only {mib} MiB free; the node stops storing new data below {} MiB. Free up disk space",
             FREE_SPACE_RESERVE_BYTES / (1024 * 1024)
         ))
     } else {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use levada_replica::Group;
 use levada_router::Router;
 use levada_rpc::PeerState;
-use levada_types::NodeId;
+use levada_types::{NodeId, PartitionId};
 
 use crate::leader_transfer;
 
@@ -15,12 +15,15 @@ use crate::leader_transfer;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// A preferred leader gets its partition back when it has been up for so many rounds.
 const ROUNDS_BEFORE_HANDING_BACK: u32 = 3;
+/// A new leader retains a partition for this many rounds.
+const ROUNDS_LED_MIN: u32 = 2;
 /// Limit of partitions transferred in one round: each transfer interrupts its clients for a moment.
 const HANDED_OVER_AT_ONCE: usize = 4;
 
 /// Runs until the node goes down.
 pub async fn balance_leaders(router: Router) {
     let mut rounds_up: BTreeMap<NodeId, u32> = BTreeMap::new();
+    let mut rounds_led: BTreeMap<PartitionId, u32> = BTreeMap::new();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         for node in router
@@ -33,16 +36,33 @@ pub async fn balance_leaders(router: Router) {
             let rounds = rounds_up.entry(node).or_default();
             *rounds = if up { rounds.saturating_add(1) } else { 0 };
         }
-        if router.is_leaving() {
-            return;
-        }
+
         router.replicas().set_passive(router.passive());
-        let hosted = router.hosted();
-        let due = hosted
+        let mut led = router.hosted();
+        led.retain(|group| group.is_leader());
+        rounds_led = led
             .iter()
-            .filter(|group| group.is_leader())
+            .map(|group| {
+                (
+                    group.id(),
+                    rounds_led
+                        .get(&group.id())
+                        .map_or(0, |rounds| rounds.saturating_add(1)),
+                )
+            })
+            .collect();
+        // The previous leader may be full or stopping, which this node learns only from its next probe.
+        let is_passive = router.passive().contains(&router.node());
+        led.retain(|group| is_passive || rounds_led[&group.id()] >= ROUNDS_LED_MIN);
+        let limit = if router.is_disk_full() {
+            led.len()
+        } else {
+            HANDED_OVER_AT_ONCE
+        };
+        let due = led
+            .iter()
             .filter_map(|group| Some((group, successor(&router, group, &rounds_up)?)));
-        for (group, successor) in due.take(HANDED_OVER_AT_ONCE) {
+        for (group, successor) in due.take(limit) {
             tracing::debug!(partition = %group.id(), heir = %successor, "transferring leadership to rebalance the cluster");
             group.transfer_leader(successor).await;
         }

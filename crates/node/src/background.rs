@@ -10,7 +10,9 @@ use levada_cluster::{
     keep_formats, see_changes_through, settle, watch_members, watch_standing,
 };
 use levada_replica::Group;
-use levada_router::{Router, compact_blocks, measure_loads, watch_health, watch_space};
+use levada_router::{
+    Router, compact_blocks, measure_loads, recover_paused_replicas, watch_health, watch_space,
+};
 use levada_types::PartitionId;
 
 use crate::environment::Environment;
@@ -77,6 +79,7 @@ pub(crate) fn start(
     router.supervise("disk-space", &router, move |router| {
         watch_space(router, dir.clone(), space.clone())
     });
+    router.supervise("paused-replicas", &router, recover_paused_replicas);
     let own = Own {
         http_address: options.http_address.clone(),
         zone: options.zone.clone(),

@@ -107,6 +107,7 @@ impl Node {
         if self.router.is_disk_stalled() {
             return Err("this node's disk has stalled; check the device and the kernel log".into());
         }
+        self.check_replication()?;
         if !leaderless.is_empty() {
             return Err(format!(
                 "{} of {} partitions have no reachable leader: {}",
@@ -147,6 +148,15 @@ impl Node {
             ));
         }
         Ok(())
+    }
+
+    /// Fails while this node lacks data because its disk is or was full.
+    pub fn check_replication(&self) -> Result<(), String> {
+        match (self.router.is_replication_paused(), self.router.is_disk_full()) {
+(true, true) => Err("this node's disk is full, so it has stopped replicating; free some space or enlarge the disk".into()),
+(true, false) => Err("this node is catching up after its disk was full".into()),
+(false, _) => Ok(()),
+}
     }
 
     /// Resolves when every partition has had a leader, and this node's catalog is current.

@@ -6,7 +6,7 @@
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -54,12 +54,16 @@ pub(crate) mod refusal {
     pub(crate) const MALFORMED: u32 = 102;
     pub(crate) const STOPPED: u32 = 103;
     pub(crate) const NOT_LEADER: u32 = 104;
+    pub(crate) const DISK_FULL: u32 = 105;
 }
 
 /// A part of a snapshot is sent when it has gathered this many bytes.
 const SNAPSHOT_PART_BYTES: usize = 1024 * 1024;
 /// The receiver writes a part within this time or the transfer is given up, and begun anew later.
 const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The pause before a full node is offered another snapshot. Each offer serializes the state.
+const DISK_FULL_PAUSE: Duration = Duration::from_secs(4);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
 type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
@@ -91,6 +95,8 @@ pub(crate) struct Connection {
     parts_taken: Arc<AtomicU64>,
     seat: Seat,
     heartbeat: bool,
+    /// The member rejected a snapshot for lack of space.
+    is_full: AtomicBool,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -117,6 +123,7 @@ impl Network {
             parts_taken: self.parts_taken.clone(),
             seat: self.seat.clone(),
             heartbeat,
+            is_full: AtomicBool::new(false),
         }
     }
 }
@@ -154,6 +161,11 @@ impl Connection {
         self.peer
             .call(class, method, self.partition.0, body, timeout)
             .await
+            .inspect_err(|error| {
+                let is_full =
+                    matches!(error, CallError::Remote(error) if error.code == refusal::DISK_FULL);
+                self.is_full.store(is_full, Ordering::Relaxed);
+            })
             .map_err(rpc_error)
     }
 
@@ -275,9 +287,17 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let send = async {
+            let result = self.send_snapshot(vote, snapshot).await;
+            // The snapshot has been dropped, so the pause pins no blocks.
+            if self.is_full.swap(false, Ordering::Relaxed) {
+                tokio::time::sleep(DISK_FULL_PAUSE).await;
+            }
+            result
+        };
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            result = self.send_snapshot(vote, snapshot) => result.map_err(|error| match error {
+            result = send => result.map_err(|error| match error {
                 RPCError::Unreachable(e) => StreamingError::Unreachable(e),
                 RPCError::Network(e) => StreamingError::Network(e),
                 other => StreamingError::Network(NetworkError::new(&other)),

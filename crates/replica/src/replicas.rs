@@ -396,6 +396,11 @@ impl Replicas {
                 Err(ProposeError::Stopped(why)) => Err(RemoteError::new(refusal::STOPPED, why)),
                 Err(other) => Err(RemoteError::new(refusal::NOT_LEADER, other.to_string())),
             },
+            method::SNAPSHOT_BEGIN | method::SNAPSHOT_PART
+                if self.receive_limit.space_limit().rejects(partition, true) =>
+            {
+                Err(RemoteError::new(refusal::DISK_FULL, "the disk is full"))
+            }
             method::SNAPSHOT_BEGIN => {
                 let begin: proto::SnapshotBegin =
                     codec::decode(body, "snapshot").map_err(malformed)?;

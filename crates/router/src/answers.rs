@@ -24,6 +24,7 @@ impl Router {
             // The hot path: every send that a node other than the leader has taken.
             method::PROPOSE => propose(self, question).await,
             method::FETCH_BLOCK => fetch_block(self, question).await,
+            method::BLOCK_COUNTS => crate::full_disk::answer_block_counts(self, question).await,
             method::SPARE => spare(self).await,
             method::LED => leader_gossip::answer(self, question.body).await,
             other => match self.shared.duties.answers.get(&other) {

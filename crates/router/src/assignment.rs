@@ -47,6 +47,17 @@ impl Router {
         named.unwrap_or_else(|| self.members().all().into_keys().collect())
     }
 
+    /// The partition's voters according to a current local replica, or else according to the catalog.
+    pub fn voters_of(&self, partition: PartitionId) -> BTreeSet<NodeId> {
+        match self
+            .route(partition)
+            .and_then(|route| route.serving_group())
+        {
+            Some(group) => group.status().voters,
+            None => self.set_of(partition).into_iter().collect(),
+        }
+    }
+
     /// Who should vote in a partition's group. `members` are the catalog's.
     pub fn should_vote(&self, partition: PartitionId, members: &BTreeMap<NodeId, String>) -> Vote {
         let max = if partition == PartitionId::CATALOG {
@@ -90,10 +101,11 @@ impl Router {
     }
 
     /// Members that should lead nothing: an operator drains or removes them, their clocks are skewed, or their
-    /// disks have stalled.
+    /// disks are stalled or full.
     pub fn passive(&self) -> BTreeSet<NodeId> {
         let mut passive = self.members().skewed();
         passive.extend(self.members().stalled());
+        passive.extend(self.full_members());
         self.catalog().read(|catalog| {
             let drained = catalog.members().filter(|m| m.draining || m.leaving);
             passive.extend(drained.map(|m| NodeId(m.node)));

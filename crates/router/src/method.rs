@@ -43,6 +43,8 @@ pub const SHARD_ENDS: u32 = 81;
 pub const SUBSCRIBE: u32 = 82;
 /// A step in taking the consistent cut of a backup.
 pub const BACKUP_CUT: u32 = 83;
+/// How many records the leader stores in each of some blocks.
+pub const BLOCK_COUNTS: u32 = 84;
 /// A step of an incremental backup.
 pub const INCREMENTAL_BACKUP: u32 = 89;
 /// Items of tables by key.

@@ -34,6 +34,8 @@ pub struct Route {
     catching_up: AtomicBool,
     /// The local replica cannot follow its leader, because the disk has stalled.
     stalled: AtomicBool,
+    /// The local replica has stopped replicating for lack of space, and has not caught up since.
+    pub(crate) paused: AtomicBool,
     /// For all commands, including claims of recent messages.
     pub(crate) writes: Lane,
     /// Limits the claims in `writes`.
@@ -103,6 +105,7 @@ impl Route {
             copy: Mutex::default(),
             catching_up: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
+            paused: AtomicBool::new(false),
             writes: Lane::start(proposer.clone(), true, PROPOSAL_COMMANDS_MAX),
             shared_claims: Semaphore::new(PROPOSAL_CLAIMS_MAX),
             // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
@@ -128,10 +131,12 @@ impl Route {
         self.location.group()
     }
 
-    /// This node's replica, unless it is catching up or stalled. Reads and long polls go to the leader until then.
+    /// This node's replica, unless it is catching up, stalled or paused. Reads and long polls go to the leader until then.
     #[inline]
     pub fn serving_group(&self) -> Option<Arc<Group>> {
-        let lags = self.catching_up.load(Ordering::Acquire) || self.stalled.load(Ordering::Acquire);
+        let lags = self.catching_up.load(Ordering::Acquire)
+            || self.stalled.load(Ordering::Acquire)
+            || self.paused.load(Ordering::Acquire);
         self.group().filter(|group| !lags || group.is_leader())
     }
 

@@ -164,7 +164,7 @@ impl Records {
         None
     }
 
-    async fn fetch(&self, node: NodeId, id: BlockId) -> Option<Vec<(u64, Bytes)>> {
+    pub(crate) async fn fetch(&self, node: NodeId, id: BlockId) -> Option<Vec<(u64, Bytes)>> {
         let peer = self.members.peer(node)?;
         let request = proto::FetchBlockRequest {
             queue: id.log,

@@ -1,4 +1,4 @@
-//! Rejects sends early when a node that stores the partition is nearly full, or when this node's disk falls behind, so that
+//! Rejects sends early when a partition has no majority with free space, or when this node's disk falls behind, so that
 //! receives and deletes, which free space, still work.
 
 use std::collections::BTreeSet;
@@ -21,6 +21,12 @@ pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// How often free space is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The interval below four times the reserve, which a replica that is catching up could use within a second.
+const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(100);
+/// The part of the reserve that only deletes, checkpoints and the catalog may use.
+const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
+/// From this format on, all members stop replicating when they are full.
+const PAUSE_FORMAT: u32 = 6;
 
 /// Asks how much room the file system of a directory has.
 pub type AskSpace = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
@@ -38,10 +44,24 @@ impl Router {
         full
     }
 
-    /// Whether no member of the partition's replica set is nearly full.
+    /// Whether the partition can store new messages without using any node's reserve.
     pub(crate) fn has_space(&self, partition: PartitionId) -> bool {
         let full = self.full_members();
-        full.is_empty() || !self.set_of(partition).iter().any(|n| full.contains(n))
+        full.is_empty()
+            || !self.set_of(partition).iter().any(|n| full.contains(n))
+            || (self.catalog().group().read(|state| state.format()) >= PAUSE_FORMAT
+                && self.has_majority_with_space(partition))
+    }
+
+    pub(crate) fn has_majority_with_space(&self, partition: PartitionId) -> bool {
+        let (voters, unusable) = (
+            self.voters_of(partition),
+            &self.full_members() | &self.members().stalled(),
+        );
+        let healthy = voters
+            .difference(&unusable)
+            .filter(|node| self.is_healthy(Some(**node)));
+        2 * healthy.count() > voters.len()
     }
 
     /// The nearest part of a queue or topic that has free space.
@@ -58,7 +78,7 @@ impl Router {
         self.check_capacity(part).map(|()| part)
     }
 
-    /// Rejects a send while a node that stores the partition is nearly full, or this node's disk falls behind.
+    /// Rejects a send while the partition has no majority with free space, or this node's disk falls behind.
     ///
     /// # Errors
     /// [`RouteError::DiskFull`] or [`RouteError::Overloaded`].
@@ -78,21 +98,29 @@ impl Router {
 pub async fn watch_space(router: Router, dir: PathBuf, ask: Arc<AskSpace>) {
     let mut space = SpaceWatch::new(FREE_SPACE_RESERVE_BYTES);
     loop {
-        match ask(&dir).map(|found| space.judge(found)) {
-            Ok(room) => {
+        let mut interval = LOOK_EVERY;
+        match ask(&dir) {
+            Ok(found) => {
+                let room = space.judge(found);
                 let was = router.shared.disk_full.swap(!room, Ordering::Relaxed);
+                let unwritten = router.records().blocks.unwritten_bytes() as u64;
+                router
+                    .limit_replication(!room && found.free_bytes < LAST_RESERVE_BYTES + unwritten);
+                if found.free_bytes < 4 * FREE_SPACE_RESERVE_BYTES {
+                    interval = LOW_SPACE_INTERVAL;
+                }
                 if was == room {
                     if room {
-                        tracing::info!("disk space is available again; accepting sends");
+                        tracing::info!("disk space is available again");
                     } else {
                         tracing::error!(
-                            "the disk is nearly full; sends are rejected until space is freed"
+                            "the disk is nearly full; this node stores no new messages until space is freed"
                         );
                     }
                 }
             }
             Err(error) => tracing::warn!(%error, "failed to determine free disk space"),
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(interval).await;
     }
 }

@@ -1,0 +1,167 @@
+//! Pauses the replicas of a node with a full disk, so that the other nodes can go on accepting sends.
+//!
+//! A paused replica applies no deletes. To regain space, it removes the data that its leader has removed. That is safe for
+//! the same reason as after a restart: the entries that delete the data are committed, and are applied before it serves reads.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_engine::{BlockRef, Location};
+use levada_replica::{SpaceLimit, block_id};
+use levada_rpc::RemoteError;
+use levada_types::QueueId;
+use prost::Message as _;
+
+use crate::compaction::{ROUND_BYTES_MAX, release_old_copies};
+use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
+use crate::{Question, Route, RouteError, Router, method};
+
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Blocks in one request.
+const PAGE_BLOCKS: usize = 4_096;
+/// Limits the leader's work to about 80,000 lookups per second.
+const PAGE_PAUSE: Duration = Duration::from_millis(50);
+
+impl Router {
+    /// Pauses the replicas that their partitions can do without, or resumes them.
+    pub(crate) fn limit_replication(&self, is_exhausted: bool) {
+        let mut limit = SpaceLimit {
+            is_exhausted,
+            ..SpaceLimit::default()
+        };
+        let mut has_changed = false;
+        for route in self
+            .routes()
+            .iter()
+            .filter(|route| self.is_disk_full() && route.group().is_some())
+        {
+            let partition = route.partition();
+            limit
+                .paused
+                .extend(self.has_majority_with_space(partition).then_some(partition));
+            has_changed |=
+                limit.rejects(partition, true) && !route.paused.swap(true, Ordering::AcqRel);
+        }
+        self.replicas().receive_limit.set_space_limit(limit);
+        if has_changed {
+            // Long polls must wait at the leader from now on.
+            self.waiters().wake_all();
+        }
+    }
+
+    /// Whether other nodes store data without this one because its disk is full, or it has yet to catch up with that data.
+    pub fn is_replication_paused(&self) -> bool {
+        if self.is_disk_full() {
+            return !self
+                .replicas()
+                .receive_limit
+                .space_limit()
+                .paused
+                .is_empty();
+        }
+        self.routes()
+            .iter()
+            .any(|route| route.group().is_some() && route.paused.load(Ordering::Acquire))
+    }
+}
+
+/// Frees the space of paused replicas, and lets them serve reads once they have caught up. Runs until the node stops.
+pub async fn recover_paused_replicas(router: Router) {
+    loop {
+        tokio::time::sleep(INTERVAL).await;
+        let mut written = 0;
+        for route in router.routes() {
+            let Some(group) = route
+                .group()
+                .filter(|_| route.paused.load(Ordering::Acquire) && route.is_healthy())
+            else {
+                continue;
+            };
+            if router
+                .replicas()
+                .receive_limit
+                .space_limit()
+                .rejects(group.id(), true)
+            {
+                if let Err(error) = trim(&router, &route, &mut written).await {
+                    tracing::debug!(partition = %group.id(), %error, "failed to free the space of a paused replica");
+                }
+            } else if router.catch_up(&group).await.is_ok() {
+                route.paused.store(false, Ordering::Release);
+                router.waiters().wake_all();
+            }
+        }
+        if written > 0 {
+            release_old_copies(&router).await;
+        }
+    }
+}
+
+/// Drops the blocks that the leader has dropped, and copies those that it has compacted.
+async fn trim(router: &Router, route: &Route, written: &mut usize) -> Result<(), RouteError> {
+    let (partition, records) = (route.partition(), router.records());
+    for ids in records.blocks.ids(partition).chunks(PAGE_BLOCKS) {
+        let blocks = ids
+            .iter()
+            .map(|id| FetchBlockRequest {
+                queue: id.log,
+                first: id.first,
+            })
+            .collect();
+        let reply: BlockCountsReply = router
+            .ask_leader_for(
+                partition,
+                method::BLOCK_COUNTS,
+                &BlockCountsRequest { blocks },
+            )
+            .await?;
+        for (id, count) in ids.iter().copied().zip(reply.records) {
+            if count == 0 {
+                records.blocks.drop_block(id);
+            } else if records
+                .blocks
+                .stored(id)
+                .is_some_and(|local| count <= local.records / 2)
+                && *written < ROUND_BYTES_MAX
+                && !router.replicas().receive_limit.is_out_of_space()
+                && let Some(leader) = route.leader()
+                && let Some(compacted) = records.fetch(leader, id).await
+            {
+                *written += compacted
+                    .iter()
+                    .map(|(_, record)| record.len())
+                    .sum::<usize>();
+                records.blocks.shrink(id, compacted);
+            }
+        }
+        tokio::time::sleep(PAGE_PAUSE).await;
+    }
+    Ok(())
+}
+
+pub(crate) async fn answer_block_counts(
+    router: &Router,
+    question: Question,
+) -> Result<Bytes, RemoteError> {
+    let request = BlockCountsRequest::decode(question.body).map_err(method::malformed)?;
+    let group = router.led_and_current(question.partition).await?;
+    let count = |name: &FetchBlockRequest| {
+        let block = BlockRef {
+            queue: QueueId(name.queue),
+            first: name.first,
+        };
+        if group.read(|state| state.locate(block.queue, block.first))
+            != Some(Location::Block(block))
+        {
+            return 0;
+        }
+        router
+            .records()
+            .blocks
+            .stored(block_id(group.id(), block))
+            .map_or(u32::MAX, |stored| stored.records)
+    };
+    let records = request.blocks.iter().map(count).collect();
+    Ok(BlockCountsReply { records }.encode_to_vec().into())
+}

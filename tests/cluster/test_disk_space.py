@@ -1,0 +1,142 @@
+"""Full disks, and the space that deleted messages free."""
+
+import contextlib
+import random
+
+import pytest
+from botocore.exceptions import ClientError
+from chaos import disks
+from support.aws import attributes, client, receive_all
+from support.backups import Dataset, back_up, restored, small_cluster
+from support.operate import eventually, leads, levada
+
+MIB = 1 << 20
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    """Three nodes, each with its own `volume`."""
+    if reason := disks.why_not(tmp_path):
+        pytest.skip(reason)
+    cluster = small_cluster(3)
+    with contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            node.volume = stack.enter_context(disks.Disk(tmp_path / f"disk-{node.number}"))
+            node.environment["LEVADA_DATA_DIR"] = str(node.volume.path / "data")
+        yield stack.enter_context(cluster)
+
+
+def fill(cluster, node, free_bytes=100 * MIB):
+    def count(observer):
+        lines = observer.text("/metrics").splitlines()
+        return sum(line.startswith("levada_member_disk_full") and line.endswith(" 1") for line in lines)
+
+    before = count(node)
+    node.volume.fill(free_bytes)
+    eventually(lambda: all(count(observer) == before + 1 for observer in cluster.nodes))
+
+
+def is_rejected(node):
+    sqs = client("sqs", node.endpoint)
+    try:
+        sqs.send_message(QueueUrl=sqs.create_queue(QueueName="probe")["QueueUrl"], MessageBody="x")
+    except ClientError as error:
+        return "full" in str(error)
+    return False
+
+
+def test_one_full_disk_does_not_stop_sends_and_catches_up(cluster):
+    full, second, third = cluster.nodes
+    queue, stream = Dataset(second, "fifo", 100_000), Dataset(second, "stream")
+    fill(cluster, full, 40 * MIB)
+    eventually(lambda: leads(full) == 0, 30)
+    # More than the free space.
+    queue.add(second, 500)
+    stream.add(full, 10).check(full)
+    assert "the disk is full" in levada("doctor", endpoint=second.endpoint, check=False).stdout
+    assert full.status("/health/ready") == 503
+
+    assert full.stop()
+    full.launch().wait_for("/health/live")
+    queue.add(third, 100)
+    assert full.alive() and full.volume.free_bytes() > 0
+
+    full.volume.empty()
+    full.wait_ready()
+    second.kill()
+    queue.add(full, 10).check(full)
+
+
+def test_the_last_healthy_majority_rejects_sends_and_serves_receives(cluster):
+    first, second, third = cluster.nodes
+    queue = Dataset(third, "queue")
+    fill(cluster, first)
+    queue.add(third, 50)
+    fill(cluster, second)
+    eventually(lambda: all(map(is_rejected, cluster.nodes)))
+    queue.check(third)
+    second.volume.empty()
+    eventually(lambda: not is_rejected(third))
+
+
+def test_a_full_node_rejoins_when_the_majority_needs_it(cluster):
+    full, second, third = cluster.nodes
+    queue = Dataset(third, "fifo")
+    fill(cluster, full, 200 * MIB)
+    queue.add(third, 50)
+    second.kill()
+    queue.check(third)
+
+
+def block_bytes(data_dir):
+    with contextlib.suppress(FileNotFoundError):
+        return sum(path.stat().st_blocks * 512 for path in (data_dir / "blocks").iterdir())
+    return float("inf")
+
+
+def delete_most(node, queue):
+    """Deletes a random 98 % of the messages."""
+    sqs, retained = client("sqs", node.endpoint), len(queue.values) // 50
+    messages = receive_all(sqs, queue.name, len(queue.values), 180, delete=False, VisibilityTimeout=3_600)
+    random.Random(0).shuffle(messages)
+    entries = [{"Id": str(n), "ReceiptHandle": message["ReceiptHandle"]} for n, message in enumerate(messages)]
+    for start in range(retained, len(entries), 10):
+        sqs.delete_message_batch(QueueUrl=queue.name, Entries=entries[start : start + 10])
+    for entry in entries[:retained]:
+        sqs.change_message_visibility(QueueUrl=queue.name, ReceiptHandle=entry["ReceiptHandle"], VisibilityTimeout=0)
+    queue.values = [message["Body"] for message in messages[:retained]]
+
+
+def test_sparse_blocks_are_compacted_and_their_messages_stay_intact(tmp_path):
+    with small_cluster() as cluster:
+        [node] = cluster.nodes
+        queue = Dataset(node, "queue", 16_000).add(node, 4_000)
+        peak = block_bytes(node.data_dir)
+        back_up(node, tmp_path / "backup")
+        delete_most(node, queue)
+        eventually(lambda: block_bytes(node.data_dir) < peak / 10, 150, lambda: f"{block_bytes(node.data_dir)} of {peak} bytes")
+        back_up(node, tmp_path / "backup")
+        node.kill()
+        queue.check(node.start())
+    with restored(tmp_path / "backup") as copy:
+        queue.check(copy)
+
+
+@pytest.mark.slow
+def test_a_full_node_releases_deleted_messages_and_can_be_recovered_from(cluster):
+    full, second, _ = cluster.nodes
+    queue = Dataset(second, "queue", 16_000).add(second, 4_000)
+    # A stop writes checkpoints, so that the log does not contain the messages.
+    full.upgrade()
+    fill(cluster, full)
+    full.disk, peak = full.volume.path, block_bytes(full.volume.path / "data")
+    delete_most(second, queue)
+    eventually(lambda: block_bytes(full.data_dir) < peak / 4, 150)
+    for node in cluster.nodes:
+        node.kill()
+    with contextlib.closing(small_cluster()) as copy:
+        levada("recover", full.data_dir, "--data", copy.nodes[0].data_dir)
+        sqs = client("sqs", copy.start().endpoints[0])
+        count = int(attributes(sqs, queue.name)["ApproximateNumberOfMessages"])
+        assert count < 4_000
+        assert not set(queue.values) - {message["Body"] for message in receive_all(sqs, queue.name, count)}

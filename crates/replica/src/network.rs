@@ -62,6 +62,8 @@ const SNAPSHOT_PART_BYTES: usize = 1024 * 1024;
 /// The receiver writes a part within this time or the transfer is given up, and begun anew later.
 const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// A running installation counts as progress at this interval, so that its learner is not removed as stalled.
+const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause before a full node is offered another snapshot. Each offer serializes the state.
 const DISK_FULL_PAUSE: Duration = Duration::from_secs(4);
 
@@ -405,9 +407,14 @@ impl Connection {
         }
         bytes = usize::MAX;
         self.send_if_full(&mut part, &mut bytes).await?;
-        let reply: proto::SnapshotReply = self
-            .bulk(method::SNAPSHOT_END, proto::SnapshotEnd { transfer })
-            .await?;
+        let mut install =
+            std::pin::pin!(self.bulk(method::SNAPSHOT_END, proto::SnapshotEnd { transfer }));
+        let reply: proto::SnapshotReply = loop {
+            if let Ok(reply) = tokio::time::timeout(INSTALL_PROGRESS_INTERVAL, &mut install).await {
+                break reply?;
+            }
+            self.parts_taken.fetch_add(1, Ordering::Relaxed);
+        };
         Ok(SnapshotResponse::new(
             codec::required_vote(reply.vote).map_err(unreadable)?,
         ))

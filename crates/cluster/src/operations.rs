@@ -446,6 +446,13 @@ fn expect_majority_without(report: &ClusterReport, node: NodeId) -> Outcome<()> 
             .filter(|n| !up.contains(n) && **n != node)
             .map(ToString::to_string)
             .collect();
+        if have >= needed {
+            return refused(format!(
+                "only {answering} of the {} voters of a partition on {node} are reachable, so they cannot agree on its removal; bring {} back online first",
+                voters.len(),
+                down.join(", ")
+            ));
+        }
         return refused(format!(
             "without {node}, only {have} of {remaining} members would be reachable, but a majority requires {needed}; bring {} back online first, or remove the unreachable member instead",
             down.join(", ")

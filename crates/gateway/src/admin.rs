@@ -60,6 +60,17 @@ impl From<AdminResult> for AdminAnswer {
 pub trait Admin: Send + Sync + 'static {
     /// Whether clients can be served here, else why not.
     fn ready(&self) -> Result<(), String>;
+
+    /// Whether a load balancer should send requests to the node, or else why not.
+    fn serving(&self) -> Result<(), String> {
+        self.ready()
+    }
+
+    /// Like [`Self::ready`] until that has succeeded once, and then like [`Self::serving`]. Kubernetes uses one probe both to
+    /// pace rollouts and to select a Service's endpoints.
+    fn ready_then_serving(&self) -> Result<(), String> {
+        self.ready()
+    }
     /// The page of `/metrics`, in Prometheus's text format.
     fn metrics(&self) -> String;
     /// The document of `/_levada/status`, in JSON.

@@ -26,7 +26,9 @@ impl Gateway {
         // A bucket can be named `health` or `metrics`.
         let is_reading = is_read_only(&head.method) && !is_s3;
         let path = head.uri.path();
-        let health = is_reading.then(|| self.health(path)).flatten();
+        let health = is_reading
+            .then(|| self.health(path, head.uri.query()))
+            .flatten();
         if terms.is_for_health {
             let too_many = || response::page(StatusCode::SERVICE_UNAVAILABLE, TEXT, TOO_MANY);
             return Some(response::closing(health.unwrap_or_else(too_many)));
@@ -56,17 +58,18 @@ impl Gateway {
         (is_reading && is_open).then(|| self.page(path)).flatten()
     }
 
-    fn health(&self, path: &str) -> Option<HttpResponse> {
-        match path {
-            "/health/live" => Some(response::page(StatusCode::OK, TEXT, "live\n")),
-            "/health/ready" => Some(match self.admin.ready() {
-                Ok(()) => response::page(StatusCode::OK, TEXT, "ready\n"),
-                Err(why) => {
-                    response::page(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n"))
-                }
-            }),
-            _ => None,
-        }
+    fn health(&self, path: &str, query: Option<&str>) -> Option<HttpResponse> {
+        let (state, text) = match (path, query) {
+            ("/health/live", _) => (Ok(()), "live\n"),
+            ("/health/serving", _) => (self.admin.serving(), "serving\n"),
+            ("/health/ready", Some("then=serving")) => (self.admin.ready_then_serving(), "ready\n"),
+            ("/health/ready", _) => (self.admin.ready(), "ready\n"),
+            _ => return None,
+        };
+        Some(match state {
+            Ok(()) => response::page(StatusCode::OK, TEXT, text),
+            Err(why) => response::page(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
+        })
     }
 
     /// Whether everybody may read what is told of queues and members.

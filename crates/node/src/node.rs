@@ -18,6 +18,8 @@ use crate::environment::Environment;
 use crate::options::NodeOptions;
 use crate::start;
 
+const DISK_STALLED: &str = "this node's disk has stalled; check the device and the kernel log";
+
 /// A running node.
 pub struct Node {
     pub(crate) router: Router,
@@ -105,7 +107,7 @@ impl Node {
             return Err("this node is shutting down".into());
         }
         if self.router.is_disk_stalled() {
-            return Err("this node's disk has stalled; check the device and the kernel log".into());
+            return Err(DISK_STALLED.into());
         }
         self.check_replication()?;
         if !leaderless.is_empty() {
@@ -146,6 +148,21 @@ impl Node {
                 changing.len(),
                 names(&changing)
             ));
+        }
+        Ok(())
+    }
+
+    /// Whether this node can serve the partitions that are available, even if others are not.
+    pub fn serving(&self) -> Result<(), String> {
+        if self.router.is_disk_stalled() {
+            return Err(DISK_STALLED.into());
+        }
+        let members = self.router.members().all().into_keys().collect();
+        if !self.router.has_majority(&members) || !self.replicas().clock().is_known() {
+            return Err("this node cannot reach a majority of the members".into());
+        }
+        if !self.router.routes().iter().any(|route| route.is_healthy()) {
+            return Err("no partition has a reachable leader".into());
         }
         Ok(())
     }

@@ -72,6 +72,8 @@ pub struct PartitionStatus {
     pub partition: PartitionId,
     /// Its leader, if known.
     pub leader: Option<NodeId>,
+    /// Whether this node can reach the leader and a majority of the voters.
+    pub is_available: bool,
     /// The node that should lead it: the one that an operator has chosen, else the one by the plan.
     pub preferred: Option<NodeId>,
     /// The node that should lead it by the plan, whatever an operator has chosen.
@@ -172,6 +174,7 @@ fn partition_status(router: &Router, route: &Route) -> PartitionStatus {
     PartitionStatus {
         partition,
         leader: route.leader(),
+        is_available: route.is_healthy(),
         preferred: router.preferred_leader(partition),
         spread: router.leader_in_turn(partition),
         set: router.set_of(partition),

@@ -113,7 +113,7 @@ impl Router {
         passive
     }
 
-    /// The nearest of some partitions: one that this node leads, else one with a live leader.
+    /// The nearest of some partitions: a healthy one that this node leads, else any healthy one.
     pub fn nearest(&self, parts: &[PartitionId]) -> Option<PartitionId> {
         if let [only] = parts {
             return Some(*only);
@@ -122,7 +122,7 @@ impl Router {
             let mut parts = parts.iter();
             parts.find(|part| self.route(**part).is_some_and(|route| is_it(&route)))
         };
-        first(&|route| route.leader() == Some(self.node()))
+        first(&|route| route.leader() == Some(self.node()) && route.is_healthy())
             .or_else(|| first(&Route::is_healthy))
             .or(parts.first())
             .copied()

@@ -1,9 +1,10 @@
-//! Whether each partition has a live leader, as far as this node sees.
+//! Whether each partition has a live leader and a live majority, as far as this node sees.
 //!
 //! Only the task here writes the flag, one task for each partition. With two writers a stale reading could be written
 //! last, and stay.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use levada_types::NodeId;
 use tokio::sync::{Notify, watch};
@@ -12,13 +13,18 @@ use crate::Router;
 use crate::location::Location;
 use crate::partition::Route;
 
+/// Changes of the voters cause no notification, so an unhealthy partition is checked at this interval.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Starts the task that keeps `route.healthy` up to date.
 pub fn watch_health(router: &Router, route: Arc<Route>) {
     router.supervise("partition-health", &(router.clone(), route), run);
 }
 
 async fn run((router, route): (Router, Arc<Route>)) {
-    let is_alive = |leader| router.is_healthy(leader);
+    let is_alive = |leader| {
+        router.is_healthy(leader) && router.has_majority(&router.voters_of(route.partition()))
+    };
     keep(&route.location, &route.recheck, is_alive, &route.healthy).await;
 }
 
@@ -35,6 +41,7 @@ async fn keep(
         tokio::select! {
             _ = location.leader_changed(leader) => {}
             () = recheck.notified() => {}
+            () = tokio::time::sleep(RECHECK_INTERVAL), if !now && leader.is_some() => {}
         }
     }
 }

@@ -42,7 +42,7 @@ pub struct Route {
     shared_claims: Semaphore,
     /// For other claims, which skip Raft when there is nothing to claim.
     claims: Lane,
-    /// Whether a leader is known and, as far as this node sees, alive. Only [`crate::health`] writes it.
+    /// Whether this node can reach the leader and a majority of the voters. Only [`crate::health`] writes it.
     pub(crate) healthy: watch::Sender<bool>,
     /// Has [`crate::health`] check again, as some member's state has changed.
     pub(crate) recheck: Notify,
@@ -167,7 +167,7 @@ impl Route {
         self.location.leader_changed(than).await
     }
 
-    /// Whether a leader is known and, as far as this node sees, alive.
+    /// Whether this node can reach the leader and a majority of the voters.
     pub fn is_healthy(&self) -> bool {
         *self.healthy.borrow()
     }

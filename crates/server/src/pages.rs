@@ -28,6 +28,7 @@ pub(crate) struct Pages {
     admits_callers: AtomicBool,
     is_template_pending: AtomicBool,
     stopping: AtomicBool,
+    was_ready: AtomicBool,
     requests: Arc<RequestMetrics>,
     /// Of callers whose access key is no account.
     account: AccountId,
@@ -51,6 +52,7 @@ impl Pages {
             admits_callers: AtomicBool::new(false),
             is_template_pending: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
+            was_ready: AtomicBool::new(false),
             requests,
             account: config.account,
             plaintext_peers: config.peers.as_ref().is_some_and(|peers| {
@@ -123,10 +125,21 @@ impl Pages {
 
     /// Readiness, regardless of the startup template.
     pub(crate) fn can_serve(&self) -> Result<(), String> {
+        self.check(Node::ready)
+    }
+
+    fn check_template(&self) -> Result<(), String> {
+        if self.is_template_pending.load(Ordering::SeqCst) {
+            return Err("deploying the startup template".to_owned());
+        }
+        Ok(())
+    }
+
+    fn check(&self, probe: fn(&Node) -> Result<(), String>) -> Result<(), String> {
         if self.stopping.load(Ordering::SeqCst) {
             return Err("stopping".to_owned());
         }
-        self.with_node(Node::ready)
+        self.with_node(probe)
             .unwrap_or_else(|| Err(self.start_phase().to_string()))?;
         if self.admits_callers.load(Ordering::SeqCst) {
             Ok(())
@@ -201,10 +214,22 @@ impl Admin for Pages {
 
     fn ready(&self) -> Result<(), String> {
         self.can_serve()?;
-        if self.is_template_pending.load(Ordering::SeqCst) {
-            return Err("deploying the startup template".to_owned());
-        }
+        self.check_template()?;
+        self.was_ready.store(true, Ordering::SeqCst);
         Ok(())
+    }
+
+    fn serving(&self) -> Result<(), String> {
+        self.check(Node::serving)?;
+        self.check_template()
+    }
+
+    fn ready_then_serving(&self) -> Result<(), String> {
+        if !self.was_ready.load(Ordering::SeqCst) {
+            return self.ready();
+        }
+        // A paused node must count against the disruption budget.
+        self.check(|node| node.serving().and_then(|()| node.check_replication()))
     }
 
     fn metrics(&self) -> String {

@@ -338,8 +338,8 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
     of_each(
         page,
         "levada_partition_has_leader",
-        "1 if the partition has a leader known to this node, otherwise 0",
-        &|p| Some(u64::from(p.leader.is_some())),
+        "1 if the partition has a leader and a majority that this node can reach, otherwise 0",
+        &|p| Some(u64::from(p.is_available)),
     );
     of_each(
         page,

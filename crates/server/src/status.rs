@@ -109,6 +109,7 @@ mod tests {
             change: None,
             repair: RepairStatus::default(),
             partitions: vec![PartitionStatus {
+                is_available: true,
                 partition: PartitionId(3),
                 leader: Some(NodeId(7)),
                 preferred: None,

@@ -174,11 +174,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A node is ready when every partition has a leader, and its own replicas are voting members and have caught
-          # up.
+          # A new pod is ready once another may safely stop, which paces rollouts. It then stays ready while it can serve
+          # requests, so that unavailable partitions do not empty the Service.
           readinessProbe:
             httpGet:
-              path: /health/ready
+              path: /health/ready?then=serving
               port: http
             periodSeconds: 2
             timeoutSeconds: 2

@@ -182,12 +182,28 @@ fn partitions(report: &Report) -> Vec<Finding> {
     let count = report.partition_count;
     let led = report.partitions.len();
     let mut findings = Vec::new();
+    let is_up = |node: &&String| {
+        report.members.iter().any(|member| {
+            member.node == **node
+                && member
+                    .health
+                    .as_ref()
+                    .is_some_and(|health| !health.disk_stalled)
+        })
+    };
+    let minorities = report.partitions.iter().filter(|p| {
+        !p.voters.is_empty() && 2 * p.voters.iter().filter(is_up).count() <= p.voters.len()
+    });
+    let minorities: Vec<String> = minorities.map(|p| p.partition.to_string()).collect();
+    if !minorities.is_empty() {
+        findings.push(Finding::problem(format!("{} of {count} partitions are unavailable because their leader has no majority: {}; start the nodes that are down", minorities.len(), minorities.join(", "))));
+    }
     if led < count {
         findings.push(Finding::problem(format!(
             "{} of {count} partitions have no reachable leader; check that a majority of the nodes are running",
             count - led
         )));
-    } else {
+    } else if minorities.is_empty() {
         findings.push(Finding::fine(format!(
             "all {count} partitions have a leader"
         )));

@@ -1,0 +1,44 @@
+"""Two of five nodes are down: the partitions that still have a majority keep working."""
+
+import contextlib
+
+import pytest
+from support.backups import small_cluster
+from support.operate import eventually, levada, name
+from support.sqs import Client
+
+CHART_PROBE = "/health/ready?then=serving"
+
+
+@pytest.mark.parametrize("survivor", ["leader", "follower"])
+def test_a_partition_without_a_majority_is_avoided_and_reported(survivor):
+    with small_cluster(5, {"LEVADA_PARTITIONS": "10"}) as cluster:
+        levada("cluster", "wait", endpoint=cluster.endpoints[0])
+        nodes = {name(node): node for node in cluster.nodes}
+        eventually(lambda: all(node.status(CHART_PROBE) == 200 for node in cluster.nodes))
+        with contextlib.closing(Client(cluster.endpoints[0])) as client:
+            urls = [client.call("CreateQueue", QueueName=f"q{n}")["QueueUrl"] for n in range(10)]
+        partition = cluster.nodes[0].document("/_levada/status")["partitions"][1]
+        replicas = sorted(partition["set"], key=lambda node: node == partition["leader"])
+        for node in replicas[:2] if survivor == "leader" else replicas[1:]:
+            nodes.pop(node).kill()
+
+        for node in nodes.values():
+            eventually(lambda node=node: 'levada_partition_has_leader{partition="1"} 0' in node.text("/metrics"), 30)
+        for node in nodes.values():
+            eventually(lambda node=node: node.status("/health/serving") == node.status(CHART_PROBE) == 200)
+            with contextlib.closing(Client(node.endpoint)) as client:
+                for url in urls * 3:
+                    client.call("SendMessage", QueueUrl=url, MessageBody="x")
+        first, *others = nodes.values()
+        report = levada("doctor", endpoint=first.endpoint, check=False).stdout
+        assert "partitions have a leader" not in report
+        assert survivor != "leader" or "their leader has no majority" in report
+
+        # A rollout must not continue with the next pod.
+        first.kill()
+        first.launch().wait_for("/health/serving")
+        assert first.status(CHART_PROBE) == 503
+        for node in others:
+            node.kill()
+        eventually(lambda: first.status("/health/serving") == 503)

@@ -1,14 +1,17 @@
 """The documented install with default settings, and the events in the table "Scaling and failures"."""
 
+import itertools
 import json
 import re
 import urllib.error
 import urllib.request
 
 import pytest
+from support.aws import attributes
 from support.kubernetes import machine as machines
 from support.kubernetes.commands import get, kubectl, run
 from support.kubernetes.release import Release
+from support.operate import eventually
 
 
 @pytest.fixture(scope="module")
@@ -66,6 +69,34 @@ def test_scaling_up_and_down(release, replicas):
         assert ("clearing the data directory" in kubectl("logs", "levada-3").stdout) == has_old_volume
         release.scale(3)
     assert release.members() == members and not failed_hooks()
+
+
+@pytest.mark.slow
+def test_a_scale_down_by_two_pods_waits_for_slow_moves(release):
+    """At 1 MiB/s, the moves take more than five minutes."""
+    release.upgrade({"replicas": 5})
+    release.wait_healthy()
+    sqs, fifo = release.client("sqs"), {"FifoQueue": "true"}
+    urls = [sqs.create_queue(QueueName=f"large-{n}.fifo", Attributes=fifo)["QueueUrl"] for n in range(24)]
+    for url, n in itertools.product(urls, range(20)):
+        sqs.send_message(QueueUrl=url, MessageBody="x" * 1_000_000, MessageGroupId="g", MessageDeduplicationId=str(n))
+    release.upgrade({"replicas": 5, "repair": {"mibPerSecond": 1}})
+    release.wait_healthy()
+
+    def has_finished():
+        pods = release.pods().keys()
+        assert release.members().keys() <= pods, "a pod stopped before it had left the cluster"
+        return len(pods) == 3
+
+    kubectl("scale", "statefulset", "levada", "--replicas", 3)
+    eventually(has_finished, 1_200, release.logs, interval_s=5)
+    release.upgrade({"replicas": 3, "repair": {"mibPerSecond": 32}})
+    release.wait_healthy()
+    sqs = release.client("sqs")
+    for url in urls:
+        assert attributes(sqs, url)["ApproximateNumberOfMessages"] == "20"
+        sqs.delete_queue(QueueUrl=url)
+    assert not failed_hooks()
 
 
 def test_a_sidecar_without_api_access_keeps_only_its_new_pod_unready(release):

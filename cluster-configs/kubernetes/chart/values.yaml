@@ -103,9 +103,9 @@ podLabels: {}
 
 # Seconds for which a terminating pod keeps serving requests while it is removed from the Service endpoints.
 lingerSeconds: 5
-# Maximum seconds that a pod waits to be removed from the Levada cluster on scale-down. The termination grace period is
-# leaveSeconds + lingerSeconds + 25.
-leaveSeconds: 270
+# Maximum seconds that a pod waits for its replicas to move on a scale-down: 30 days. Pods that stop earlier can take a
+# partition's majority with them. It sets the termination grace period; other stops take at most 40 seconds.
+leaveSeconds: 2592000
 # Seconds for which an updated pod must be ready before a rolling update continues with the next pod.
 minReadySeconds: 10
 

@@ -38,7 +38,7 @@ spec:
       serviceAccountName: levada
       # Kubernetes would otherwise set variables such as LEVADA_PORT, which look like settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 300
+      terminationGracePeriodSeconds: 2592040
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -123,11 +123,12 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A node is ready when every partition has a leader, and its own replicas are voting members and have caught
-          # up.
+            terminationGracePeriodSeconds: 35
+          # A new pod is ready once another may safely stop, which paces rollouts. It then stays ready while it can serve
+          # requests, so that unavailable partitions do not empty the Service.
           readinessProbe:
             httpGet:
-              path: /health/ready
+              path: /health/ready?then=serving
               port: http
             periodSeconds: 2
             timeoutSeconds: 2
@@ -140,7 +141,7 @@ spec:
                   - kubernetes
                   - pre-stop
                   - --linger-secs=5
-                  - --leave-secs=270
+                  - --leave-secs=2592000
           resources:
             limits:
               memory: 2Gi

@@ -53,7 +53,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      terminationGracePeriodSeconds: {{ add (int .Values.leaveSeconds) (int .Values.lingerSeconds) 25 }}
+      terminationGracePeriodSeconds: {{ add (int .Values.leaveSeconds) (int .Values.lingerSeconds) 35 }}
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -174,6 +174,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 35
           # A new pod is ready once another may safely stop, which paces rollouts. It then stays ready while it can serve
           # requests, so that unavailable partitions do not empty the Service.
           readinessProbe:
@@ -191,7 +192,7 @@ spec:
                   - kubernetes
                   - pre-stop
                   - --linger-secs={{ .Values.lingerSeconds }}
-                  - --leave-secs={{ .Values.leaveSeconds }}
+                  - --leave-secs={{ int .Values.leaveSeconds }}
           {{- with .Values.resources }}
           resources: {{- toYaml . | nindent 12 }}
           {{- end }}

@@ -35,6 +35,9 @@ const REQUESTS_MAX: u32 = 3;
 /// How often an unchanged error or wait is logged again.
 const REPEAT_LOG_EVERY: Duration = Duration::from_secs(60);
 
+/// After a cancelled scale-down, the terminating pods restart this far apart.
+const RESTART_SPACING: Duration = Duration::from_secs(60);
+
 /// Where the pod is.
 #[derive(Args)]
 pub(crate) struct Pod {
@@ -89,7 +92,7 @@ pub(crate) enum Command {
         linger_secs: u64,
         /// Maximum number of seconds to wait for the node's removal from the cluster on a
         /// scale-down.
-        #[arg(long, value_name = "SECONDS", default_value_t = 270)]
+        #[arg(long, value_name = "SECONDS", default_value_t = 2_592_000)]
         leave_secs: u64,
     },
 }
@@ -229,7 +232,7 @@ async fn is_listening(address: &str) -> bool {
 
 async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<(), Error> {
     let names = pod.names()?;
-    if is_wanted(pod, &names).await {
+    let Some(target) = scale_down_target(pod, &names).await else {
         tokio::time::sleep(Duration::from_secs(linger_secs)).await;
         let client = pod.node.client().await?;
         let done = client
@@ -239,7 +242,7 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
             "transferred leadership of {} partitions",
             parse::<StepDown>(&done)?.handed_over
         ));
-    }
+    };
     say(&format!(
         "the StatefulSet was scaled down; waiting for {} to be removed from the cluster",
         pod.pod
@@ -248,7 +251,20 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
     // A removed node closes its ports. The status of a node that never was a member names no node.
     while began.elapsed() < leave_max {
         match pod.node.status::<Value>().await {
-            Ok(document) if parse::<Status>(&document)?.node.is_some() => {}
+            Ok(document) if parse::<Status>(&document)?.node.is_some() => {
+                let status = parse::<Status>(&document)?;
+                match pod.replicas(&names).await {
+                    Ok(wanted) if names.own < wanted && status.change.is_none() => {
+                        tokio::time::sleep(RESTART_SPACING.mul_f64((names.own - target) as f64))
+                            .await;
+                        return say("the scale-down was cancelled");
+                    }
+                    Ok(0) | Err(_) if !plan::has_live_member_below(&status, target, &names) => {
+                        return say("the cluster was stopped or deleted");
+                    }
+                    _ => {}
+                }
+            }
             Err(_) if is_listening(&format!("127.0.0.1:{}", pod.peers_port)).await => {}
             _ => return say("the node was removed from the cluster"),
         }
@@ -257,15 +273,15 @@ async fn pre_stop(pod: &Pod, linger_secs: u64, leave_max: Duration) -> Result<()
     say("timed out waiting for the node's removal; the cluster will finish it in the background")
 }
 
-/// Whether the StatefulSet still wants this pod. If that can't be found out, the pod is assumed to stay.
-async fn is_wanted(pod: &Pod, names: &Names) -> bool {
+/// The number of pods that remain, if this pod is not among them. If that can't be found out, the pod is assumed to stay.
+async fn scale_down_target(pod: &Pod, names: &Names) -> Option<u64> {
     match pod.replicas_with_retries(names).await {
         // With 0 replicas the whole cluster is stopped, and later starts again with its volumes.
-        Ok(wanted) => wanted == 0 || names.own < wanted,
+        Ok(wanted) => (1..=names.own).contains(&wanted).then_some(wanted),
         Err(error) => {
             // If the standard error is closed, the message is lost.
             let _ = say(&error.to_string());
-            true
+            None
         }
     }
 }

@@ -72,6 +72,11 @@ pub(super) fn acts(status: &Status, names: &Names) -> bool {
     ordinals(status, names, Member::is_up).min() == Some(names.own)
 }
 
+/// Whether one of the first `count` pods is a member that is up.
+pub(super) fn has_live_member_below(status: &Status, count: u64, names: &Names) -> bool {
+    ordinals(status, names, Member::is_up).any(|ordinal| ordinal < count)
+}
+
 /// The next step towards `wanted` members; None if there is nothing to do, or a change is under way.
 pub(super) fn step(status: &Status, wanted: u64, names: &Names) -> Option<Step> {
     // With 0 replicas the whole cluster is stopped, and its members are kept.

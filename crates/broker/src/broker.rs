@@ -10,7 +10,7 @@ use levada_types::{PartitionId, QueueId, boxed};
 use crate::counts::{Counted, CountedOf, Counts, Samples};
 use crate::tiering::State as TieringState;
 use crate::usage::local::LocalUsage;
-use crate::{dropped, homes, queues, streams, tables, topics};
+use crate::{Shutdown, dropped, homes, queues, streams, tables, topics};
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
 #[derive(Clone)]
@@ -30,6 +30,7 @@ pub struct State {
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) counts: Counts,
+    shutdown: Shutdown,
     pub(crate) usage: Arc<LocalUsage>,
 }
 
@@ -61,6 +62,11 @@ impl Broker {
     /// Restarts this node's background tasks.
     pub fn supervisor(&self) -> &Supervisor {
         self.router.supervisor()
+    }
+
+    /// Coordinates this node's workers when it stops.
+    pub fn shutdown(&self) -> &Shutdown {
+        &self.state.shutdown
     }
 
     /// The peer address of each member.

@@ -18,6 +18,7 @@ mod outbox;
 mod queues;
 mod resource_policies;
 mod shared_store;
+mod shutdown;
 mod stack_store;
 mod streams;
 mod tables;
@@ -40,6 +41,7 @@ pub use queues::{
     QueuePart, QueueSettings, ReceiveOptions, Received, ReceivedMessage,
 };
 pub use resource_policies::PolicyEdit;
+pub use shutdown::{Shutdown, WorkGuard};
 pub use stack_store::{StackStore, StackWrite};
 pub use streams::{
     Letters, Put, Resharding, ShardEnds, ShardRead, Stream, StreamCounts, StreamQueue,

@@ -74,6 +74,7 @@ impl Health {
             suspects: rounds.detector.observations().iter().map(encode).collect(),
             under_replicated: rounds.local.clone(),
             disk_full: router.is_disk_full(),
+            is_stopping: router.members().stopping().contains(&router.node()),
         }
     }
 
@@ -83,6 +84,9 @@ impl Health {
         router: &Router,
         responses: &BTreeMap<NodeId, proto::HealthGossip>,
     ) {
+        for (node, gossip) in responses {
+            router.members().set_stopping(*node, gossip.is_stopping);
+        }
         let full = responses.iter().filter(|(_, gossip)| gossip.disk_full);
         router
             .members()

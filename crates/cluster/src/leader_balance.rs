@@ -37,6 +37,9 @@ pub async fn balance_leaders(router: Router) {
             *rounds = if up { rounds.saturating_add(1) } else { 0 };
         }
 
+        if router.is_leaving() {
+            return;
+        }
         router.replicas().set_passive(router.passive());
         let mut led = router.hosted();
         led.retain(|group| group.is_leader());

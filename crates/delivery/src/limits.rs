@@ -15,9 +15,9 @@ pub const REQUESTS_TIME_MAX: Duration = Duration::from_secs(50);
 pub const DELIVERY_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// The least time for which an inbox's claims must hold. Claims of messages in flight are renewed, so that no other
 /// worker takes them.
-pub const CLAIM_TIME_MIN: Duration = Duration::from_secs(60);
+pub const CLAIM_TIME_MIN: Duration = levada_pipeline::LEASE;
 /// How often claims are renewed: after a failed renewal there is time for another one.
-pub const CLAIM_RENEWED_EVERY: Duration = Duration::from_secs(20);
+pub const CLAIM_RENEWED_EVERY: Duration = levada_pipeline::LEASE_RENEWAL;
 /// Head start of one address before the next one of the same name is tried in parallel (RFC 8305, section 5).
 pub const ADDRESS_HEAD_START: Duration = Duration::from_millis(250);
 /// Interval of pings on an HTTP/2 connection, used or idle.

@@ -176,7 +176,13 @@ pub async fn run<I, C>(
         attempts: JoinSet::new(),
         abandon: CancellationToken::new(),
     };
-    let _ = levada_pipeline::run(&UntilCancelled(stop), &mut worker).await;
+    // This worker claims messages in `read`, so it ends through `stop`, which also releases them.
+    let _ = levada_pipeline::run(
+        &levada_pipeline::Shutdown::default(),
+        &UntilCancelled(stop),
+        &mut worker,
+    )
+    .await;
     worker.finish().await;
 }
 

@@ -1696,6 +1696,9 @@ pub struct NewVisibility {
     pub receipt: ::core::option::Option<ReceiptRef>,
     #[prost(uint64, tag = "2")]
     pub visibility_timeout_ms: u64,
+    /// Format 6. Applies only to the receipt's own claim, and not after an explicit change of that claim.
+    #[prost(bool, tag = "3")]
+    pub is_renewal: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeVisibilityOutcome {
@@ -2214,7 +2217,7 @@ pub struct DayPeak {
     #[prost(uint64, tag = "3")]
     pub records_per_s: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ShardRow {
     /// within its stream, from 0
     #[prost(uint32, tag = "1")]
@@ -2245,6 +2248,17 @@ pub struct ShardRow {
     /// Not to be seen yet: its parents are being closed.
     #[prost(bool, tag = "11")]
     pub pending: bool,
+    /// oldest first
+    #[prost(message, repeated, tag = "12")]
+    pub epochs: ::prost::alloc::vec::Vec<ShardEpoch>,
+}
+/// A restore or recovery of an open shard. The lost cluster may have used the positions from `first` on for other records.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ShardEpoch {
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+    #[prost(uint64, tag = "2")]
+    pub first: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumerRow {

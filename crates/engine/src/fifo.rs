@@ -55,6 +55,8 @@ struct Flight {
     visible_at: Timestamp,
     /// The receive attempt that made the claim, as long as that can be repeated.
     attempt: Option<attempts::Key>,
+    /// Its visibility was changed explicitly, so renewals leave it alone.
+    is_explicit: bool,
 }
 
 /// A message that was received and waits again.
@@ -209,6 +211,7 @@ impl FifoQueue {
                 received_at: context.at,
                 visible_at,
                 attempt,
+                is_explicit: false,
             };
             self.groups.claim_first(group);
             received.claimed.push(claim_of(position, &flight));
@@ -274,6 +277,9 @@ impl FifoQueue {
         if flight.receive_count != receipt.generation {
             return VisibilityResult::NotInFlight;
         }
+        if change.is_renewal && flight.is_explicit {
+            return VisibilityResult::Changed;
+        }
         if beyond_twelve_hours(context.at, flight.received_at, change.visibility_timeout_ms) {
             return VisibilityResult::TooLong;
         }
@@ -285,6 +291,7 @@ impl FifoQueue {
         self.timers.remove(&(flight.visible_at, position));
         self.timers.insert((visible_at, position));
         flight.visible_at = visible_at;
+        flight.is_explicit = !change.is_renewal && context.format.has_renewals();
         if let Some(key) = flight.attempt.take() {
             self.attempts.invalidate(&key, position);
         }

@@ -9,6 +9,9 @@ pub const FORMAT: u32 = 6;
 /// The first format whose catalog stores values.
 pub const VALUES_FORMAT: u32 = 3;
 
+/// The first format in which workers can renew claims without overriding explicit changes.
+pub const RENEWAL_FORMAT: u32 = 6;
+
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Format(u32);
@@ -38,6 +41,11 @@ impl Format {
     /// Whether a FIFO topic detects a retried publish after its deduplication scope has changed.
     pub(crate) fn deduplicates_topics_across_scopes(self) -> bool {
         self.0 >= 6
+    }
+
+    /// Whether claims record that their visibility was changed explicitly.
+    pub(crate) fn has_renewals(self) -> bool {
+        self.0 >= RENEWAL_FORMAT
     }
 
     /// Whether shards can move blocks to an object store.

@@ -52,6 +52,8 @@ struct ClaimState {
     received_at: Timestamp,
     history: ReceiveHistory,
     tenant: TenantId,
+    /// Its visibility was changed explicitly, so renewals leave it alone.
+    is_explicit: bool,
 }
 
 /// The index of a standard queue. Payloads are in the log.
@@ -171,6 +173,7 @@ impl StandardQueue {
                 received_at: context.at,
                 history,
                 tenant,
+                is_explicit: false,
             };
             if visible_at > context.at {
                 self.claims.insert(position, claim);
@@ -223,6 +226,12 @@ impl StandardQueue {
                 VisibilityResult::Gone
             };
         };
+        if change.is_renewal && claim.history.receive_count != receipt.generation {
+            return VisibilityResult::NotInFlight;
+        }
+        if change.is_renewal && claim.is_explicit {
+            return VisibilityResult::Changed;
+        }
         if beyond_twelve_hours(context.at, claim.received_at, change.visibility_timeout_ms) {
             return VisibilityResult::TooLong;
         }
@@ -230,6 +239,7 @@ impl StandardQueue {
         self.timers.remove(&(claim.visible_at, position));
         if visible_at > context.at {
             claim.visible_at = visible_at;
+            claim.is_explicit = !change.is_renewal && context.format.has_renewals();
             self.timers.insert((visible_at, position));
         } else {
             let (tenant, history) = (claim.tenant, claim.history);

@@ -374,6 +374,7 @@ impl World {
             log: 0,
         });
         let changes = vec![proto::NewVisibility {
+            is_renewal: false,
             receipt,
             visibility_timeout_ms: timeout_ms,
         }];

@@ -252,6 +252,7 @@ impl World {
 
     fn change(&mut self, (dead, log, position, generation): Handle, ms: u64) {
         let change = proto::NewVisibility {
+            is_renewal: false,
             receipt: Some(receipt(log, position, generation)),
             visibility_timeout_ms: ms,
         };

@@ -169,11 +169,16 @@ impl Node {
 
     /// Fails while this node lacks data because its disk is or was full.
     pub fn check_replication(&self) -> Result<(), String> {
-        match (self.router.is_replication_paused(), self.router.is_disk_full()) {
-(true, true) => Err("this node's disk is full, so it has stopped replicating; free some space or enlarge the disk".into()),
-(true, false) => Err("this node is catching up after its disk was full".into()),
-(false, _) => Ok(()),
-}
+        match (
+            self.router.is_replication_paused(),
+            self.router.is_disk_full(),
+        ) {
+            (true, true) => Err("this node's disk is full, so it has stopped replicating; \
+                free some space or enlarge the disk"
+                .into()),
+            (true, false) => Err("this node is catching up after its disk was full".into()),
+            (false, _) => Ok(()),
+        }
     }
 
     /// Resolves when every partition has had a leader, and this node's catalog is current.
@@ -187,6 +192,20 @@ impl Node {
         self.broker.wait_created().await;
         while self.router.catch_up_catalog().await.is_err() {
             tracing::info!("waiting for the metadata partition (catalog) to have a leader");
+        }
+    }
+
+    /// Stops the services' workers from taking new work, and waits for the work in flight. The node keeps serving requests.
+    pub fn finish_work(&self) -> impl Future<Output = ()> + Send + use<> {
+        let (broker, router) = (self.broker(), self.router.clone());
+        async move {
+            router.members().set_stopping(router.node(), true);
+            broker
+                .shutdown()
+                .run(async {
+                    hand_all_over(&router).await;
+                })
+                .await;
         }
     }
 

@@ -6,6 +6,7 @@
 //! ADR 61 gives the reasons.
 
 mod commit;
+mod lease;
 mod limits;
 mod shard;
 mod worker;
@@ -13,6 +14,8 @@ mod worker;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use commit::{Settled, delete};
+pub use lease::{LEASE, LEASE_RENEWAL, with_lease};
+pub use levada_broker::Shutdown;
 pub use limits::{Backoff, BatchLimit};
 pub use shard::{ClosedShards, STALE_READ_CANARY, ShardReader};
 pub use worker::{ConfigSource, Worker, run};

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use levada_broker::Shutdown;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -77,10 +78,11 @@ pub trait Worker<C>: Send {
 }
 
 /// Runs a worker until it has no configuration. Each delivery starts with the configuration that is current then.
+/// Once the node is stopping, it starts no delivery, and waits for the configuration to be removed.
 ///
 /// # Errors
 /// The error that [`Worker::report`] returned.
-pub async fn run<S, W>(source: &S, worker: &mut W) -> Result<(), W::Error>
+pub async fn run<S, W>(shutdown: &Shutdown, source: &S, worker: &mut W) -> Result<(), W::Error>
 where
     S: ConfigSource,
     W: Worker<S::Config>,
@@ -96,10 +98,17 @@ where
         if source.current().as_ref() != Some(&config) {
             continue;
         }
+        let delivery = shutdown.track_delivery();
+        if shutdown.has_begun() {
+            drop(delivery);
+            source.changed(&config).await;
+            continue;
+        }
         let result = match read {
             Ok(batch) => worker.deliver(&config, batch).await,
             Err(error) => Err(error),
         };
+        drop(delivery);
         let Err(error) = result else {
             failures = 0;
             continue;
@@ -154,7 +163,7 @@ mod tests {
         let (sender, source) = watch::channel(Some(1));
         let mut worker = Updater(sender, Vec::new());
         assert_eq!(
-            timeout(HOUR / 2, run(&source, &mut worker)).await,
+            timeout(HOUR / 2, run(&Shutdown::default(), &source, &mut worker)).await,
             Ok(Ok(()))
         );
         assert_eq!(worker.1, [3, 4]);

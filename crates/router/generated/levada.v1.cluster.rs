@@ -243,6 +243,9 @@ pub struct ReportReply {
     pub disk_stalled: bool,
     #[prost(uint32, tag = "14")]
     pub signing_percent: u32,
+    /// background tasks that panicked recently
+    #[prost(string, repeated, tag = "15")]
+    pub failed_tasks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "20")]
     pub health: ::core::option::Option<HealthGossip>,
 }
@@ -254,6 +257,8 @@ pub struct HealthGossip {
     pub under_replicated: ::prost::alloc::vec::Vec<u32>,
     #[prost(bool, tag = "3")]
     pub disk_full: bool,
+    #[prost(bool, tag = "4")]
+    pub is_stopping: bool,
 }
 /// A member that has been unreachable, or has responded again after being dead, for this long.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -397,7 +402,12 @@ pub mod backup_request {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupSeen {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupOpen {}
+pub struct BackupOpen {
+    #[prost(uint64, optional, tag = "1")]
+    pub cut: ::core::option::Option<u64>,
+    #[prost(bool, tag = "2")]
+    pub allows_gaps: bool,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupRead {
     #[prost(uint32, tag = "1")]
@@ -508,4 +518,16 @@ pub struct Peeked {
     /// an encoded levada.v1.Record; absent: it can be read nowhere now
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub record: ::core::option::Option<::prost::bytes::Bytes>,
+}
+/// From a paused replica to its leader.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct BlockCountsRequest {
+    #[prost(message, repeated, tag = "1")]
+    pub blocks: ::prost::alloc::vec::Vec<FetchBlockRequest>,
+}
+/// In the order of the request: 0 for a dropped block, and the maximum if the number is unknown.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlockCountsReply {
+    #[prost(uint32, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<u32>,
 }

@@ -28,6 +28,7 @@ pub struct Members {
     disks: RwLock<BTreeMap<NodeId, DiskHealth>>,
     skewed: RwLock<BTreeSet<NodeId>>,
     full_peers: RwLock<BTreeSet<NodeId>>,
+    stopping: RwLock<BTreeSet<NodeId>>,
 }
 
 impl Members {
@@ -41,6 +42,7 @@ impl Members {
             disks: RwLock::default(),
             skewed: RwLock::default(),
             full_peers: RwLock::default(),
+            stopping: RwLock::default(),
         }
     }
 
@@ -114,6 +116,24 @@ impl Members {
     /// Replaces [`Self::full_peers`].
     pub fn set_full_peers(&self, nodes: BTreeSet<NodeId>) {
         *self.full_peers.write().unwrap_or_else(|e| e.into_inner()) = nodes;
+    }
+
+    /// The members that were shutting down when they last responded.
+    pub fn stopping(&self) -> BTreeSet<NodeId> {
+        self.stopping
+            .read()
+            .unwrap_or_else(|e| e.into_inner())
+            .clone()
+    }
+
+    /// Updates [`Self::stopping`].
+    pub fn set_stopping(&self, node: NodeId, is_stopping: bool) {
+        let mut stopping = self.stopping.write().unwrap_or_else(|e| e.into_inner());
+        if is_stopping {
+            stopping.insert(node);
+        } else {
+            stopping.remove(&node);
+        }
     }
 
     /// How many there are.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use levada_service::Host;
 use levada_service::web::hostnames::host_of;
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::time::sleep;
 use tracing::warn;
@@ -34,13 +35,16 @@ pub(crate) async fn run(host: &Host, config: &Config, http: SocketAddr) -> Strin
     if let Err(error) = host.check_code_may_run() {
         return error.message.to_string();
     }
-    loop {
+    let shutdown = host.broker().shutdown();
+    while !shutdown.has_begun() {
         match run_once(host, config, http).await {
+            Ok(_) if shutdown.has_begun() => {}
             Ok(status) => warn!(%status, "the function host exited; restarting it"),
             Err(error) => warn!(%error, "failed to start the function host; retrying"),
         }
         sleep(RESTART_DELAY).await;
     }
+    std::future::pending().await
 }
 
 async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<ExitStatus> {
@@ -72,10 +76,18 @@ async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<
         .spawn()?;
     // The pipe closes when this future is dropped or the node is killed.
     let _stdin = child.stdin.take();
+    let shutdown = host.broker().shutdown();
+    let _work = shutdown.track_long_work();
     tokio::select! {
-        status = child.wait() => status,
+        status = child.wait() => return status,
         never = renew_credentials(host, &credentials) => match never {},
+        () = shutdown.begun() => {}
     }
+    // The host finishes its invocations, which may belong to functions that other nodes own.
+    if let Some(pid) = child.id().and_then(|id| Pid::from_raw(id.cast_signed())) {
+        kill_process(pid, Signal::TERM)?;
+    }
+    child.wait().await
 }
 
 fn connect_address(listen: SocketAddr) -> SocketAddr {

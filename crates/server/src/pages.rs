@@ -105,6 +105,13 @@ impl Pages {
         self.stopping.store(true, Ordering::SeqCst);
     }
 
+    /// See [`Node::finish_work`].
+    pub(crate) async fn finish_work(&self) {
+        if let Some(finishing) = self.with_node(Node::finish_work) {
+            finishing.await;
+        }
+    }
+
     /// The node, to shut it down.
     pub(crate) fn take_node(&self) -> Option<Node> {
         self.node

@@ -43,8 +43,8 @@ const WAIT_UNSAID_MAX: Duration = Duration::from_secs(5);
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long a removed node with `peers.rejoin` waits for its supervisor's signal. Exiting first would kill a pod's preStop hook.
 const REMOVED_LINGER: Duration = Duration::from_secs(15);
-/// Time for the whole stop: after that the process ends, as it could have been killed at any time.
-const STOP_MAX: Duration = Duration::from_secs(10);
+/// Time for the stop once the workers have finished: after that the process ends, as it could have been killed at any time.
+const STOP_MAX: Duration = Duration::from_secs(9);
 
 /// Why a node did not serve.
 #[derive(Debug, Error)]
@@ -177,10 +177,20 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let http = listening.local_address();
     info!(%http, peers, data_dir = %config.data_dir.display(), "started");
     let following = tls::follow(certificate)?;
+    let environment = environment(peer_tls.clone(), master_keys, tier, pages.clone());
+    let mut running = Box::pin(run(
+        &pages,
+        &gateway,
+        &config,
+        http,
+        (&ways, environment),
+        audit_records,
+        begun,
+    ));
     let name = tokio::select! {
         never = following => match never {},
         never = follow_peers(peer_tls.clone()) => match never {},
-        failed = run(&pages, &gateway, &config, http, (&ways, environment(peer_tls, master_keys, tier, pages.clone())), audit_records, begun) => {
+        failed = &mut running => {
             if matches!(failed, ServeError::Removed(_)) {
                 stop(listening, &pages).await;
                 if config.peers.as_ref().is_some_and(|peers| peers.rejoin)
@@ -194,8 +204,17 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         name = signals.next() => name,
     };
     info!(signal = name, "stopping");
+    let stopping = async {
+        pages.begin_stopping();
+        // Workers and function hosts need the listener to deliver their results.
+        tokio::select! {
+            () = pages.finish_work() => {}
+            error = running => warn!(%error, "failed to finish the work in flight"),
+        }
+        stop(listening, &pages).await
+    };
     let ending = tokio::select! {
-        ending = stop(listening, &pages) => ending,
+        ending = stopping => ending,
         _ = signals.next() => Ending::Forced,
     };
     match ending {

@@ -278,6 +278,36 @@ impl Broker {
         queue: &Arc<Queue>,
         changes: &[(Receipt, u64)],
     ) -> Result<Vec<VisibilityResult>, RouteError> {
+        self.set_visibility(queue, changes, false).await
+    }
+
+    /// Sets the visibility timeout of messages that a worker holds. A timeout that was set with [`Self::change_visibility`],
+    /// for example by a function's handler, takes precedence.
+    #[boxed]
+    pub async fn renew_visibility(
+        &self,
+        queue: &Arc<Queue>,
+        receipts: &[Receipt],
+        timeout: Duration,
+    ) -> Result<Vec<VisibilityResult>, RouteError> {
+        let changes: Vec<_> = receipts
+            .iter()
+            .map(|receipt| (*receipt, timeout.as_millis() as u64))
+            .collect();
+        self.set_visibility(
+            queue,
+            &changes,
+            self.format() >= levada_engine::RENEWAL_FORMAT,
+        )
+        .await
+    }
+
+    async fn set_visibility(
+        &self,
+        queue: &Arc<Queue>,
+        changes: &[(Receipt, u64)],
+        is_renewal: bool,
+    ) -> Result<Vec<VisibilityResult>, RouteError> {
         let groups = by_partition(changes.iter().map(|(r, ms)| (r.partition, (*r, *ms))));
         let all = groups.iter().map(|(partition, changes)| async move {
             let change = proto::ChangeVisibility {
@@ -287,6 +317,7 @@ impl Broker {
                     .map(|(_, (receipt, ms))| proto::NewVisibility {
                         receipt: Some(reference(receipt)),
                         visibility_timeout_ms: *ms,
+                        is_renewal,
                     })
                     .collect(),
             };

@@ -298,6 +298,7 @@ impl Broker {
             let changes = changes
                 .iter()
                 .map(|(_, (receipt, ms))| proto::NewVisibility {
+                    is_renewal: false,
                     receipt: Some(reference(queue, receipt)),
                     visibility_timeout_ms: *ms,
                 });

@@ -14,6 +14,7 @@
 //! 0x89  replaces 0x85 if any id has a group tag: the tag, then the same fields (format 5)
 //! 0x8a  one row: the floor of the fences, if any (format 5)
 //! 0x8b  fences, by deduplication id (format 5)
+//! 0x8c  the positions of claims that were changed explicitly (format 6)
 //! ```
 //!
 //! What is derived (heads of groups, timers, counts) is built while rows are read, in this order.
@@ -37,6 +38,7 @@ const PART_ATTEMPTS: u8 = 0x86;
 const PART_PLACES: u8 = 0x87;
 const PART_LAST_TURN: u8 = 0x88;
 const PART_TAGGED_DEDUPLICATION: u8 = 0x89;
+const PART_EXPLICIT: u8 = 0x8c;
 
 /// Positions in one entry of a group: an entry is never split over rows, and rows are bounded.
 const POSITIONS_PER_ENTRY: usize = 1_000;
@@ -90,6 +92,8 @@ impl FifoQueue {
             });
         }
         self.fences.encode(rows);
+        let explicit = self.flights.iter().filter(|(_, flight)| flight.is_explicit);
+        rows.put_all(PART_EXPLICIT, explicit, |w, (position, _)| w.u64(*position));
     }
 
     /// Reads one row that `encode` wrote; rows come in order of part and suffix.
@@ -118,6 +122,10 @@ impl FifoQueue {
                 }
                 PART_DEDUPLICATION => self.deduplication.restore(&mut r)?,
                 PART_ATTEMPTS => self.attempts.restore(&mut r)?,
+                PART_EXPLICIT => {
+                    let flight = self.flights.get_mut(&r.u64()?);
+                    flight.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
+                }
                 PART_PLACES => self.load_place(&mut r)?,
                 PART_LAST_TURN => self.groups.restore_last_turn(r.u64()?),
                 PART_TAGGED_DEDUPLICATION => self.deduplication.restore_tagged(r.u64()?, &mut r)?,
@@ -175,6 +183,7 @@ impl FifoQueue {
             received_at,
             visible_at,
             attempt,
+            is_explicit: false,
         };
         self.timers.insert((visible_at, position));
         self.flights.insert(position, flight);

@@ -142,6 +142,7 @@ impl Bench {
             log: 0,
         });
         let changes = vec![NewVisibility {
+            is_renewal: false,
             receipt,
             visibility_timeout_ms: timeout_ms,
         }];

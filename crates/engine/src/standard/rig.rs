@@ -162,6 +162,7 @@ impl Rig {
             log: 0,
         });
         let changes = vec![NewVisibility {
+            is_renewal: false,
             receipt,
             visibility_timeout_ms: ms,
         }];

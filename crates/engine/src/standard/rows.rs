@@ -30,6 +30,8 @@ const PART_KEPT: u8 = 0x46;
 const PART_PLACED: u8 = 0x47;
 /// The turn that was given last, if there ever was one.
 const PART_LAST_TURN: u8 = 0x48;
+/// The positions of claims that were changed explicitly (format 6).
+const PART_EXPLICIT: u8 = 0x49;
 
 impl StandardQueue {
     /// Writes rows of parts 0x40-0x7f.
@@ -99,6 +101,8 @@ impl StandardQueue {
             w.u64(self.tenants.turns.last);
             rows.put(PART_LAST_TURN, 0, w.finish());
         }
+        let explicit = self.claims.iter().filter(|(_, claim)| claim.is_explicit);
+        rows.put_all(PART_EXPLICIT, explicit, |w, (position, _)| w.u64(*position));
     }
 
     /// Reads one row that `encode` wrote; rows come in order of part and suffix.
@@ -137,6 +141,10 @@ impl StandardQueue {
                 }
                 PART_LAST_TURN => self.tenants.turns.last = r.u64()?,
                 PART_CLAIMS => self.load_claim(r)?,
+                PART_EXPLICIT => {
+                    let claim = self.claims.get_mut(&r.u64()?);
+                    claim.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
+                }
                 PART_DELAYED => {
                     let due = r.time()?;
                     let (first, end) = read_range(r)?;
@@ -172,6 +180,7 @@ impl StandardQueue {
                 received_at,
                 history,
                 tenant,
+                is_explicit: false,
             },
         );
         self.tenants.restore_claim(tenant);

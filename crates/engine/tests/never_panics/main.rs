@@ -204,6 +204,7 @@ fn on_queue() -> BoxedStrategy<command::Kind> {
     let visibility =
         (prop::option::of(receipt()), number()).prop_map(|(receipt, visibility_timeout_ms)| {
             proto::NewVisibility {
+                is_renewal: false,
                 receipt,
                 visibility_timeout_ms,
             }

@@ -184,6 +184,7 @@ impl Script {
                 let receipt = Some(receipt(words.plain[3]));
                 let visibility_timeout_ms = parse_ms(words.plain[4]);
                 let changes = vec![proto::NewVisibility {
+                    is_renewal: false,
                     receipt,
                     visibility_timeout_ms,
                 }];

@@ -34,6 +34,10 @@ pub(crate) const RECONNECT_GRACE: Duration = Duration::from_millis(500);
 pub(crate) const EMPTY_GROUP_TTL: Duration = Duration::from_secs(60);
 /// Added to a function's timeout, so that the supervisor can report the timeout itself.
 pub(crate) const TIMEOUT_GRACE: Duration = Duration::from_secs(5);
+/// How often the node that holds a busy worker's connection reports that to the owner.
+pub(crate) const WORKER_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// After this many intervals without a report, the worker's job is lost.
+pub(crate) const SILENT_INTERVALS_MAX: u32 = 5;
 /// Workers of one function.
 pub(crate) const WORKERS_MAX: usize = 10_000;
 

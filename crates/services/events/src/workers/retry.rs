@@ -10,7 +10,7 @@ use futures::future::join_all;
 use levada_broker::{
     Broker, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage, RouteError,
 };
-use levada_pipeline::{Backoff, ConfigSource, Settled, Worker};
+use levada_pipeline::{Backoff, ConfigSource, LEASE, Settled, Worker, with_lease};
 use levada_service::Host;
 use levada_types::{PartitionId, QueueArn, Timestamp};
 use levada_wire::message::MessageAttributeValue;
@@ -33,8 +33,6 @@ use crate::shapes::Target;
 
 /// With these delays, the default number of retries lasts slightly longer than the default maximum age.
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(512));
-/// Longer than a delivery and a write to the dead-letter queue together.
-const VISIBILITY_TIMEOUT_MS: u64 = 30_000;
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The pause after an empty receive, which the limit on messages in flight can cause.
 const EMPTY_PAUSE: Duration = Duration::from_millis(100);
@@ -73,7 +71,7 @@ pub(super) async fn run(
         was_empty: false,
     };
     // `report` never returns an error.
-    let _ = levada_pipeline::run(&retries, &mut poller).await;
+    let _ = levada_pipeline::run(retries.host.broker().shutdown(), &retries, &mut poller).await;
 }
 
 struct Retries {
@@ -163,7 +161,7 @@ impl Retries {
     async fn process_batch(&self, target: &Arc<CompiledTarget>) -> Result<Vec<bool>, RouteError> {
         let options = ReceiveOptions {
             messages_max: BATCH_MESSAGES_MAX,
-            visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
+            visibility_timeout_ms: Some(LEASE.as_millis() as u64),
             attempt: None,
             wait_ms: 0,
         };
@@ -188,11 +186,19 @@ impl Retries {
         target: &Arc<CompiledTarget>,
         message: ReceivedMessage,
     ) -> Result<bool, RouteError> {
+        let broker = self.host.broker();
         let outcome = match FailedDelivery::decode(message.record.payload) {
-            Ok(failed) => self.retry(target, failed, message.receive_count).await,
+            Ok(failed) => {
+                let retry = self.retry(target, failed, message.receive_count);
+                let Some(outcome) =
+                    with_lease(broker, &self.queue, &[message.receipt], retry).await
+                else {
+                    return Ok(false);
+                };
+                outcome
+            }
             Err(_) => self.drop_event(target, DropReason::Rejected),
         };
-        let broker = self.host.broker();
         match outcome {
             Outcome::Settled(settled) => {
                 levada_pipeline::delete(broker, &self.queue, &[message.receipt], settled)

@@ -56,7 +56,7 @@ pub(crate) async fn run(
         last_error: None,
     };
     // This worker retries every error.
-    let _ = levada_pipeline::run(&rows, &mut worker).await;
+    let _ = levada_pipeline::run(context.broker.shutdown(), &rows, &mut worker).await;
 }
 
 /// The catalog row of one delivery stream.

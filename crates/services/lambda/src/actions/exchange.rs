@@ -2,7 +2,7 @@
 //!
 //! The node closes it when the caller's permission is revoked, and after [`LIFETIME_MAX`]; the supervisor then reconnects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -31,6 +31,7 @@ use crate::dispatch::dispatcher::Dispatcher;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Completion, Intent, Job, Poll};
 use crate::format::millis;
+use crate::limits::WORKER_HEARTBEAT_INTERVAL;
 use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::shapes::ServeFunctionRequest;
@@ -111,6 +112,7 @@ pub(crate) async fn open(
         memory: Arc::clone(&call.host.process.bodies),
         outgoing,
         processes: BTreeMap::new(),
+        busy: BTreeSet::new(),
     };
     tokio::spawn(exchange.run(body, until_revoked(call, target, kind)));
     Ok(frames)
@@ -123,6 +125,8 @@ struct Exchange {
     outgoing: FrameSender,
     /// The last poll of each connected process.
     processes: BTreeMap<u32, AbortHandle>,
+    /// The processes that are running a job.
+    busy: BTreeSet<u32>,
 }
 
 async fn drained(draining: &mut watch::Receiver<bool>) {
@@ -145,11 +149,9 @@ impl Exchange {
         } = self;
         drop(outgoing);
         if end == ClosedBy::Supervisor {
-            let lost = processes.keys().map(|process| {
-                let poll = session.poll(*process, None, Intent::Disconnect);
-                session.dispatcher.poll(&session.key, poll)
-            });
-            // If the owner is unreachable, its jobs time out instead.
+            let lost = processes
+                .keys()
+                .map(|process| session.report(*process, Intent::Disconnect));
             join_all(lost).await;
         }
     }
@@ -159,6 +161,10 @@ impl Exchange {
         let mut tags = ConfigTags::default();
         let (mut reader, mut permit) = (Reader::default(), None);
         let mut heartbeats = interval(HEARTBEAT_INTERVAL);
+        let session = Arc::clone(&self.session);
+        let (mut report_times, mut reports) =
+            (interval(WORKER_HEARTBEAT_INTERVAL), FuturesUnordered::new());
+
         let mut draining = self.draining.clone();
         let (until, mut last_seen) = (Instant::now() + LIFETIME_MAX, Instant::now());
         loop {
@@ -189,7 +195,10 @@ impl Exchange {
                 }
                 Some(result) = polls.next(), if !polls.is_empty() => {
                     let outgoing = match result {
-                        Ok(PollResult::Job { process, job, is_confirmed }) => self.session.assignment(process, *job, is_confirmed, &mut tags),
+                        Ok(PollResult::Job { process, job, is_confirmed }) => {
+                            self.busy.insert(process);
+                            self.session.assignment(process, *job, is_confirmed, &mut tags)
+                        }
                         Ok(PollResult::Left(process)) => Given { process, has_left: true, ..Given::default() },
                         Ok(PollResult::Resumed) | Err(Aborted) => continue,
                         Ok(PollResult::Failed) => return ClosedBy::Node,
@@ -198,6 +207,11 @@ impl Exchange {
                         return ClosedBy::Supervisor;
                     }
                 }
+                _ = report_times.tick() => {
+                    // Replaces the reports that an unreachable owner has not answered.
+                    reports = self.busy.iter().map(|process| session.report(*process, Intent::Heartbeat)).collect();
+                }
+                Some(()) = reports.next() => {}
                 _ = heartbeats.tick() => {
                     if last_seen.elapsed() > IDLE_TIMEOUT || !self.send(&Given::default()).await {
                         return ClosedBy::Supervisor;
@@ -238,6 +252,11 @@ impl Exchange {
             } => Intent::Resume,
             _ => Intent::Work,
         };
+        if intent == Intent::Resume {
+            self.busy.insert(process);
+        } else {
+            self.busy.remove(&process);
+        }
         let completion = (!message.id.is_empty()).then(|| Completion {
             id: message.id,
             outcome: Outcome {
@@ -276,6 +295,14 @@ impl Session {
         }
     }
 
+    /// If this fails, the owner notices the missing heartbeats.
+    async fn report(&self, process: u32, intent: Intent) {
+        let _ = self
+            .dispatcher
+            .poll(&self.key, self.poll(process, None, intent))
+            .await;
+    }
+
     /// Polls until there is a result to relay.
     async fn poll_owner(
         self: Arc<Self>,
@@ -294,7 +321,9 @@ impl Session {
             };
             match (found, intent) {
                 (_, Intent::Leave) => return PollResult::Left(process),
-                (_, Intent::Resume | Intent::Disconnect) => return PollResult::Resumed,
+                (_, Intent::Resume | Intent::Disconnect | Intent::Heartbeat) => {
+                    return PollResult::Resumed;
+                }
                 (Some(job), Intent::Work) => {
                     return PollResult::Job {
                         process,

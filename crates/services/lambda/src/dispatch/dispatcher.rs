@@ -18,7 +18,9 @@ use crate::dispatch::catalog_lease::CatalogLease;
 use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::peer::{self, Request, Response};
-use crate::dispatch::pool::{HOSTED, Job, Poll, Pool, Status, TooManyWorkers};
+use crate::dispatch::pool::{
+    HOSTED, Interruption, Job, Poll, PollRejected, Pool, RunResult, Status,
+};
 use crate::limits::{
     FIRST_WORKER_WAIT_MAX, POLL_TIMEOUT, RESERVED_WAIT_MAX, TIMEOUT_GRACE, WORKER_WAIT_MAX,
 };
@@ -30,6 +32,14 @@ use crate::model::version::{Resolved, preferred_groups};
 
 /// Added to the expected duration of an RPC to get its timeout.
 const RPC_GRACE: Duration = Duration::from_secs(5);
+/// Owners that an invocation tries before it starts, and failed requests to them while it runs.
+const OWNER_ATTEMPTS_MAX: usize = 3;
+
+/// A job has no outcome, through no fault of its function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct WorkerLost {
+    pub(crate) may_have_run: bool,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub(crate) enum InvokeError {
@@ -170,7 +180,7 @@ impl Dispatcher {
         let key = key.to_string();
         if self.is_local(&key) {
             let next = self.pool(&key).poll(poll).await;
-            return next.map_err(|TooManyWorkers| RouteError::Overloaded);
+            return next.map_err(|PollRejected| RouteError::Overloaded);
         }
         let request = Request::next(&key, poll);
         let response = call(
@@ -213,27 +223,61 @@ impl Dispatcher {
             return throttle(InvokeError::ZeroConcurrency);
         }
         let key = target.key.to_string();
-        let response = if self.is_local(&key) {
-            self.invoke_locally(&key, job).await
-        } else {
-            let mut duration = WORKER_WAIT_MAX + job.timeout + TIMEOUT_GRACE;
-            if HostLease::remaining_ms(&self.broker, target.key.account) > 0 {
-                duration += COLD_START_MAX;
-            }
-            call(&self.broker, &key, Request::invoke(&key, job), duration).await?
-        };
+        let _work = self.broker.shutdown().track_long_work();
+        if self.broker.shutdown().has_begun() {
+            return Err(RouteError::Unavailable.into());
+        }
+        let response = self.start(&key, target.key.account, &job).await?;
         if response.has_no_host {
             return throttle(InvokeError::NoHost(target.key.account));
         }
         if response.is_rejected {
             return throttle(InvokeError::NoWorker(target.key.name.clone()));
         }
-        Ok(response
-            .outcome
-            .map_or_else(|| Outcome::timed_out(id, secs), Outcome::from))
+        Ok(self.outcome(&key, &job, response).await)
     }
 
-    async fn invoke_locally(&self, key: &str, job: Job) -> Response {
+    /// Sends a job to the owner, and to the next one if it has not started by then.
+    async fn start(
+        &self,
+        key: &str,
+        account: AccountId,
+        job: &Job,
+    ) -> Result<Response, RouteError> {
+        for _ in 0..OWNER_ATTEMPTS_MAX {
+            let response = if self.is_local(key) {
+                self.invoke_locally(key, job).await
+            } else {
+                let mut duration = WORKER_WAIT_MAX + job.timeout + TIMEOUT_GRACE;
+                if HostLease::remaining_ms(&self.broker, account) > 0 {
+                    duration += COLD_START_MAX;
+                }
+                call(
+                    &self.broker,
+                    key,
+                    Request::invoke(key, job.clone()),
+                    duration,
+                )
+                .await?
+            };
+            if !response.has_moved {
+                return Ok(response);
+            }
+        }
+        Err(RouteError::Unavailable)
+    }
+
+    /// What the caller of a synchronous invocation receives.
+    async fn outcome(&self, key: &str, job: &Job, response: Response) -> Outcome {
+        match follow(&self.broker, key, response.into_result()).await {
+            Ok(outcome) => {
+                outcome.unwrap_or_else(|| Outcome::timed_out(&job.id, job.timeout.as_secs()))
+            }
+            Err(WorkerLost { .. }) => Outcome::exited(&job.id),
+        }
+    }
+
+    async fn invoke_locally(&self, key: &str, job: &Job) -> Response {
         let pool = self.pool(key);
         let rejection = async {
             sleep(FIRST_WORKER_WAIT_MAX).await;
@@ -252,9 +296,11 @@ impl Dispatcher {
                 biased;
                 reservation = pool.reserve(&job.groups) => reservation,
                 response = &mut rejection => return response,
+                () = pool.closed() => return Response { has_moved: true, ..Response::rejected() },
             };
-            if let Ok(outcome) = reservation.run(&job).await {
-                return Response::outcome(outcome);
+            let result = reservation.run(job).await;
+            if result != Err(Interruption::NotStarted) {
+                return Response::result(result);
             }
         }
     }
@@ -280,13 +326,54 @@ impl Dispatcher {
         match request.operation {
             Some(peer::Operation::Next(next)) => {
                 let next = self.pool(&key).poll(next.into()).await;
-                next.map_or_else(|TooManyWorkers| Response::rejected(), Response::job)
+                next.map_or_else(|PollRejected| Response::rejected(), Response::job)
             }
-            Some(peer::Operation::Invoke(job)) => self.invoke_locally(&key, job.into()).await,
+            Some(peer::Operation::Invoke(job)) => {
+                let (_work, job) = (self.broker.shutdown().track_long_work(), job.into());
+                let response = self.invoke_locally(&key, &job).await;
+                if request.follows_handoffs || response.is_rejected {
+                    return response;
+                }
+                Response::result(Ok(Some(self.outcome(&key, &job, response).await)))
+            }
+            Some(peer::Operation::Adopt(handoff)) => {
+                Response::result(self.pool(&key).adopt(handoff).await)
+            }
             Some(peer::Operation::Status(_)) => Response::status(self.pool(&key).status()),
             None => Response::rejected(),
         }
     }
+}
+
+/// Follows a running job from owner to owner until it ends. Returns `Ok(None)` on a timeout.
+pub(crate) async fn follow(
+    broker: &Broker,
+    key: &(impl ToString + Sync + ?Sized),
+    mut result: RunResult,
+) -> Result<Option<Outcome>, WorkerLost> {
+    let mut failures = 0;
+    while let Err(Interruption::Moved(handoff)) = &result
+        && failures < OWNER_ATTEMPTS_MAX
+    {
+        let (key, remaining) = (key.to_string(), Duration::from_millis(handoff.remaining_ms));
+        if broker.document::<Function>(&key).is_none() {
+            break;
+        }
+        match call(
+            broker,
+            &key,
+            Request::adopt(&key, handoff.clone()),
+            remaining,
+        )
+        .await
+        {
+            Ok(response) => result = response.into_result(),
+            Err(_) => failures += 1,
+        }
+    }
+    result.map_err(|reason| WorkerLost {
+        may_have_run: reason != Interruption::NotStarted,
+    })
 }
 
 async fn call(

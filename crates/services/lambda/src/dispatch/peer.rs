@@ -7,14 +7,17 @@ use bytes::Bytes;
 use prost::{Message, Oneof};
 
 use crate::dispatch::outcome;
-use crate::dispatch::pool::{self, Intent, Poll, Stats};
+use crate::dispatch::pool::{self, Handoff, Intent, Interruption, Poll, RunResult, Stats};
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
     #[prost(string, tag = "1")]
     pub(crate) key: String,
-    #[prost(oneof = "Operation", tags = "2, 3, 4")]
+    #[prost(oneof = "Operation", tags = "2, 3, 4, 5")]
     pub(crate) operation: Option<Operation>,
+    /// The sender handles interruptions. A 0.2.0 node does not.
+    #[prost(bool, tag = "6")]
+    pub(crate) follows_handoffs: bool,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -25,6 +28,8 @@ pub(crate) enum Operation {
     Invoke(Job),
     #[prost(bool, tag = "4")]
     Status(bool),
+    #[prost(message, tag = "5")]
+    Adopt(Handoff),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -44,6 +49,9 @@ pub(crate) struct Next {
     is_resuming: bool,
     #[prost(bool, tag = "7")]
     is_lost: bool,
+    /// Set with `is_resuming`.
+    #[prost(bool, tag = "8")]
+    is_heartbeat: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -94,6 +102,13 @@ pub(crate) struct Response {
     /// With `is_rejected`: no worker is expected either.
     #[prost(bool, tag = "5")]
     pub(crate) has_no_host: bool,
+    #[prost(message, optional, tag = "6")]
+    pub(crate) handoff: Option<Handoff>,
+    #[prost(bool, tag = "7")]
+    pub(crate) is_lost: bool,
+    /// With `is_rejected`: the job did not start, and the function has a new owner.
+    #[prost(bool, tag = "8")]
+    pub(crate) has_moved: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -124,7 +139,8 @@ impl Request {
             is_last: matches!(poll.intent, Intent::Leave | Intent::Disconnect),
             group: poll.group,
             connection: poll.connection,
-            is_resuming: poll.intent == Intent::Resume,
+            is_resuming: matches!(poll.intent, Intent::Resume | Intent::Heartbeat),
+            is_heartbeat: poll.intent == Intent::Heartbeat,
             is_lost: poll.intent == Intent::Disconnect,
         };
         Self::of(key, Operation::Next(next))
@@ -138,10 +154,15 @@ impl Request {
         Self::of(key, Operation::Status(true))
     }
 
+    pub(crate) fn adopt(key: &str, handoff: Handoff) -> Self {
+        Self::of(key, Operation::Adopt(handoff))
+    }
+
     fn of(key: &str, operation: Operation) -> Self {
         Self {
             key: key.to_owned(),
             operation: Some(operation),
+            follows_handoffs: true,
         }
     }
 }
@@ -161,10 +182,21 @@ impl Response {
         }
     }
 
-    pub(crate) fn outcome(outcome: Option<outcome::Outcome>) -> Self {
-        Self {
-            outcome: outcome.map(Outcome::from),
-            ..Self::default()
+    pub(crate) fn result(result: RunResult) -> Self {
+        let mut response = Self::default();
+        match result {
+            Ok(outcome) => response.outcome = outcome.map(Outcome::from),
+            Err(Interruption::Moved(handoff)) => response.handoff = Some(handoff),
+            Err(Interruption::Lost | Interruption::NotStarted) => response.is_lost = true,
+        }
+        response
+    }
+
+    pub(crate) fn into_result(self) -> RunResult {
+        match self.handoff {
+            Some(handoff) => Err(Interruption::Moved(handoff)),
+            None if self.is_lost || self.is_rejected => Err(Interruption::Lost),
+            None => Ok(self.outcome.map(outcome::Outcome::from)),
         }
     }
 
@@ -181,6 +213,9 @@ impl From<Next> for Poll {
         let intent = match next {
             Next { is_lost: true, .. } => Intent::Disconnect,
             Next { is_last: true, .. } => Intent::Leave,
+            Next {
+                is_heartbeat: true, ..
+            } => Intent::Heartbeat,
             Next {
                 is_resuming: true, ..
             } => Intent::Resume,

@@ -4,7 +4,9 @@
 //! and receives it again.
 
 mod groups;
+mod handoff;
 mod reservation;
+mod status;
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +18,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use self::groups::Groups;
+use self::handoff::EarlyResults;
 use crate::dispatch::external::ExternalEndpoint;
 use crate::dispatch::outcome::Outcome;
 use crate::limits::{
@@ -25,7 +28,8 @@ use crate::limits::{
 use crate::model::name::ResourceKey;
 
 pub(crate) use self::groups::HOSTED;
-pub(crate) use self::reservation::{Reservation, WorkerLost};
+pub(crate) use self::handoff::Handoff;
+pub(crate) use self::reservation::{Interruption, Reservation, RunResult};
 
 /// The result of a mapping whose last batch succeeded.
 pub(crate) const OK: &str = "OK";
@@ -66,12 +70,14 @@ pub(crate) enum Intent {
     /// Waits for a job.
     #[default]
     Work,
-    /// Leaves the pool. An unfinished job fails.
+    /// Leaves the pool. A job that the worker has not completed never reached its process.
     Leave,
     /// Continues the current job on a new connection.
     Resume,
     /// Reports a closed connection. The worker has [`RECONNECT_GRACE`] to resume.
     Disconnect,
+    /// Sent by the node that holds the worker's connection while a job runs.
+    Heartbeat,
 }
 
 /// A worker's request to its pool.
@@ -86,8 +92,9 @@ pub(crate) struct Poll {
     pub(crate) intent: Intent,
 }
 
+/// The pool is full, or was closed before it received the outcome. The worker repeats its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct TooManyWorkers;
+pub(crate) struct PollRejected;
 
 /// A pool's workers, and its totals since this node became the owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,7 +123,13 @@ struct Assignment {
     job: Job,
     until: Instant,
     started: Instant,
-    completion: oneshot::Sender<Outcome>,
+    /// When the pool stops waiting for the outcome.
+    deadline: Instant,
+    /// Heartbeat intervals since the worker was last heard from.
+    silent_intervals: u32,
+    /// A previous owner started the job, so this pool does not have its event.
+    is_adopted: bool,
+    completion: oneshot::Sender<RunResult>,
 }
 
 /// One process that runs the function.
@@ -154,6 +167,9 @@ struct State {
     /// The number of running tasks, by mapping id.
     mappings: BTreeMap<String, usize>,
     is_closed: bool,
+    /// Whether all nodes send heartbeats.
+    expects_heartbeats: bool,
+    early_results: EarlyResults,
 }
 
 #[derive(Debug, Default)]
@@ -162,6 +178,7 @@ pub(crate) struct Pool {
     external: Option<ExternalEndpoint>,
     state: Mutex<State>,
     free: Notify,
+    closing: Notify,
     poll_count: AtomicU64,
     /// Jobs in flight. Unlike `busy`, it excludes unused reservations.
     running: AtomicU64,
@@ -211,16 +228,16 @@ impl State {
         self.duration_ms += u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
     }
 
-    /// Fails the job of a departing worker.
-    fn fail_assignment(&mut self, name: &str) {
+    /// Ends a worker's job without an outcome.
+    fn interrupt(&mut self, name: &str, reason: Interruption) {
         let worker = self.workers.get_mut(name);
         if let Some(assignment) = worker.and_then(|worker| worker.assignment.take()) {
             self.busy -= 1;
-            self.count(true, assignment.started);
+            if reason == Interruption::Lost {
+                self.count(true, assignment.started);
+            }
             // The invocation may have been cancelled.
-            let _ = assignment
-                .completion
-                .send(Outcome::exited(&assignment.job.id));
+            let _ = assignment.completion.send(Err(reason));
         }
     }
 
@@ -230,7 +247,7 @@ impl State {
             && worker.connection == connection
         {
             worker.waiter = None;
-            self.fail_assignment(name);
+            self.interrupt(name, Interruption::Lost);
             self.remove_if_gone(name);
         }
     }
@@ -284,23 +301,22 @@ impl Pool {
 
     fn complete(state: &mut State, name: &str, completion: Completion) {
         state.append_log(&completion.outcome.log);
-        let Some(worker) = state.workers.get_mut(name) else {
-            return;
-        };
-        let Some(assignment) = worker
-            .assignment
-            .take_if(|assignment| assignment.job.id == completion.id)
-        else {
-            return;
+        let worker = state.workers.get_mut(name);
+        let Some(assignment) = worker.and_then(|worker| {
+            worker
+                .assignment
+                .take_if(|assignment| assignment.job.id == completion.id)
+        }) else {
+            return state.early_results.add(name, completion);
         };
         state.busy -= 1;
         state.count(completion.outcome.is_error, assignment.started);
         // The invocation may have been cancelled.
-        let _ = assignment.completion.send(completion.outcome);
+        let _ = assignment.completion.send(Ok(Some(completion.outcome)));
     }
 
     /// Records the worker's completion, then waits up to [`POLL_TIMEOUT`] for its next job.
-    pub(crate) async fn poll(&self, poll: Poll) -> Result<Option<Job>, TooManyWorkers> {
+    pub(crate) async fn poll(&self, poll: Poll) -> Result<Option<Job>, PollRejected> {
         let poll_id = self.poll_count.fetch_add(1, Ordering::Relaxed);
         let name = poll.worker.as_str();
         if poll.intent == Intent::Disconnect {
@@ -314,26 +330,41 @@ impl Pool {
             let mut state = self.lock();
             let state = &mut *state;
             if let Some(completion) = poll.completion {
+                if state.is_closed {
+                    return Err(PollRejected);
+                }
                 Self::complete(state, name, completion);
                 self.wake(state);
             }
             if let Some(worker) = state.workers.get_mut(name) {
-                worker.connection = poll.connection;
+                if let Some(assignment) = &mut worker.assignment {
+                    assignment.silent_intervals = 0;
+                }
+                if poll.intent != Intent::Heartbeat {
+                    worker.connection = poll.connection;
+                }
             }
-            if poll.intent == Intent::Resume {
+            if matches!(poll.intent, Intent::Resume | Intent::Heartbeat) {
                 return Ok(None);
+            }
+            let assignment = state
+                .workers
+                .get(name)
+                .and_then(|worker| worker.assignment.as_ref());
+            if assignment.is_some_and(|assignment| assignment.is_adopted) {
+                state.interrupt(name, Interruption::Lost);
             }
             let is_last = poll.intent == Intent::Leave;
             if is_last || state.is_closed {
                 if is_last {
-                    state.fail_assignment(name);
+                    state.interrupt(name, Interruption::NotStarted);
                 }
                 state.remove_if_gone(name);
                 return Ok(None);
             }
             if !state.workers.contains_key(name) {
                 if state.workers.len() >= WORKERS_MAX {
-                    return Err(TooManyWorkers);
+                    return Err(PollRejected);
                 }
                 let worker = Worker {
                     group: poll.group.clone(),
@@ -482,90 +513,6 @@ impl Pool {
                 return;
             }
             free.await;
-        }
-    }
-
-    /// Ends all pending polls, so that workers reconnect to the new owner.
-    pub(crate) fn close(&self) {
-        let mut state = self.lock();
-        state.is_closed = true;
-        for worker in state.workers.values_mut() {
-            worker.waiter = None;
-        }
-    }
-
-    pub(crate) fn is_closed(&self) -> bool {
-        self.lock().is_closed
-    }
-
-    pub(crate) fn stats(&self) -> Stats {
-        let state = self.lock();
-        Stats {
-            idle: state.groups.waiting(),
-            busy: state.busy,
-            invocations: state.invocations,
-            errors: state.errors,
-            duration_ms: state.duration_ms,
-        }
-    }
-
-    /// The most jobs in flight at once since the last call.
-    pub(crate) fn take_peak_concurrency(&self) -> u64 {
-        let running = self.running.load(Ordering::Relaxed);
-        self.running_peak.swap(running, Ordering::Relaxed)
-    }
-
-    /// Marks a mapping as running until [`Self::end_mapping`].
-    pub(crate) fn begin_mapping(&self, mapping: &str) {
-        *self.lock().mappings.entry(mapping.to_owned()).or_default() += 1;
-    }
-
-    pub(crate) fn end_mapping(&self, mapping: &str) {
-        let mut state = self.lock();
-        if let Some(tasks) = state.mappings.get_mut(mapping) {
-            *tasks -= 1;
-        }
-        state.mappings.retain(|_, tasks| *tasks > 0);
-    }
-
-    /// Records the error of a mapping's last batch, or its success.
-    pub(crate) fn record_result(&self, mapping: &str, error: Option<String>) {
-        let mut state = self.lock();
-        match state.results.get_mut(mapping) {
-            Some(current) => *current = error,
-            None => drop(state.results.insert(mapping.to_owned(), error)),
-        }
-    }
-
-    /// Records why a mapping may not read its source, or that it may.
-    pub(crate) fn record_denial(&self, mapping: &str, error: Option<&String>) {
-        let denials = &mut self.lock().denials;
-        match error {
-            Some(error) => denials.insert(mapping.to_owned(), format!("{PROBLEM}{error}")),
-            None => denials.remove(mapping),
-        };
-    }
-
-    /// The last result, by mapping id.
-    pub(crate) fn results(&self) -> BTreeMap<String, String> {
-        let state = self.lock();
-        let describe = |error: &Option<String>| error.clone().unwrap_or_else(|| OK.to_owned());
-        state
-            .results
-            .iter()
-            .map(|(mapping, error)| (mapping.clone(), describe(error)))
-            .chain(state.denials.clone())
-            .collect()
-    }
-
-    pub(crate) fn status(&self) -> Status {
-        let (stats, results) = (self.stats(), self.results());
-        let state = self.lock();
-        Status {
-            stats,
-            results,
-            log: state.log.iter().cloned().collect(),
-            mappings: state.mappings.keys().cloned().collect(),
         }
     }
 }

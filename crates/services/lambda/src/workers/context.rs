@@ -11,8 +11,9 @@ use levada_service::Host;
 use tokio::sync::watch;
 
 use crate::cross_account::authorize_source;
+use crate::dispatch::dispatcher::{WorkerLost, follow};
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Job, Pool, Reservation, WorkerLost};
+use crate::dispatch::pool::{Job, Pool, Reservation};
 use crate::format::new_id;
 use crate::limits::{MAPPING_BYTES_MAX, NODE_BYTES_MAX};
 use crate::model::function::Function;
@@ -113,6 +114,14 @@ impl WorkerContext {
         Settled::dropped(&self.broker, SERVICE, &key.arn(), reason, count)
     }
 
+    /// Waits until messages that have no worker yet must be left to the function's next owner.
+    pub(crate) async fn ownership_ending(&self) {
+        tokio::select! {
+            () = self.pool.closed() => {}
+            () = self.broker.shutdown().begun() => {}
+        }
+    }
+
     /// Bytes of source data at which this mapping stops reading ahead.
     pub(crate) fn read_ahead_bytes_max(&self) -> usize {
         let mappings = self.mapping_count.load(Ordering::Relaxed);
@@ -198,7 +207,8 @@ impl MappingConfig {
             qualifier: self.mapping.qualifier.clone(),
             groups,
         };
-        let outcome = reservation.run(&job).await?;
+        let _work = broker.shutdown().track_long_work();
+        let outcome = follow(broker, &self.key, reservation.run(&job).await).await?;
         Ok((job.id, outcome))
     }
 }

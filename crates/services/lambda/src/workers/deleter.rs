@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, Queue};
+use levada_broker::{Broker, Queue, WorkGuard};
 use levada_pipeline::Settled;
 use levada_types::{QueueId, Receipt};
 use tokio::sync::mpsc;
@@ -14,35 +14,49 @@ const BATCHES_MAX: usize = 64;
 const ATTEMPTS_MAX: usize = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Debug)]
-pub(crate) struct Deleter(mpsc::Sender<(Vec<Receipt>, Settled)>);
+/// The guard keeps the node running until the messages are deleted.
+type Batch = (Vec<Receipt>, Settled, WorkGuard);
+
+#[derive(Clone)]
+pub(crate) struct Deleter(mpsc::Sender<Batch>, Broker);
 
 impl Deleter {
     /// Starts the task. It exits once all handles are dropped and all messages are deleted.
     pub(crate) fn spawn(broker: Broker, queue: QueueId) -> (Self, JoinHandle<()>) {
         let (sender, done) = mpsc::channel(BATCHES_MAX);
-        (Self(sender), tokio::spawn(run(broker, queue, done)))
+        (
+            Self(sender, broker.clone()),
+            tokio::spawn(run(broker, queue, done)),
+        )
     }
 
     /// Queues messages for deletion. Waits only while [`BATCHES_MAX`] batches are pending.
     pub(crate) async fn add(&self, receipts: Vec<Receipt>, settled: Settled) {
         if !receipts.is_empty() {
             // The receiver outlives all senders.
-            let _ = self.0.send((receipts, settled)).await;
+            let _ = self
+                .0
+                .send((receipts, settled, self.1.shutdown().track_long_work()))
+                .await;
         }
     }
 }
 
-async fn run(broker: Broker, queue: QueueId, mut done: mpsc::Receiver<(Vec<Receipt>, Settled)>) {
+async fn run(broker: Broker, queue: QueueId, mut done: mpsc::Receiver<Batch>) {
     let mut gathered = Vec::new();
     while done.recv_many(&mut gathered, BATCHES_MAX).await > 0
-        && let Some(&(_, settled)) = gathered.first()
+        && let Some(&(_, settled, _)) = gathered.first()
     {
-        let receipts: Vec<Receipt> = gathered.drain(..).flat_map(|(batch, _)| batch).collect();
+        let receipts: Vec<Receipt> = gathered
+            .iter()
+            .flat_map(|(batch, ..)| batch)
+            .copied()
+            .collect();
         // The queue may have been deleted.
         if let Some(queue) = broker.queue(queue) {
             delete(&broker, &queue, &receipts, settled).await;
         }
+        gathered.clear();
     }
 }
 

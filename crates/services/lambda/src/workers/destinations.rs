@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError};
-use levada_pipeline::{Settled, Worker};
+use levada_pipeline::{Settled, Worker, with_lease};
 use levada_wire::lambda::LATEST;
 use tokio::sync::watch;
 use tracing::{debug, warn};
@@ -30,8 +30,8 @@ const RETRY_STEP: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed retry. It limits the load that a broken destination causes.
 const FAILURE_PAUSE: Duration = Duration::from_millis(50);
-/// The visibility timeout of an event while it is retried, and the longest wait for one.
-const VISIBILITY: Duration = Duration::from_secs(60);
+/// The longest wait for an event.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Removes a finished event from the pending queue, after delivering it or storing it for a retry.
 pub(crate) async fn finish(
@@ -70,12 +70,13 @@ pub(crate) async fn run(
     key: ResourceKey,
     functions: watch::Receiver<Option<Arc<Function>>>,
 ) {
+    let broker = cx.broker.clone();
     let mut retrier = Retrier {
         cx,
         key,
         was_empty: false,
     };
-    let _ = levada_pipeline::run(&functions, &mut retrier).await;
+    let _ = levada_pipeline::run(broker.shutdown(), &functions, &mut retrier).await;
 }
 
 struct Retrier {
@@ -91,19 +92,24 @@ impl Worker<Arc<Function>> for Retrier {
     async fn read(&mut self, _: &Arc<Function>) -> Result<(), RouteError> {
         let (broker, was_empty) = (&self.cx.broker, std::mem::take(&mut self.was_empty));
         let queue = EventQueue::Undelivered.open(broker, &self.key).await?;
-        broker.await_claimable(&queue, was_empty, VISIBILITY).await
+        broker.await_claimable(&queue, was_empty, WAIT_MAX).await
     }
 
     async fn deliver(&mut self, _: &Arc<Function>, (): ()) -> Result<(), RouteError> {
         let (cx, key, broker) = (&self.cx, &self.key, &self.cx.broker);
-        let received = EventQueue::Undelivered.receive(broker, key, VISIBILITY);
+        let received = EventQueue::Undelivered.receive(broker, key);
         let Some(mut received) = received.await? else {
             self.was_empty = true;
             return Ok(());
         };
         let progress = |event: &StoredEvent| (event.is_record_sent, event.is_dead_letter_sent);
         let before = progress(&received.event);
-        let settled = match deliver(cx, key, &mut received.event).await {
+        let delivery = deliver(cx, key, &mut received.event);
+        let Some(result) = with_lease(broker, &received.queue, &[received.receipt], delivery).await
+        else {
+            return Ok(());
+        };
+        let settled = match result {
             Ok(settled) => settled,
             Err(_) if progress(&received.event) == before => {
                 let delay = (RETRY_STEP * received.receive_count).min(RETRY_DELAY_MAX);

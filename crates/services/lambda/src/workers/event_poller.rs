@@ -2,18 +2,18 @@
 //!
 //! Settings are read from the catalog at each step, so an update applies to events that are already stored.
 
-use std::convert::Infallible;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, RouteError};
-use levada_pipeline::Worker;
+use levada_broker::RouteError;
+use levada_pipeline::{Worker, with_lease};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tracing::{debug, warn};
 
+use crate::dispatch::dispatcher::follow;
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Job, Reservation};
 use crate::model::function::Function;
@@ -36,10 +36,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The delay of an event that found no worker.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Added to the function's timeout to get an event's visibility timeout.
-const VISIBILITY_GRACE: Duration = Duration::from_secs(60);
-/// How often a running event's visibility timeout is renewed. Added to [`WORKER_WAIT_MAX`], it must be below [`VISIBILITY_GRACE`].
-const RENEW_INTERVAL: Duration = Duration::from_secs(15);
 /// The limit of events in flight while they are received before a worker is reserved.
 const UNASSIGNED_MAX: usize = 16;
 /// How long a received event waits for a worker of its version.
@@ -56,13 +52,14 @@ pub(crate) async fn run(
     key: ResourceKey,
     functions: watch::Receiver<Option<Arc<Function>>>,
 ) {
+    let broker = cx.broker.clone();
     let mut poller = Poller {
         cx,
         key,
         running: JoinSet::new(),
         was_empty: false,
     };
-    let _ = levada_pipeline::run(&functions, &mut poller).await;
+    let _ = levada_pipeline::run(broker.shutdown(), &functions, &mut poller).await;
     while poller.running.join_next().await.is_some() {}
 }
 
@@ -117,8 +114,11 @@ impl Worker<Arc<Function>> for Poller {
             self.was_empty = true;
             return Ok(());
         };
+        let work = cx.broker.shutdown().track_long_work();
         self.running.spawn(async move {
-            if let Err(error) = process(&cx, &key, reservation, received).await {
+            let (_work, queue, receipts) = (work, Arc::clone(&received.queue), [received.receipt]);
+            let attempt = process(&cx, &key, reservation, received);
+            if let Some(Err(error)) = with_lease(&cx.broker, &queue, &receipts, attempt).await {
                 warn!(%error, function = %key, "failed to store an event's result; the event will be retried");
             }
         });
@@ -144,8 +144,7 @@ async fn claim(
             return Ok(None);
         }
     }
-    let claim = Duration::from_secs(function.timeout_secs()) + VISIBILITY_GRACE;
-    let received = EventQueue::Pending.receive(&cx.broker, key, claim);
+    let received = EventQueue::Pending.receive(&cx.broker, key);
     Ok(received.await?.map(|received| (reservation, received)))
 }
 
@@ -155,9 +154,7 @@ async fn sweep(cx: &WorkerContext, key: &ResourceKey) -> Result<(), RouteError> 
     while skipped.len() < SWEEP_SKIPPED_MAX
         && bytes < SWEEP_SKIPPED_BYTES_MAX
         && let Some(function) = Function::find(&cx.broker, key)
-        && let Some(mut received) = EventQueue::Pending
-            .receive(&cx.broker, key, SWEEP_INTERVAL)
-            .await?
+        && let Some(mut received) = EventQueue::Pending.receive(&cx.broker, key).await?
     {
         if let Some(condition) = failure_condition(&function, &received.event, cx.broker.now_ms()) {
             resolve_version(&function, &mut received.event);
@@ -206,20 +203,6 @@ fn failure_condition(
     }
 }
 
-/// Hides an event for as long as its invocation runs. A cold start, or a version's own timeout, can exceed the first visibility timeout.
-async fn renew_visibility(
-    broker: &Broker,
-    received: &ReceivedEvent,
-    visibility: Duration,
-) -> Infallible {
-    loop {
-        sleep(RENEW_INTERVAL).await;
-        if let Err(error) = received.hide_for(broker, visibility).await {
-            debug!(%error, "failed to renew an event's visibility timeout");
-        }
-    }
-}
-
 /// Makes one attempt.
 async fn process(
     cx: &WorkerContext,
@@ -239,10 +222,13 @@ async fn process(
     }
     let groups = function.worker_groups(received.event.qualifier.as_deref());
     let reservation = match reservation {
-        Some(reservation) => Ok(reservation),
-        None => timeout(WORKER_WAIT_MAX, cx.pool.reserve(&groups)).await,
+        Some(reservation) => Some(reservation),
+        None => tokio::select! {
+            reserved = timeout(WORKER_WAIT_MAX, cx.pool.reserve(&groups)) => reserved.ok(),
+            () = cx.ownership_ending() => None,
+        },
     };
-    let Ok(reservation) = reservation else {
+    let Some(reservation) = reservation else {
         return received.hide_for(broker, PAUSE).await;
     };
     let version = version_of(&groups).to_owned();
@@ -259,14 +245,8 @@ async fn process(
         groups,
         qualifier: event.qualifier.clone(),
     };
-    let visibility = job.timeout + VISIBILITY_GRACE;
-    let outcome = tokio::select! {
-        biased;
-        outcome = reservation.run(&job) => outcome,
-        never = renew_visibility(broker, &received, visibility) => match never {},
-    };
-    // This was not an attempt. The function's workers may have moved to another node.
-    let Ok(outcome) = outcome else {
+    // The loss of a worker does not count as an attempt.
+    let Ok(outcome) = follow(broker, key, reservation.run(&job).await).await else {
         return received.hide_for(broker, PAUSE).await;
     };
     let event = &mut received.event;

@@ -10,7 +10,7 @@ use levada_broker::{
     UNDELIVERED_EVENTS_SUFFIX,
 };
 use levada_engine::proto::{CreateQueue, NewMessage};
-use levada_pipeline::{Settled, delete};
+use levada_pipeline::{LEASE, Settled, delete};
 use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use levada_types::{AccountId, QueueName, Receipt, Region};
 use prost::Message;
@@ -202,12 +202,11 @@ impl EventQueue {
         self,
         broker: &Broker,
         key: &ResourceKey,
-        visibility: Duration,
     ) -> Result<Option<ReceivedEvent>, RouteError> {
         let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
         let options = ReceiveOptions {
             messages_max: 1,
-            visibility_timeout_ms: Some(millis(visibility)),
+            visibility_timeout_ms: Some(millis(LEASE)),
             attempt: None,
             wait_ms: 0,
         };

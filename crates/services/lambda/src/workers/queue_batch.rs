@@ -1,16 +1,16 @@
 //! Invokes a function for messages that were received from its queue.
 //!
-//! Messages stay hidden while they wait for a batching window or a worker, so that waiting adds no receive count. The
-//! queue's visibility timeout restarts when their invocation begins.
+//! Messages are leased while they wait for a batching window or a worker, and while their invocation runs. Failed messages
+//! return after the queue's visibility timeout, counted from the start of the invocation.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Queue};
+use levada_broker::{Broker, Queue, WorkGuard};
 use levada_engine::proto::VisibilityResult;
-use levada_pipeline::{BatchLimit, Settled};
+use levada_pipeline::{BatchLimit, LEASE, LEASE_RENEWAL, Settled, with_lease};
 use levada_service::ports::Claimed;
 use levada_types::Receipt;
 use levada_wire::sqs::{FunctionRecord, function_event};
@@ -19,8 +19,9 @@ use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
-use crate::dispatch::pool::{Reservation, WorkerLost};
-use crate::format::millis;
+use crate::dispatch::dispatcher::WorkerLost;
+use crate::dispatch::pool::Reservation;
+
 use crate::limits::BATCH_EVENT_BYTES_MAX;
 use crate::workers::batch_result::BatchResult;
 use crate::workers::context::{MappingConfig, Updates, WorkerContext};
@@ -28,9 +29,6 @@ use crate::workers::deleter::Deleter;
 use crate::workers::filters::Filters;
 use crate::workers::limiter::BatchStats;
 
-/// The visibility timeout of waiting messages, and how often it is renewed.
-pub(crate) const HOLD: Duration = Duration::from_secs(20);
-const RENEW_INTERVAL: Duration = Duration::from_secs(5);
 /// Messages that get a worker this quickly need no renewal.
 const FIRST_RENEWAL: Duration = Duration::from_millis(250);
 /// How long messages wait for a worker before they return to the queue.
@@ -40,6 +38,7 @@ const EVENT_START: &[u8] = b"{\"Records\":[";
 const EVENT_END: &[u8] = b"]}";
 
 /// A received message and its record in an event.
+#[derive(Clone)]
 pub(crate) struct Message {
     receipt: Receipt,
     id: String,
@@ -116,13 +115,16 @@ fn event(batch: &[Message]) -> Bytes {
     event.into()
 }
 
+fn receipts(messages: &[Message]) -> Vec<Receipt> {
+    messages.iter().map(|message| message.receipt).collect()
+}
+
 /// Sets the visibility timeout of messages, and forgets those that are not in flight any more.
 async fn hide(broker: &Broker, queue: &Arc<Queue>, messages: &mut Vec<Message>, time: Duration) {
-    let changes: Vec<_> = messages
-        .iter()
-        .map(|message| (message.receipt, millis(time)))
-        .collect();
-    match broker.change_visibility(queue, &changes).await {
+    match broker
+        .renew_visibility(queue, &receipts(messages), time)
+        .await
+    {
         Ok(results) => {
             let mut results = results.into_iter();
             messages.retain(|_| {
@@ -143,24 +145,22 @@ pub(crate) struct Held {
     queue: Arc<Queue>,
     pub(crate) messages: Vec<Message>,
     pub(crate) renew_at: Instant,
-    /// Their visibility timeout is [`HOLD`], not the queue's.
-    is_extended: bool,
+    _work: WorkGuard,
 }
 
 impl Held {
-    pub(crate) fn new(queue: &Arc<Queue>, messages: Vec<Message>, is_extended: bool) -> Self {
+    pub(crate) fn new(broker: &Broker, queue: &Arc<Queue>, messages: Vec<Message>) -> Self {
         Self {
             queue: Arc::clone(queue),
             messages,
             renew_at: Instant::now() + FIRST_RENEWAL,
-            is_extended,
+            _work: broker.shutdown().track_long_work(),
         }
     }
 
     pub(crate) async fn renew(&mut self, broker: &Broker) {
-        self.renew_at = Instant::now() + RENEW_INTERVAL;
-        self.is_extended = true;
-        hide(broker, &self.queue, &mut self.messages, HOLD).await;
+        self.renew_at = Instant::now() + LEASE_RENEWAL;
+        hide(broker, &self.queue, &mut self.messages, LEASE).await;
     }
 
     /// Invokes the function for all messages, in order and one batch at a time. `worker` is reserved for the first batch.
@@ -190,24 +190,38 @@ impl Held {
                 let unwanted = unwanted.map(|message| message.receipt).collect();
                 deleter.add(unwanted, Settled::skipped()).await;
             }
-            if self.is_extended {
-                let secs = self.queue.settings.visibility_timeout_secs;
-                hide(
-                    broker,
-                    &self.queue,
-                    &mut batch,
-                    Duration::from_secs(secs.into()),
-                )
-                .await;
-            }
             if batch.is_empty() {
                 continue;
             }
+            let (queue, receipts) = (Arc::clone(&self.queue), receipts(&batch));
+            let visible_at =
+                Instant::now() + Duration::from_secs(queue.settings.visibility_timeout_secs.into());
             let invocation = invoke(&cx, &config, worker, &mut batch, &deleter, &mut stats);
-            if self.renew_during(&cx, invocation).await == Err(WorkerLost) {
-                self.messages.splice(..0, batch);
-                self.renew(broker).await;
-            } else if self.queue.settings.fifo && !batch.is_empty() && !self.messages.is_empty() {
+            match self
+                .renew_during(&cx, with_lease(broker, &queue, &receipts, invocation))
+                .await
+            {
+                Some(Ok(())) => {
+                    hide(
+                        broker,
+                        &queue,
+                        &mut batch.clone(),
+                        visible_at - Instant::now(),
+                    )
+                    .await
+                }
+                Some(Err(WorkerLost {
+                    may_have_run: false,
+                })) => {
+                    self.messages.splice(..0, batch);
+                    self.renew(broker).await;
+                    continue;
+                }
+                // A new receive is counted, so a message that crashes its host still reaches the dead-letter queue.
+                Some(Err(_)) => hide(broker, &queue, &mut batch.clone(), Duration::ZERO).await,
+                None => {}
+            }
+            if self.queue.settings.fifo && !batch.is_empty() && !self.messages.is_empty() {
                 // Later messages of a group must not overtake a failed one.
                 let groups: HashSet<_> = batch.iter().map(Message::group).collect();
                 let blocked = self
@@ -227,7 +241,10 @@ impl Held {
             tokio::select! {
                 biased;
                 output = &mut work => return output,
-                () = sleep_until(self.renew_at), if !self.messages.is_empty() && !cx.pool.is_closed() => self.renew(&cx.broker).await,
+                () = cx.ownership_ending(), if !self.messages.is_empty() => {
+                    hide(&cx.broker, &self.queue, &mut std::mem::take(&mut self.messages), Duration::ZERO).await;
+                }
+                () = sleep_until(self.renew_at), if !self.messages.is_empty() => self.renew(&cx.broker).await,
             }
         }
     }
@@ -240,8 +257,7 @@ impl Held {
         config: &mut Arc<MappingConfig>,
     ) -> Option<(Reservation, Vec<String>)> {
         let deadline = Instant::now() + WORKER_WAIT_MAX;
-        // A closed pool gets no more workers, so the new owner must be able to receive the messages.
-        while !cx.pool.is_closed() {
+        loop {
             let current = cx.current(updates);
             let is_stopped = current.is_none();
             if let Some(current) = current {
@@ -251,6 +267,7 @@ impl Held {
             let groups = config.worker_groups();
             tokio::select! {
                 biased;
+                () = cx.ownership_ending() => return None,
                 reservation = cx.pool.reserve(&groups) => return Some((reservation, groups)),
                 () = sleep_until(self.renew_at) => {}
             }
@@ -259,7 +276,6 @@ impl Held {
             }
             self.renew(&cx.broker).await;
         }
-        None
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use levada_broker::{Queue, ReceiveOptions, RouteError};
-use levada_pipeline::Worker;
+use levada_pipeline::{LEASE, Worker};
 use levada_types::QueueId;
 use levada_types::limits::RECEIVE_MESSAGES_MAX;
 use tokio::task::JoinSet;
@@ -23,7 +23,7 @@ use crate::workers::context::{
 };
 use crate::workers::deleter::Deleter;
 use crate::workers::limiter::{BatchStats, Limiter};
-use crate::workers::queue_batch::{HOLD, Held, Message, bytes, take_batch};
+use crate::workers::queue_batch::{Held, Message, bytes, take_batch};
 
 /// The long-poll timeout.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
     };
     // A mapping can be disabled and enabled again before the reconciler notices.
     while updates.borrow_and_update().is_some() {
-        let _ = levada_pipeline::run(&watch, &mut poller).await;
+        let _ = levada_pipeline::run(watch.0.broker.shutdown(), &watch, &mut poller).await;
         updated(&mut updates).await;
     }
     while poller.running.join_next().await.is_some() {}
@@ -167,12 +167,8 @@ async fn claim(
         capacity
     };
     let has_window = mapping.window_secs > 0;
-    let receiver = Receiver {
-        cx,
-        queue,
-        has_window,
-    };
-    let held = |messages| Held::new(queue, messages, has_window);
+    let receiver = Receiver { cx, queue };
+    let held = |messages| Held::new(&cx.broker, queue, messages);
     if queue.settings.fifo {
         // Each receive returns distinct message groups, in order.
         let reservations = cx.pool.try_reserve_many(groups, capacity.min(RECEIVES_MAX));
@@ -226,7 +222,6 @@ async fn claim(
 struct Receiver<'a> {
     cx: &'a WorkerContext,
     queue: &'a Arc<Queue>,
-    has_window: bool,
 }
 
 impl Receiver<'_> {
@@ -235,7 +230,7 @@ impl Receiver<'_> {
             messages_max: u32::try_from(max)
                 .unwrap_or(u32::MAX)
                 .min(RECEIVE_MESSAGES_MAX),
-            visibility_timeout_ms: self.has_window.then(|| millis(HOLD)),
+            visibility_timeout_ms: Some(millis(LEASE)),
             attempt: None,
             wait_ms: 0,
         };
@@ -257,7 +252,7 @@ impl Receiver<'_> {
     /// Receives up to `max` available messages, and stops once they have `bytes_max` bytes.
     async fn receive_many(&self, max: usize, bytes_max: usize) -> Result<Vec<Message>, RouteError> {
         // The first messages must not become visible while more are received.
-        let deadline = Instant::now() + HOLD / 4;
+        let deadline = Instant::now() + LEASE / 4;
         let mut messages = self.receive(max).await?;
         let whole = RECEIVE_MESSAGES_MAX as usize;
         while (1..max).contains(&messages.len())

@@ -43,16 +43,21 @@ struct Tasks {
 /// Runs on every node.
 pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible {
     let mut rounds = dispatcher.broker.catalog_rounds();
+    let shutdown = dispatcher.broker.shutdown();
     let mut rows = Rows::default();
     let mut tasks = Tasks::default();
     loop {
         // Only marks the catalog as seen; leadership of the catalog is irrelevant here.
         rounds.begin();
+        let was_stopping = shutdown.has_begun();
         rows.read(dispatcher);
         tasks.reconcile(&rows, dispatcher, host);
         while tasks.running.try_join_next().is_some() {}
         tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
-        rounds.next(RECONCILE_INTERVAL_MAX).await;
+        tokio::select! {
+            () = rounds.next(RECONCILE_INTERVAL_MAX) => {}
+            () = shutdown.begun(), if !was_stopping => {}
+        }
     }
 }
 
@@ -94,6 +99,8 @@ impl Tasks {
     fn reconcile(&mut self, rows: &Rows, dispatcher: &Dispatcher, host: &Arc<Host>) {
         let is_local = |key: &str| rows.functions.contains_key(key) && dispatcher.is_local(key);
         dispatcher.retain_pools(is_local);
+        // A stopping node retains its pools for the running invocations, but stops its workers.
+        let is_local = |key: &str| is_local(key) && !dispatcher.broker.shutdown().has_begun();
         let mappings = rows.mappings.values();
         let running = mappings.filter(|row| row.is_enabled && is_local(&row.function));
         self.mapping_count.store(running.count(), Ordering::Relaxed);
@@ -105,9 +112,9 @@ impl Tasks {
             mapping_count: Arc::clone(&self.mapping_count),
         };
         for (name, function) in rows.functions.iter().filter(|(name, _)| is_local(name)) {
-            dispatcher
-                .pool(name)
-                .limit(function.reserved_concurrency.map(|max| max as usize));
+            let pool = dispatcher.pool(name);
+            pool.maintain(dispatcher.broker.format() >= levada_engine::RENEWAL_FORMAT);
+            pool.limit(function.reserved_concurrency.map(|max| max as usize));
         }
         // A worker holds its function's pool, so a mapping that moves to another function gets a new worker.
         self.mappings.retain(|_, sender| {
@@ -158,7 +165,7 @@ impl Tasks {
         self.events
             .retain(|(name, _), sender| stop_unless(sender, is_local(name)));
         for (name, function) in &rows.functions {
-            if !dispatcher.is_local(name) {
+            if !is_local(name) {
                 continue;
             }
             let Some(key) = ResourceKey::parse(name) else {

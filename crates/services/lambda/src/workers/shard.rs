@@ -14,8 +14,9 @@ use levada_wire::kinesis::ShardId;
 use tokio::sync::Mutex;
 use tracing::warn;
 
+use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{PROBLEM, Reservation, WorkerLost};
+use crate::dispatch::pool::{PROBLEM, Reservation};
 use crate::format::to_json;
 use crate::limits::PAYLOAD_BYTES_MAX;
 use crate::metrics::Metric;
@@ -86,7 +87,7 @@ pub(crate) async fn run(
     if let Err(exit) = enter_epoch(&shard).await {
         return exit;
     }
-    let result = levada_pipeline::run(&shard.watch, &mut &shard).await;
+    let result = levada_pipeline::run(shard.cx.broker.shutdown(), &shard.watch, &mut &shard).await;
     result.err().unwrap_or(Exit::Stopped)
 }
 

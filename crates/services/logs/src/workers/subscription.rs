@@ -100,7 +100,7 @@ pub(super) async fn run(host: Arc<Host>, group_id: u64, filter_id: String) {
         failed: None,
     };
     // `report` never returns an error.
-    let _ = levada_pipeline::run(&source, &mut worker).await;
+    let _ = levada_pipeline::run(host.broker().shutdown(), &source, &mut worker).await;
 }
 
 impl Subscription<'_> {

@@ -81,7 +81,7 @@ async fn drain(service: &S3, host: &Host, backlog: Backlog) -> (u64, String) {
         last_error: None,
     };
     // `report` never stops the worker.
-    let _ = levada_pipeline::run(&backlog, &mut notifier).await;
+    let _ = levada_pipeline::run(host.broker().shutdown(), &backlog, &mut notifier).await;
     (backlog.bucket.store.id(), backlog.destination)
 }
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use levada_wire::lambda::COLD_START_MAX;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout_at};
 
-use super::{Assignment, HOSTED, Job, Outcome, Pool};
-use crate::limits::TIMEOUT_GRACE;
+use super::{Assignment, HOSTED, Handoff, Job, Outcome, Pool};
+use crate::limits::{SILENT_INTERVALS_MAX, TIMEOUT_GRACE, WORKER_HEARTBEAT_INTERVAL};
 
 /// A reserved worker. If dropped unused, the worker returns to the front of its idle queue.
 #[derive(Debug)]
@@ -20,13 +20,60 @@ pub(crate) struct Reservation {
     pub(super) is_external: bool,
 }
 
-/// The reserved worker disconnected, or its pool was closed, before it received the job. This is not a failed attempt.
+/// Why a pool has no outcome for a job.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct WorkerLost;
+pub(crate) enum Interruption {
+    /// The worker left, or its pool was closed, before it received the job.
+    NotStarted,
+    /// The worker's host or connection failed. The job may have run.
+    Lost,
+    /// The function has a new owner.
+    Moved(Handoff),
+}
+
+/// `Ok(None)` is a timeout.
+pub(crate) type RunResult = Result<Option<Outcome>, Interruption>;
+
+impl Pool {
+    pub(super) async fn wait_for_outcome(
+        &self,
+        worker: &str,
+        id: &str,
+        deadline: Instant,
+        mut outcome: oneshot::Receiver<RunResult>,
+    ) -> RunResult {
+        let _guard = AssignmentGuard {
+            pool: self,
+            worker,
+            id,
+        };
+        while Instant::now() < deadline {
+            let check_at = deadline.min(Instant::now() + WORKER_HEARTBEAT_INTERVAL);
+            if let Ok(result) = timeout_at(check_at, &mut outcome).await {
+                return result.unwrap_or(Err(Interruption::Lost));
+            }
+            let mut state = self.lock();
+            // A worker without a streaming connection has no heartbeats.
+            if state.expects_heartbeats
+                && let Some(worker) = state
+                    .workers
+                    .get_mut(worker)
+                    .filter(|worker| worker.connection != 0)
+                && let Some(assignment) = &mut worker.assignment
+            {
+                assignment.silent_intervals += 1;
+                if assignment.silent_intervals >= SILENT_INTERVALS_MAX {
+                    return Err(Interruption::Lost);
+                }
+            }
+        }
+        Ok(None)
+    }
+}
 
 impl Reservation {
-    /// Runs a job on the reserved worker. Returns `Ok(None)` on a timeout.
-    pub(crate) async fn run(mut self, job: &Job) -> Result<Option<Outcome>, WorkerLost> {
+    /// Runs a job on the reserved worker.
+    pub(crate) async fn run(mut self, job: &Job) -> RunResult {
         let pool = Arc::clone(&self.pool);
         let _running = RunningGuard::new(&pool);
         if let Some(external) = pool.external.as_ref().filter(|_| self.is_external) {
@@ -37,18 +84,13 @@ impl Reservation {
             pool.lock().count(outcome.is_error, started);
             return Ok(Some(outcome));
         }
-        let (worker, start_max, completion) = self.assign(job).ok_or(WorkerLost)?;
-        let _guard = AssignmentGuard {
-            pool: &pool,
-            worker: &worker,
-            id: &job.id,
-        };
-        let outcome = timeout(start_max + job.timeout + TIMEOUT_GRACE, completion).await;
-        Ok(outcome.ok().and_then(Result::ok))
+        let (worker, deadline, outcome) = self.assign(job).ok_or(Interruption::NotStarted)?;
+        pool.wait_for_outcome(&worker, &job.id, deadline, outcome)
+            .await
     }
 
-    /// Returns the worker, its time for a cold start and its outcome, or `None` if it has disconnected.
-    fn assign(&mut self, job: &Job) -> Option<(String, Duration, oneshot::Receiver<Outcome>)> {
+    /// Returns the worker, the deadline and the outcome, or `None` if it has disconnected.
+    fn assign(&mut self, job: &Job) -> Option<(String, Instant, oneshot::Receiver<RunResult>)> {
         let name = self.worker.take()?;
         let mut state = self.pool.lock();
         let Some(worker) = state.workers.get_mut(&name) else {
@@ -63,17 +105,21 @@ impl Reservation {
         };
         let (completion, outcome) = oneshot::channel();
         let now = Instant::now();
+        let deadline = now + start_max + job.timeout + TIMEOUT_GRACE;
         if let Some((_, waiter)) = worker.waiter.take() {
             worker.assignment = Some(Assignment {
                 job: job.clone(),
                 until: now + job.timeout,
                 started: now,
+                deadline,
+                silent_intervals: 0,
+                is_adopted: false,
                 completion,
             });
             // A worker that misses the job receives it with its next poll.
             let _ = waiter.send(job.clone());
             drop(state);
-            return Some((name, start_max, outcome));
+            return Some((name, deadline, outcome));
         }
         state.busy -= 1;
         state.remove_if_gone(&name);

@@ -105,7 +105,10 @@ async fn a_disconnected_worker_releases_its_concurrency_to_a_waiting_job() {
     let mut waiting = std::pin::pin!(pool.reserve(&[]));
     assert!(timeout(Duration::ZERO, &mut waiting).await.is_err());
 
-    assert_eq!(reservation.run(&job("1")).await, Err(WorkerLost));
+    assert_eq!(
+        reservation.run(&job("1")).await,
+        Err(Interruption::NotStarted)
+    );
     let next = timeout(Duration::ZERO, waiting).await.unwrap();
     assert_eq!(next.worker.as_deref(), Some("other"));
     assert_eq!(
@@ -145,14 +148,15 @@ async fn an_unresponsive_worker_times_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leaving_fails_the_job_in_flight() {
+async fn leaving_returns_a_job_that_was_not_started() {
     let pool = Arc::new(Pool::default());
     let worker = spawn_worker(&pool, "w");
-    let run = spawn_job(pool.reserve(&[]).await, job("1"));
+    let reservation = pool.reserve(&[]).await;
+    let run = tokio::spawn(async move { reservation.run(&job("1")).await });
     worker.await.unwrap();
     let started = Instant::now();
     assert_eq!(pool.poll(poll("w", None, Intent::Leave)).await, Ok(None));
-    assert!(run.await.unwrap().unwrap().is_error);
+    assert!(matches!(run.await.unwrap(), Err(Interruption::NotStarted)));
     assert!(started.elapsed() < Duration::from_secs(1));
     assert_eq!((pool.stats().busy, pool.lock().workers.len()), (0, 0));
 }
@@ -169,7 +173,8 @@ async fn a_worker_can_reconnect_within_the_grace_period() {
             let (pool, poll) = (Arc::clone(&pool), by(1, Intent::Work));
             tokio::spawn(async move { pool.poll(poll).await })
         };
-        let run = spawn_job(pool.reserve(&[]).await, job("1"));
+        let reservation = pool.reserve(&[]).await;
+        let run = tokio::spawn(async move { reservation.run(&job("1")).await });
         worker.await.unwrap().unwrap();
         let started = Instant::now();
         let lost = pool.poll(by(1, Intent::Disconnect));
@@ -180,10 +185,10 @@ async fn a_worker_can_reconnect_within_the_grace_period() {
             pool.poll(poll("w", completion("1", "done"), Intent::Leave))
                 .await
                 .unwrap();
-            assert!(!run.await.unwrap().unwrap().is_error);
+            assert!(!run.await.unwrap().unwrap().unwrap().is_error);
         } else {
             assert_eq!(lost.await, Ok(None));
-            assert!(run.await.unwrap().unwrap().is_error);
+            assert!(matches!(run.await.unwrap(), Err(Interruption::Lost)));
             assert!(started.elapsed() < Duration::from_secs(1));
         }
     }
@@ -259,7 +264,7 @@ async fn closing_the_pool_fails_a_reservation_without_an_invocation() {
     let worker = spawn_worker(&pool, "w");
     let reserved = pool.reserve(&[]).await;
     pool.close();
-    assert_eq!(reserved.run(&job("1")).await, Err(WorkerLost));
+    assert_eq!(reserved.run(&job("1")).await, Err(Interruption::NotStarted));
     assert_eq!(worker.await.unwrap(), None);
     assert_eq!(pool.stats(), Stats::default());
 }

@@ -1,0 +1,76 @@
+//! Lets a stopping node's workers finish or release their work (ADR 61).
+
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+pub use tokio_util::task::task_tracker::TaskTrackerToken as WorkGuard;
+
+/// Time for work in flight before leadership moves. Work that finishes within it is never repeated by the next owner.
+const FINISH_MAX: Duration = Duration::from_secs(2);
+/// The time from the start of a shutdown until long work is released. The whole shutdown fits in Kubernetes' default 30 s.
+const LONG_WORK_MAX: Duration = Duration::from_secs(20);
+/// Time to release that work, and to store the last results.
+const RELEASE_MAX: Duration = Duration::from_secs(1);
+
+/// The shutdown of one node's workers.
+#[derive(Default)]
+pub struct Shutdown {
+    begun: CancellationToken,
+    expired: CancellationToken,
+    deliveries: TaskTracker,
+    long_work: TaskTracker,
+}
+
+impl Shutdown {
+    /// Whether workers must not take new work.
+    pub fn has_begun(&self) -> bool {
+        self.begun.is_cancelled()
+    }
+
+    /// Waits for [`Self::has_begun`].
+    pub async fn begun(&self) {
+        self.begun.cancelled().await;
+    }
+
+    /// Waits until workers must release what they still hold.
+    pub async fn expired(&self) {
+        self.expired.cancelled().await;
+    }
+
+    /// Briefly delays the shutdown, for a delivery that the next owner can repeat from a checkpoint.
+    pub fn track_delivery(&self) -> WorkGuard {
+        self.deliveries.token()
+    }
+
+    /// Delays the shutdown until it expires, for a running invocation or for received messages.
+    pub fn track_long_work(&self) -> WorkGuard {
+        self.long_work.token()
+    }
+
+    /// Stops new work and waits for the rest. If that takes long, `step_down` lets other nodes take new work meanwhile.
+    pub async fn run(&self, step_down: impl Future<Output = ()>) {
+        let deadline = Instant::now() + LONG_WORK_MAX;
+        self.begun.cancel();
+        self.deliveries.close();
+        self.long_work.close();
+        let idle = async || {
+            self.deliveries.wait().await;
+            self.long_work.wait().await;
+        };
+        // Each timeout only starts the next phase.
+        let _ = timeout(FINISH_MAX, idle()).await;
+        if self.long_work.is_empty() {
+            return;
+        }
+        tracing::info!(
+            "waiting up to {} s for running invocations; send a second signal to stop immediately",
+            LONG_WORK_MAX.as_secs()
+        );
+        step_down.await;
+        let _ = timeout_at(deadline, self.long_work.wait()).await;
+        self.expired.cancel();
+        let _ = timeout(RELEASE_MAX, idle()).await;
+    }
+}

@@ -1,0 +1,150 @@
+//! Passes running jobs to a function's next owner.
+//!
+//! Workers always report to the current owner. A closing pool therefore gives whoever waits for a job a [`Handoff`], with
+//! which they wait at the next pool instead.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::time::Instant;
+
+use super::{Assignment, Completion, Interruption, Job, Outcome, Pool, RunResult, Worker};
+use crate::format::millis;
+use crate::limits::WORKERS_MAX;
+
+/// How long after its creation a pool retains outcomes whose handoff has not arrived.
+const EARLY_RESULTS_PERIOD: Duration = Duration::from_secs(30);
+/// The memory for such outcomes in all pools, in KiB.
+static EARLY_RESULTS_KIB: Semaphore = Semaphore::const_new(128 * 1024);
+
+/// A running job. Nodes of other versions read it: never reuse a field number.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct Handoff {
+    #[prost(string, tag = "1")]
+    job: String,
+    #[prost(string, tag = "2")]
+    worker: String,
+    #[prost(string, tag = "3")]
+    group: String,
+    #[prost(uint64, tag = "4")]
+    connection: u64,
+    #[prost(uint64, tag = "5")]
+    pub(crate) remaining_ms: u64,
+}
+
+/// Outcomes that overtook their handoff, by worker and job.
+#[derive(Debug)]
+pub(super) struct EarlyResults {
+    until: Instant,
+    outcomes: HashMap<(String, String), (Outcome, SemaphorePermit<'static>)>,
+}
+
+impl Default for EarlyResults {
+    fn default() -> Self {
+        Self {
+            until: Instant::now() + EARLY_RESULTS_PERIOD,
+            outcomes: HashMap::new(),
+        }
+    }
+}
+
+impl EarlyResults {
+    pub(super) fn add(&mut self, worker: &str, Completion { id, outcome }: Completion) {
+        let bytes = worker.len() + id.len() + outcome.payload.len() + outcome.log.len();
+        if Instant::now() < self.until
+            && let Ok(permit) = EARLY_RESULTS_KIB.try_acquire_many((bytes / 1024 + 1) as u32)
+        {
+            self.outcomes
+                .insert((worker.to_owned(), id), (outcome, permit));
+        }
+    }
+}
+
+impl Pool {
+    /// Called periodically while this node owns the function.
+    pub(crate) fn maintain(&self, expects_heartbeats: bool) {
+        let mut state = self.lock();
+        state.expects_heartbeats = expects_heartbeats;
+        if Instant::now() >= state.early_results.until {
+            state.early_results.outcomes = HashMap::new();
+        }
+    }
+
+    /// Hands off the running jobs, and ends all pending polls so that workers reconnect to the new owner.
+    pub(crate) fn close(&self) {
+        let mut state = self.lock();
+        state.is_closed = true;
+        let mut handoffs = Vec::new();
+        for (name, worker) in &mut state.workers {
+            worker.waiter = None;
+            handoffs.extend(worker.assignment.as_ref().map(|assignment| Handoff {
+                job: assignment.job.id.clone(),
+                worker: name.clone(),
+                group: worker.group.clone(),
+                connection: worker.connection,
+                remaining_ms: millis(assignment.deadline - Instant::now()),
+            }));
+        }
+        for handoff in handoffs {
+            state.interrupt(&handoff.worker.clone(), Interruption::Moved(handoff));
+        }
+        self.closing.notify_waiters();
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().is_closed
+    }
+
+    pub(crate) async fn closed(&self) {
+        let closing = self.closing.notified();
+        if !self.is_closed() {
+            closing.await;
+        }
+    }
+
+    /// Waits for a job that a previous owner started. It counts against the concurrency limit meanwhile.
+    pub(crate) async fn adopt(&self, handoff: Handoff) -> RunResult {
+        let (now, (completion, outcome)) = (Instant::now(), oneshot::channel());
+        let deadline = now + Duration::from_millis(handoff.remaining_ms);
+        {
+            let mut state = self.lock();
+            let key = (handoff.worker.clone(), handoff.job.clone());
+            if let Some((outcome, _)) = state.early_results.outcomes.remove(&key) {
+                state.count(outcome.is_error, now);
+                return Ok(Some(outcome));
+            }
+            if state.is_closed {
+                return Err(Interruption::Moved(handoff));
+            }
+            // A worker that is known here has asked for new work without reporting this job.
+            if state.workers.contains_key(&handoff.worker) || state.workers.len() >= WORKERS_MAX {
+                return Err(Interruption::Lost);
+            }
+            let job = Job {
+                id: handoff.job.clone(),
+                ..Job::default()
+            };
+            let assignment = Assignment {
+                job,
+                until: deadline,
+                started: now,
+                deadline,
+                silent_intervals: 0,
+                is_adopted: true,
+                completion,
+            };
+            state.groups.join(&handoff.group);
+            state.busy += 1;
+            let worker = Worker {
+                group: handoff.group,
+                connection: handoff.connection,
+                assignment: Some(assignment),
+                ..Worker::default()
+            };
+            state.workers.insert(handoff.worker.clone(), worker);
+        }
+        self.wait_for_outcome(&handoff.worker, &handoff.job, deadline, outcome)
+            .await
+    }
+}

@@ -384,3 +384,9 @@ def test_java_handlers(api, tmp_path):
         api.update_function_configuration(FunctionName=name, Handler=f"Handlers{handler}")
         assert invoke(api, name, event) == expected
     assert invoke(api, name, {"Records": []}, fails=True)["errorType"] == "java.lang.IndexOutOfBoundsException"
+
+
+def test_a_promise_that_never_settles_is_an_error(api):
+    unsettled = deploy(api, {"app.js": "exports.handler = async () => { await new Promise(() => {}) }"}, **NODE)
+    assert invoke(api, unsettled, fails=True)["errorType"] == "Runtime.NodeJsExit"
+    assert invoke(api, deploy(api, {"app.js": "exports.handler = (event, context, callback) => {}"}, **NODE)) is None

@@ -173,6 +173,7 @@ function invoke(handler, { headers, body }) {
     };
     const returned = handler(JSON.parse(body), context, callback);
     if (typeof returned?.then === "function") {
+      if (!firstCallback) onEmptyLoop = () => reject(new RuntimeFault("NodeJsExit", "The event loop became empty before the handler's promise was settled"));
       returned.then((/** @type {unknown} */ result) => (firstCallback ? firstCallback() : resolve(result)), reject);
     } else if (usesReturnValue && returned !== undefined && handler.length < 3) {
       resolve(returned);

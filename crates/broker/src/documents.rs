@@ -34,17 +34,45 @@ pub enum DocumentError<E> {
     Full,
 }
 
-fn parsed<T: Document>(name: &str, value: &[u8]) -> Option<T> {
-    let row = serde_json::from_slice(value);
-    row.inspect_err(|error| tracing::error!(kind = T::KIND, name, %error, "failed to decode a stored metadata record"))
-        .ok()
+/// Decodes a stored JSON row.
+///
+/// # Errors
+/// The row is damaged, or was written by a newer version. Callers must not treat it as absent.
+pub fn decode_row<T: DeserializeOwned>(
+    kind: &str,
+    name: &str,
+    value: &[u8],
+) -> Result<T, RouteError> {
+    serde_json::from_slice(value).map_err(|error| {
+        // The error's text can quote the row, which may hold a secret.
+        let (category, column) = (error.classify(), error.column());
+        tracing::error!(
+            kind,
+            name,
+            ?category,
+            column,
+            "failed to decode a stored metadata record"
+        );
+        RouteError::Unreadable(format!(
+            "the stored {kind} {name} is damaged, or was written by a newer version of Levada"
+        ))
+    })
 }
 
 impl Broker {
     /// The row of that name, as this node knows it.
     pub fn document<T: Document>(&self, name: &str) -> Option<T> {
-        let (value, _) = self.value(T::KIND, name)?;
-        parsed(name, &value)
+        self.try_document(name).ok()?
+    }
+
+    /// Like [`Self::document`], but distinguishes an unreadable row from a missing one.
+    ///
+    /// # Errors
+    /// As [`decode_row`].
+    pub fn try_document<T: Document>(&self, name: &str) -> Result<Option<T>, RouteError> {
+        self.value(T::KIND, name)
+            .map(|(value, _)| decode_row(T::KIND, name, &value))
+            .transpose()
     }
 
     /// Every row whose name begins so, in order of name, as this node knows them.
@@ -56,7 +84,7 @@ impl Broker {
             let is_last = page.len() < PAGE;
             after = page.last().map(|(name, _)| name.clone());
             let read = |(name, value): (String, bytes::Bytes)| {
-                let row = parsed(&name, &value)?;
+                let row = decode_row(T::KIND, &name, &value).ok()?;
                 Some((name, row))
             };
             found.extend(page.into_iter().filter_map(read));
@@ -80,7 +108,9 @@ impl Broker {
             self.catch_up_catalog().await?;
             let kept = self.value(T::KIND, name);
             let version = kept.as_ref().map_or(0, |(_, version)| *version);
-            let before = kept.and_then(|(value, _)| parsed::<T>(name, &value));
+            let before = kept
+                .map(|(value, _)| decode_row::<T>(T::KIND, name, &value))
+                .transpose()?;
             let (after, answer) = edit(before.clone()).map_err(DocumentError::Refused)?;
             if after == before {
                 return Ok(answer);

@@ -29,7 +29,7 @@ mod values;
 
 pub use broker::{Broker, State};
 pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
-pub use documents::{Document, DocumentError};
+pub use documents::{Document, DocumentError, decode_row};
 pub use dropped::{
     EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
 };

@@ -96,7 +96,7 @@ async fn status(
     row: &DeliveryStream,
     destination: &Destination,
 ) -> model::DeliveryStream {
-    let (progress, _) = Progress::find(broker, key);
+    let progress = Progress::find(broker, key);
     let backlog = match Source::open(broker, row, key).await {
         Ok(Some(source)) => backlog(broker, &source, &progress).await,
         Err(_) if row.source.is_none() => None,

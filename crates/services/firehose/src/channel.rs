@@ -103,7 +103,7 @@ impl Channels {
 
     /// The error of a channel's last delivery attempt, if that failed.
     pub fn last_error(&self, name: &str) -> Option<String> {
-        let (progress, _) = Progress::find(&self.broker, &self.key(name));
+        let progress = Progress::find(&self.broker, &self.key(name));
         progress.last_error.map(|error| error.reason)
     }
 

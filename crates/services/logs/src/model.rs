@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use levada_broker::{Broker, Document, Stream};
+use levada_broker::{Broker, Document, RouteError, Stream, decode_row};
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 use levada_service::Host;
 use levada_service::ports::Metric;
@@ -140,17 +140,22 @@ impl Group {
     }
 
     /// Returns `None` for other streams, and for a group that is being deleted.
-    pub(crate) fn from_stream(stream: Arc<Stream>) -> Option<Self> {
+    pub(crate) fn from_stream(stream: Arc<Stream>) -> Option<Result<Self, RouteError>> {
         let row = &stream.row;
         if row.status() == StreamStatus::Deleting || row.shards.len() != SHARDS as usize {
             return None;
         }
-        Some(Self {
-            region: row.region.strip_suffix(REGION_SUFFIX)?.parse().ok()?,
-            name: group_name(&row.name)?,
-            settings: serde_json::from_str(&row.policy).ok()?,
+        let (region, name) = (
+            row.region.strip_suffix(REGION_SUFFIX)?.parse().ok()?,
+            group_name(&row.name)?,
+        );
+        let settings = decode_row("log group", &name, row.policy.as_bytes());
+        Some(settings.map(|settings| Self {
             stream,
-        })
+            region,
+            name,
+            settings,
+        }))
     }
 
     /// Looks a group up in the local catalog.
@@ -159,12 +164,10 @@ impl Group {
         account: AccountId,
         region: &Region,
         name: &str,
-    ) -> Option<Self> {
-        Self::from_stream(broker.known_stream(
-            account,
-            &stream_region(region)?,
-            &stream_name(name),
-        )?)
+    ) -> Result<Option<Self>, RouteError> {
+        let stream = stream_region(region)
+            .and_then(|region| broker.known_stream(account, &region, &stream_name(name)));
+        stream.and_then(Self::from_stream).transpose()
     }
 
     /// Up to `limit` selected groups whose names follow `after`, ordered by name.
@@ -174,30 +177,27 @@ impl Group {
         after: Option<&str>,
         limit: usize,
         is_selected: &dyn Fn(&Self) -> bool,
-    ) -> Vec<Self> {
+    ) -> Result<Vec<Self>, RouteError> {
         let (mut groups, mut after) = (Vec::new(), after.map(stream_name));
         let Some(region) = stream_region(region) else {
-            return groups;
+            return Ok(groups);
         };
         while groups.len() < limit {
             let page = broker.streams(account, &region, after.as_deref(), LIST_PAGE);
             let Some(last) = page.last() else { break };
             after = Some(last.row.name.clone());
-            groups.extend(
-                page.into_iter()
-                    .map(Arc::new)
-                    .filter_map(Self::from_stream)
-                    .filter(is_selected),
-            );
+            for group in page.into_iter().map(Arc::new).filter_map(Self::from_stream) {
+                groups.extend(Some(group?).filter(is_selected));
+            }
         }
         groups.truncate(limit);
-        groups
+        Ok(groups)
     }
 
     /// The groups of all accounts.
-    pub(crate) fn all(broker: &Broker) -> Vec<Self> {
+    pub(crate) fn all(broker: &Broker) -> impl Iterator<Item = Result<Self, RouteError>> + use<> {
         let streams = broker.every_stream().into_iter().map(Arc::new);
-        streams.filter_map(Self::from_stream).collect()
+        streams.filter_map(Self::from_stream)
     }
 
     /// Distinguishes the group from earlier groups with the same name.

@@ -25,8 +25,8 @@ async fn call(cx: &StackContext<'_>, action: &str, input: Value) -> Result<(), F
     cx.call(&API, action, input).await.map(drop)
 }
 
-fn find_group(cx: &StackContext<'_>, name: &str) -> Option<Group> {
-    Group::find(cx.host.broker(), cx.account, cx.region, name)
+fn find_group(cx: &StackContext<'_>, name: &str) -> Result<Option<Group>, Failure> {
+    Ok(Group::find(cx.host.broker(), cx.account, cx.region, name)?)
 }
 
 #[derive(Deserialize)]
@@ -60,7 +60,7 @@ impl ResourceType for LogGroup {
 
     async fn find(&self, cx: &StackContext<'_>) -> Result<Option<Physical>, Failure> {
         let physical = self.physical(cx);
-        Ok(find_group(cx, &physical.id).map(|_| physical))
+        Ok(find_group(cx, &physical.id)?.map(|_| physical))
     }
 
     async fn create(&self, cx: &StackContext<'_>) -> Result<Physical, Failure> {
@@ -82,7 +82,7 @@ impl ResourceType for LogGroup {
     ) -> Result<(), Failure> {
         let name = &physical.id;
         if let Some(old) = old {
-            if let (Some(class), Some(group)) = (&self.log_group_class, find_group(cx, name))
+            if let (Some(class), Some(group)) = (&self.log_group_class, find_group(cx, name)?)
                 && class != group.settings.class.name()
             {
                 return Err(invalid(
@@ -152,7 +152,7 @@ impl ResourceType for LogStream {
 
     async fn find(&self, cx: &StackContext<'_>) -> Result<Option<Physical>, Failure> {
         let name = cx.name(self.log_stream_name.as_deref(), NAME_LEN_MAX);
-        let Some(group) = find_group(cx, &self.log_group_name) else {
+        let Some(group) = find_group(cx, &self.log_group_name)? else {
             return Ok(None);
         };
         let exists = streams::has_row(cx.host.broker(), &group, &name).await?;
@@ -200,7 +200,7 @@ impl ResourceType for SubscriptionFilter {
 
     async fn find(&self, cx: &StackContext<'_>) -> Result<Option<Physical>, Failure> {
         let name = cx.name(self.filter_name.as_deref(), NAME_LEN_MAX);
-        let group = find_group(cx, &self.log_group_name);
+        let group = find_group(cx, &self.log_group_name)?;
         let exists = group.is_some_and(|group| {
             group
                 .settings

@@ -60,7 +60,8 @@ impl Service for Logs {
         Box::pin(async move {
             let broker = host.broker();
             let group = name_in_arn(arn.resource)
-                .and_then(|name| Group::find(broker, arn.account, &arn.region, name));
+                .and_then(|name| Group::find(broker, arn.account, &arn.region, name).transpose())
+                .transpose()?;
             // The account's policies also apply to groups that do not exist yet.
             let policy = actions::combined_policy(broker, arn.account, &arn.region);
             Ok((group.is_some() || policy.is_some()).then(|| Resource {
@@ -112,7 +113,7 @@ impl Taggable for Logs {
                 after,
                 limit,
                 &|_| true,
-            );
+            )?;
             let tagged = groups.into_iter().map(|group| Tagged {
                 arn: group.arn(),
                 name: group.name,

@@ -26,7 +26,10 @@ impl Topology for LogTopology {
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
         Box::pin(async move {
-            let (mut graph, mut groups) = (Graph::default(), Group::all(host.broker()));
+            let (mut graph, mut groups) = (
+                Graph::default(),
+                Group::all(host.broker()).flatten().collect::<Vec<_>>(),
+            );
             groups.retain(|group| group.account() == account);
             groups.truncate(NODES_MAX);
             for chunk in groups.chunks(CONCURRENT_GROUPS_MAX) {

@@ -1,8 +1,9 @@
 //! The stored parameters. As on AWS, `name` and `/name` are the same parameter.
 
-use levada_broker::{Broker, Document};
+use levada_broker::{Broker, Document, RouteError, decode_row};
 use levada_service::Caller;
 use levada_service::tags::Tags;
+use levada_wire::AwsError;
 use serde::{Deserialize, Serialize};
 
 use crate::shapes::{ParameterTier, ParameterType};
@@ -55,7 +56,7 @@ pub(crate) fn list(
     broker: &Broker,
     caller: &Caller,
     after: Option<&str>,
-) -> impl Iterator<Item = ParameterRow> {
+) -> impl Iterator<Item = Result<ParameterRow, AwsError>> {
     let after = after.map(|name| row_name(caller, name));
     let rows = broker.values(
         ParameterRow::KIND,
@@ -64,5 +65,12 @@ pub(crate) fn list(
         usize::MAX,
     );
     rows.into_iter()
-        .filter_map(|(_, row)| serde_json::from_slice(&row).ok())
+        .map(|(name, row)| decode_row(ParameterRow::KIND, &name, &row).map_err(unreadable))
+}
+
+pub(crate) fn unreadable(error: RouteError) -> AwsError {
+    AwsError {
+        message: error.to_string().into(),
+        ..AwsError::internal_failure()
+    }
 }

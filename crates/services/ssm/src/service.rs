@@ -75,12 +75,15 @@ impl Taggable for Ssm {
         limit: usize,
     ) -> Pending<'a, Vec<Tagged>> {
         let rows = model::list(host.broker(), caller, after).take(limit);
-        let page = rows.map(|row| Tagged {
-            arn: model::arn(caller, &row.name),
-            name: row.name,
-            tags: row.tags,
+        let page = rows.map(|row| {
+            let row = row?;
+            Ok(Tagged {
+                arn: model::arn(caller, &row.name),
+                name: row.name,
+                tags: row.tags,
+            })
         });
-        Box::pin(ready(Ok(page.collect())))
+        Box::pin(ready(page.collect()))
     }
 
     fn request(&self, arn: &Arn<'_>, change: &TagChange) -> Option<http::Request<Bytes>> {

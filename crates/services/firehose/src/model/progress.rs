@@ -142,10 +142,26 @@ pub(crate) struct Backup {
 }
 
 impl Progress {
-    /// The row and its version.
-    pub(crate) fn find(broker: &Broker, stream_key: &StreamKey) -> (Self, u64) {
-        let (progress, version) = read_row(broker, PROGRESS_KIND, stream_key);
-        (progress.unwrap_or_default(), version)
+    /// The row and its version. An unreadable row is an error, because starting over would deliver every record again.
+    pub(crate) fn load(broker: &Broker, stream_key: &StreamKey) -> Result<(Self, u64), String> {
+        match read_row(broker, PROGRESS_KIND, stream_key) {
+            (None, 1..) => Err(
+                "the stored progress is damaged, or was written by a newer version of Levada"
+                    .to_owned(),
+            ),
+            (progress, version) => Ok((progress.unwrap_or_default(), version)),
+        }
+    }
+
+    /// The row for status output, in which a decoding error appears as the last error.
+    pub(crate) fn find(broker: &Broker, stream_key: &StreamKey) -> Self {
+        Self::load(broker, stream_key).map_or_else(
+            |reason| Self {
+                last_error: Some(LastError::now(broker, &reason)),
+                ..Self::default()
+            },
+            |(progress, _)| progress,
+        )
     }
 
     /// Replaces the row if it still has `version`. Returns false if it does not.
@@ -191,7 +207,9 @@ impl Progress {
 
     /// Stores an error for `levada firehose show`, on a best-effort basis.
     pub(crate) async fn store_error(broker: &Broker, stream_key: &StreamKey, reason: &str) {
-        let (mut progress, version) = Self::find(broker, stream_key);
+        let Ok((mut progress, version)) = Self::load(broker, stream_key) else {
+            return;
+        };
         progress.last_error = Some(LastError::now(broker, reason));
         let _ = progress.store(broker, stream_key, version).await;
     }

@@ -126,7 +126,7 @@ impl levada_pipeline::Worker<Config> for Worker<'_> {
             self.attempts.updates.version = row.version;
             self.attempts.reset();
         }
-        let (mut progress, version) = Progress::find(broker, stream_key);
+        let (mut progress, version) = Progress::load(broker, stream_key)?;
         self.drop_orphaned_batch(row, &progress).await?;
         let Some(source) = Source::open(broker, row, stream_key).await? else {
             create_buffer(broker, stream_key, &row.buffer)
@@ -319,7 +319,7 @@ impl Worker<'_> {
             .catch_up_catalog()
             .await
             .map_err(|error| error.to_string())?;
-        let (mut progress, version) = Progress::find(broker, self.stream_key);
+        let (mut progress, version) = Progress::load(broker, self.stream_key)?;
         if progress.sealed.as_ref() != Some(sealed) {
             return Ok(());
         }

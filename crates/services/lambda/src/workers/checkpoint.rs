@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use levada_broker::{Broker, RouteError};
+use levada_broker::{Broker, RouteError, decode_row};
 use levada_pipeline::Settled;
 use serde::{Deserialize, Serialize};
 
@@ -75,7 +75,8 @@ impl Checkpoint {
         let stored = broker.checkpoint(&reader, &name).await?;
         let found = stored
             .as_ref()
-            .and_then(|stored| serde_json::from_slice::<Progress>(stored).ok());
+            .map(|stored| decode_row::<Progress>("checkpoint of mapping", &reader, stored))
+            .transpose()?;
         let progress = match found {
             Some(found) if found.rewound == mapping.rewound => found,
             _ => Progress {

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{DropReason, RouteError, Stream};
+use levada_broker::{DropReason, RouteError, Stream, decode_row};
 use levada_engine::proto::ShardRow;
 use levada_pipeline::ClosedShards;
 use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 
+use crate::dispatch::pool::PROBLEM;
 use crate::workers::checkpoint::Checkpoint;
 use crate::workers::context::{MappingConfig, SERVICE, Updates, WorkerContext, updated};
 use crate::workers::shard;
@@ -105,6 +106,10 @@ impl Shards {
                 continue;
             }
             let checkpoint = Checkpoint::find(&cx.broker, &config.mapping, *number).await;
+            if let Err(RouteError::Unreadable(cause)) = &checkpoint {
+                cx.pool
+                    .record_result(&config.mapping.uuid, Some(format!("{PROBLEM}{cause}")));
+            }
             let checkpoint = checkpoint.map_err(|error| error.to_string())?;
             if checkpoint.progress.is_over {
                 self.finished.insert(*number);
@@ -145,8 +150,11 @@ impl Shards {
             return Ok(());
         }
         let stored = broker.checkpoint(&mapping.uuid, CLOSED_SHARDS).await?;
-        let previous =
-            serde_json::from_slice(stored.as_deref().unwrap_or_default()).unwrap_or_default();
+        let previous = stored
+            .as_ref()
+            .map(|stored| decode_row("checkpoint of mapping", &mapping.uuid, stored))
+            .transpose()?
+            .unwrap_or_default();
         let (closed, expired) = plan(&previous);
         for (shard, end) in expired {
             let next = Checkpoint::find(broker, mapping, shard)

@@ -79,8 +79,13 @@ impl<'a> Call<'a> {
     }
 
     /// Looks a group up without authorization.
-    pub(super) fn find(self, name: &str) -> Option<Group> {
-        Group::find(self.broker, self.caller.account, &self.caller.region, name)
+    pub(super) fn find(self, name: &str) -> Result<Option<Group>, Failure> {
+        Ok(Group::find(
+            self.broker,
+            self.caller.account,
+            &self.caller.region,
+            name,
+        )?)
     }
 
     /// Finds a group by name or ARN, and authorizes the action on it or on one of its streams.
@@ -98,7 +103,7 @@ impl<'a> Call<'a> {
                     invalid("The ARN must identify a log group in the region of the request.")
                 })?,
         };
-        let group = self.find(name);
+        let group = self.find(name)?;
         self.authorize(
             name,
             stream,
@@ -113,7 +118,8 @@ impl<'a> Call<'a> {
         let current = self
             .broker
             .numbered_stream(group.id())
-            .and_then(Group::from_stream);
+            .and_then(Group::from_stream)
+            .transpose()?;
         current.ok_or_else(|| not_found("log group"))
     }
 

@@ -152,7 +152,7 @@ fn check_loop(call: Call<'_>, group: &Group, destination: &str) -> Result<(), Fa
                 "The subscription filter would invoke the function {function} in an endless loop through its own log group."
             )));
         }
-        if let Some(next) = call.find(&name)
+        if let Some(next) = call.find(&name)?
             && visited.insert(name)
         {
             pending.extend(

@@ -58,7 +58,7 @@ pub(super) async fn insert(
         .ok_or_else(|| invalid("The region name is too long."))?;
     let row = Group::new_row(account, &region, name, settings);
     for _ in 0..CHANGE_ATTEMPTS_MAX {
-        if call.find(name).is_some() {
+        if call.find(name)?.is_some() {
             return Ok(false);
         }
         if broker.known_stream(account, &region, &row.name).is_some() {
@@ -183,7 +183,7 @@ pub(super) async fn describe(
         paging.after.as_deref(),
         paging.limit + 1,
         &is_selected,
-    );
+    )?;
     let next_token = paging.truncate(&mut groups, |group| group.name.clone());
     let described = groups
         .into_iter()

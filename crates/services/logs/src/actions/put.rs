@@ -91,7 +91,7 @@ pub(crate) async fn put_for_service(
 ) -> Result<(), Failure> {
     let call = Call::start(host, caller, Action::PutLogEvents).await?;
     streams::check_name(&write.stream)?;
-    if write.creates_group && call.find(&write.group).is_none() {
+    if write.creates_group && call.find(&write.group)?.is_none() {
         let create = Call {
             action: Action::CreateLogGroup,
             ..call

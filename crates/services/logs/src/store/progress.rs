@@ -78,6 +78,7 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     // The catalog is read last, so that it contains the filter of every new checkpoint.
     broker.catch_up_catalog().await?;
     let live: BTreeSet<String> = Group::all(broker)
+        .collect::<Result<Vec<_>, _>>()?
         .into_iter()
         .flat_map(|group| group.settings.filters)
         .map(|filter| filter.id)

@@ -31,7 +31,7 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
         }
         if rounds.begin() {
             workers.retain(|_, worker| !worker.is_finished());
-            for group in Group::all(broker) {
+            for group in Group::all(broker).flatten() {
                 for filter in &group.settings.filters {
                     workers.entry(filter.id.clone()).or_insert_with(|| {
                         let input = (Arc::clone(host), group.id(), filter.id.clone());

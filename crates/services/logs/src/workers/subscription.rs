@@ -50,7 +50,7 @@ impl ConfigSource for CatalogSource<'_> {
     type Config = Config;
 
     fn current(&self) -> Option<Config> {
-        let group = Group::from_stream(self.broker.numbered_stream(self.group_id)?)?;
+        let group = Group::from_stream(self.broker.numbered_stream(self.group_id)?)?.ok()?;
         let filter = group
             .settings
             .filters

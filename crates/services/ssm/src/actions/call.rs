@@ -32,10 +32,11 @@ impl Call<'_> {
         name: &str,
         keys: &[(&str, &str)],
     ) -> Result<Option<ParameterRow>, AwsError> {
-        let row: Option<ParameterRow> = self
+        let row = self
             .host
             .broker()
-            .document(&model::row_name(self.caller, name));
+            .try_document::<ParameterRow>(&model::row_name(self.caller, name))
+            .map_err(model::unreadable)?;
         let request = AccessRequest {
             action: &format!("ssm:{}", self.action),
             resource: &model::arn(self.caller, name),

@@ -165,12 +165,15 @@ fn page(
             }
         }
     }
-    let mut rows = model::list(call.host.broker(), call.caller, token)
-        .filter(|row| filters.iter().all(|filter| matches(filter, row)));
+    let mut rows = model::list(call.host.broker(), call.caller, token).filter(|row| {
+        row.as_ref()
+            .ok()
+            .is_none_or(|row| filters.iter().all(|filter| matches(filter, row)))
+    });
     let page: Vec<_> = rows
         .by_ref()
         .take(limit.unwrap_or(PAGE_ITEMS_DEFAULT) as usize)
-        .collect();
+        .collect::<Result<_, _>>()?;
     let next_token = rows.next().and(page.last()).map(|row| row.name.clone());
     Ok((page, next_token))
 }

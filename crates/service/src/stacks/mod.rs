@@ -11,4 +11,4 @@ mod resource_type;
 pub use context::{Optional, Output, Session, StackContext, encode, entries, invalid};
 pub use lenient::UNRESOLVED;
 pub use properties::{Attributes, JsonText, Shape, TagList, attribute_changes, attributes};
-pub use resource_type::{Findings, Handler, Physical, Provider, ResourceType, Schema};
+pub use resource_type::{Findings, Handler, Physical, Provider, ResourceType, Retention, Schema};

@@ -57,6 +57,17 @@ pub trait ResourceType: DeserializeOwned + Send + Sync + 'static {
         ready(Ok(()))
     }
 
+    /// The property that determines how long the resource retains data, with its actual value (null if it is unset).
+    ///
+    /// A rollback restores this value, because the one in the previous template may be shorter. Runs like [`Self::find`].
+    fn retention(
+        &self,
+        _cx: &StackContext<'_>,
+        _physical: &Physical,
+    ) -> impl Future<Output = Result<Option<Retention>, Failure>> + Send {
+        ready(Ok(None))
+    }
+
     /// Deletes the resource, which may be partially configured. A not-found error counts as success.
     fn delete(
         &self,
@@ -64,6 +75,9 @@ pub trait ResourceType: DeserializeOwned + Send + Sync + 'static {
         physical: &Physical,
     ) -> impl Future<Output = Result<(), Failure>> + Send;
 }
+
+/// A property's name and value.
+pub type Retention = (String, Value);
 
 /// The static description of a resource type.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +92,8 @@ pub struct Schema {
     pub policy_targets: Option<&'static str>,
     /// Other properties whose change replaces the resource, as `Name` or `Outer.Inner`. `*` means all properties.
     pub replacing: &'static [&'static str],
+    /// The default values of replacing properties. Writing one out is no change.
+    pub defaults: &'static [(&'static str, &'static str)],
     /// Properties that are accepted and reported as ignored, as `Name` or `Outer.Inner`. Paths omit list indexes.
     pub ignored: &'static [&'static str],
     /// The attributes for `Fn::GetAtt`.
@@ -95,6 +111,7 @@ impl Schema {
             tags_property: None,
             policy_targets: None,
             replacing: &[],
+            defaults: &[],
             ignored: &[],
             attributes: &[],
             is_versioned: false,
@@ -222,11 +239,27 @@ pub trait Handler: Send + Sync {
         physical: Physical,
         old: Option<&'a Value>,
     ) -> Pending<'a, Physical>;
+    /// See [`ResourceType::retention`].
+    fn retention<'a>(
+        &'a self,
+        _cx: &'a StackContext<'a>,
+        _physical: &'a Physical,
+    ) -> Pending<'a, Option<Retention>> {
+        Box::pin(ready(Ok(None)))
+    }
     /// See [`ResourceType::delete`].
     fn delete<'a>(&'a self, cx: &'a StackContext<'a>, physical: &'a Physical) -> Pending<'a, ()>;
 }
 
 impl<T: ResourceType> Handler for T {
+    fn retention<'a>(
+        &'a self,
+        cx: &'a StackContext<'a>,
+        physical: &'a Physical,
+    ) -> Pending<'a, Option<Retention>> {
+        Box::pin(ResourceType::retention(self, cx, physical))
+    }
+
     fn find<'a>(&'a self, cx: &'a StackContext<'a>) -> Pending<'a, Option<Physical>> {
         Box::pin(ResourceType::find(self, cx))
     }

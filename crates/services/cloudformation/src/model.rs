@@ -311,6 +311,9 @@ pub(crate) struct Instance {
     pub(crate) definition: Definition,
     /// The properties of an update that may have been applied in part.
     pub(crate) attempted: Option<Value>,
+    /// The actual retention before the latest update.
+    #[serde(default)]
+    pub(crate) retention: Option<levada_service::stacks::Retention>,
     /// The tokens of the instances that must outlive it.
     pub(crate) dependencies: BTreeSet<String>,
     pub(crate) is_replaced: bool,

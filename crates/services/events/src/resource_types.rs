@@ -120,6 +120,7 @@ struct EventBusPolicy {
 impl ResourceType for EventBusPolicy {
     const SCHEMA: Schema = Schema {
         replacing: &["EventBusName", "StatementId"],
+        defaults: &[("EventBusName", "default")],
         ..Schema::new("AWS::Events::EventBusPolicy")
     };
 
@@ -234,6 +235,7 @@ impl ResourceType for Rule {
     const SCHEMA: Schema = Schema {
         // `Name` is not the name property: on another bus, a replacement can have the same name.
         replacing: &["Name", "EventBusName"],
+        defaults: &[("EventBusName", "default")],
         tags_property: Some("Tags"),
         attributes: &["Arn", "RuleName"],
         ..Schema::new("AWS::Events::Rule")

@@ -59,7 +59,7 @@ impl Database {
 
 impl ResourceType for Database {
     const SCHEMA: Schema = Schema {
-        replacing: &["DatabaseInput.Name", "DatabaseName"],
+        replacing: &["DatabaseName"],
         ignored: &["DatabaseInput.CreateTableDefaultPermissions"],
         ..Schema::new("AWS::Glue::Database")
     };
@@ -84,6 +84,11 @@ impl ResourceType for Database {
         old: Option<&Self>,
     ) -> Result<(), Failure> {
         if old.is_some() {
+            if self.input(cx)?.name != physical.id {
+                return Err(invalid(
+                    "A database cannot be renamed. To replace it and delete its tables, change the DatabaseName property.",
+                ));
+            }
             let input = json!({"Name": physical.id, "DatabaseInput": self.input(cx)?});
             cx.call(&API, "UpdateDatabase", input).await?;
         }

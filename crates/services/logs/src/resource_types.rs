@@ -2,7 +2,7 @@
 
 use levada_service::Failure;
 use levada_service::stacks::{
-    JsonText, Physical, Provider, ResourceType, Schema, StackContext, TagList, invalid,
+    JsonText, Physical, Provider, ResourceType, Retention, Schema, StackContext, TagList, invalid,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -130,6 +130,19 @@ impl ResourceType for LogGroup {
             call(cx, "PutLogGroupDeletionProtection", input).await?;
         }
         Ok(())
+    }
+
+    async fn retention(
+        &self,
+        cx: &StackContext<'_>,
+        physical: &Physical,
+    ) -> Result<Option<Retention>, Failure> {
+        Ok(find_group(cx, &physical.id)?.map(|group| {
+            (
+                "RetentionInDays".into(),
+                group.settings.retention_days.into(),
+            )
+        }))
     }
 
     async fn delete(&self, cx: &StackContext<'_>, physical: &Physical) -> Result<(), Failure> {

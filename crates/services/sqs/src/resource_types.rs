@@ -2,8 +2,8 @@
 
 use levada_service::Failure;
 use levada_service::stacks::{
-    Attributes, JsonText, Optional as _, Physical, Provider, ResourceType, Schema, StackContext,
-    TagList, attribute_changes, attributes,
+    Attributes, JsonText, Optional as _, Physical, Provider, ResourceType, Retention, Schema,
+    StackContext, TagList, attribute_changes, attributes,
 };
 use levada_wire::sqs::API;
 use serde::{Deserialize, Serialize};
@@ -124,6 +124,19 @@ impl ResourceType for Queue {
         }
         cx.update_tags(physical.attribute("Arn"), &old.tags, &self.tags)
             .await
+    }
+
+    async fn retention(
+        &self,
+        cx: &StackContext<'_>,
+        physical: &Physical,
+    ) -> Result<Option<Retention>, Failure> {
+        let input = json!({"QueueUrl": physical.id, "AttributeNames": ["MessageRetentionPeriod"]});
+        let secs = cx
+            .call(&API, "GetQueueAttributes", input)
+            .await?
+            .text("/Attributes/MessageRetentionPeriod")?;
+        Ok(Some(("MessageRetentionPeriod".into(), secs.into())))
     }
 
     async fn delete(&self, cx: &StackContext<'_>, physical: &Physical) -> Result<(), Failure> {

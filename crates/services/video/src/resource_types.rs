@@ -2,7 +2,9 @@
 
 use levada_broker::RouteError;
 use levada_service::Failure;
-use levada_service::stacks::{Physical, Provider, ResourceType, Schema, StackContext, TagList};
+use levada_service::stacks::{
+    Physical, Provider, ResourceType, Retention, Schema, StackContext, TagList,
+};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -102,6 +104,15 @@ impl ResourceType for Stream {
             cx.rest("POST", "/updateDataRetention", input).await?;
         }
         Ok(())
+    }
+
+    async fn retention(
+        &self,
+        cx: &StackContext<'_>,
+        physical: &Physical,
+    ) -> Result<Option<Retention>, Failure> {
+        let hours = describe(cx, &physical.id).await?.data_retention_in_hours;
+        Ok(Some(("DataRetentionInHours".into(), hours.into())))
     }
 
     async fn delete(&self, cx: &StackContext<'_>, physical: &Physical) -> Result<(), Failure> {

@@ -173,7 +173,14 @@ pub(crate) fn replacing_changes(schema: &Schema, old: &Value, new: &Value) -> Ve
     paths.retain(|path| {
         let [old, new] =
             [old, new].map(|root| path.split('.').fold(root, |value, name| &value[name]));
-        !(tree::is_equivalent(old, new) || (is_unset(old) && is_unset(new)))
+        let is_default = |value: &Value| {
+            is_unset(value)
+                || schema
+                    .defaults
+                    .iter()
+                    .any(|(name, default)| name == path && value == default)
+        };
+        !(tree::is_equivalent(old, new) || (is_default(old) && is_default(new)))
     });
     paths
         .into_iter()

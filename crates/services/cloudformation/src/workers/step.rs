@@ -127,6 +127,24 @@ impl<'a> Step<'a> {
         Ok(found.filter(|physical| Some(&physical.id) != self.instance.baseline.as_ref()))
     }
 
+    /// Records the resource's actual retention for a rollback. The next save stores it.
+    #[boxed]
+    pub(super) async fn record_retention(&mut self) -> Result<(), Failure> {
+        let (phase, handler) = (
+            self.phase,
+            self.handler(&self.instance.definition.properties)?,
+        );
+        let session = StackSession::new(phase.host, &phase.stack.id, &phase.inspector);
+        let cx = StackContext {
+            session: &session,
+            ..self.context()
+        };
+        let physical = self.instance.physical.clone().unwrap_or_default();
+        let retention = crate::errors::retry(&|| handler.retention(&cx, &physical)).await;
+        self.instance.retention = retention.optional()?.flatten();
+        Ok(())
+    }
+
     /// Locks a name that the template specifies, and returns the write that releases it. Without the lock, two stacks could
     /// both find the name unused and then both own the resource, because actions such as `CreateQueue` are idempotent.
     ///

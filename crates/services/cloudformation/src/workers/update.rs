@@ -47,7 +47,7 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
         .clone()
         .filter(|attempted| attempted != new)
     {
-        step.instance.physical = Some(configure(step, &partial, &old).await?);
+        step.instance.physical = Some(revert(step, &partial, &old).await?);
         step.instance.attempted = None;
     }
     if old == *new {
@@ -55,9 +55,16 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
     }
     // Invalid properties must not be stored, because a rollback has to parse them.
     step.handler(new)?;
+    if step.phase.is_forward() && step.instance.attempted.is_none() {
+        step.record_retention().await?;
+    }
     let is_resumed = step.instance.attempted.replace(new.clone()).is_some();
     step.save().await?;
-    let result = configure(step, &old, new).await;
+    let result = if step.phase.is_forward() {
+        configure(step, &old, new).await
+    } else {
+        revert(step, &old, new).await
+    };
     if !is_resumed && !step.session.has_written() {
         step.instance.attempted = None;
     }
@@ -81,6 +88,21 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
     }
     step.instance.physical = Some(physical);
     Ok(())
+}
+
+/// Returns to earlier properties, with the retention that the resource actually had.
+async fn revert(step: &Step<'_>, current: &Value, earlier: &Value) -> Result<Physical, Failure> {
+    let mut earlier = earlier.clone();
+    if let Some((name, value)) = &step.instance.retention
+        && current.get(name) != earlier.get(name)
+        && let Some(properties) = earlier.as_object_mut()
+    {
+        match value {
+            Value::Null => properties.remove(name),
+            _ => properties.insert(name.clone(), value.clone()),
+        };
+    }
+    configure(step, current, &earlier).await
 }
 
 async fn configure(step: &Step<'_>, old: &Value, new: &Value) -> Result<Physical, Failure> {

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use levada_engine::proto::StreamRow;
 use levada_service::Failure;
 use levada_service::stacks::{
-    Findings, Physical, ResourceType, Schema, StackContext, TagList, invalid,
+    Findings, Physical, ResourceType, Retention, Schema, StackContext, TagList, invalid,
 };
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, SHARD_COUNT_MAX, STREAM_RETENTION_HOURS_MIN};
 use levada_wire::kinesis::API;
@@ -266,6 +266,15 @@ impl ResourceType for Stream {
         }
         let changes = self.setting_changes(arn, &stream.row, old.unwrap_or(&Self::default()));
         apply(cx, name, changes).await
+    }
+
+    async fn retention(
+        &self,
+        cx: &StackContext<'_>,
+        physical: &Physical,
+    ) -> Result<Option<Retention>, Failure> {
+        let hours = settled(cx, &physical.id).await?.row.retention_hours;
+        Ok(Some(("RetentionPeriodHours".into(), hours.into())))
     }
 
     async fn delete(&self, cx: &StackContext<'_>, physical: &Physical) -> Result<(), Failure> {

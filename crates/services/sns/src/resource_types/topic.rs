@@ -2,8 +2,8 @@
 
 use levada_service::Failure;
 use levada_service::stacks::{
-    Attributes, Findings, JsonText, Physical, ResourceType, Schema, StackContext, TagList,
-    attribute_changes, attributes, entries,
+    Attributes, Findings, JsonText, Physical, ResourceType, Retention, Schema, StackContext,
+    TagList, attribute_changes, attributes, entries,
 };
 use levada_wire::sns::API;
 use serde::{Deserialize, Serialize};
@@ -181,6 +181,24 @@ impl ResourceType for Topic {
             set_attribute(cx, arn, &name, if is_reset { "100" } else { &value }).await?;
         }
         cx.update_tags(arn, &old.tags, &self.tags).await
+    }
+
+    async fn retention(
+        &self,
+        cx: &StackContext<'_>,
+        physical: &Physical,
+    ) -> Result<Option<Retention>, Failure> {
+        let topic = cx
+            .host
+            .broker()
+            .find_topic(cx.account, cx.region, physical.attribute("TopicName"))
+            .await?;
+        Ok(topic.map(|topic| {
+            (
+                "ArchivePolicy".into(),
+                topic.row.attributes.get("ArchivePolicy").cloned().into(),
+            )
+        }))
     }
 
     async fn delete(&self, cx: &StackContext<'_>, physical: &Physical) -> Result<(), Failure> {

@@ -6,11 +6,16 @@ import io
 import random
 import socket
 import time
+import urllib.parse
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
+import urllib3
+from botocore.auth import S3SigV4QueryAuth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 from support import boto
 from support.aws import eventually, refused
 from support.buckets import MIB, keys, metric, new_bucket, read, send
@@ -200,3 +205,20 @@ def test_a_large_object_is_streamed_survives_deletion_for_its_reader_and_frees_t
             time.sleep(1)
         assert crc == zlib.crc32(data)
         eventually(lambda: block_bytes(node) < len(data) / 4, 240, 1)
+
+
+def test_the_crc32_of_a_presigned_url_is_verified(s3, bucket, endpoint):
+    url = f"{endpoint}/{bucket}/k?x-amz-checksum-crc32={urllib.parse.quote(crc32(b'right'))}"
+    request = AWSRequest("PUT", url)
+    S3SigV4QueryAuth(Credentials("test", "test"), "s3", "us-east-1").add_auth(request)
+    assert [urllib3.request("PUT", request.url, body=body).status for body in (b"right", b"wrong")] == [200, 400]
+    assert read(s3, bucket, "k") == b"right"
+
+
+def test_a_multipart_upload_must_be_completed_with_its_checksum_type(s3, bucket):
+    upload = {"Bucket": bucket, "Key": "k"}
+    upload["UploadId"] = s3.create_multipart_upload(**upload, ChecksumAlgorithm="CRC32", ChecksumType="COMPOSITE")["UploadId"]
+    parts = [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"x")["ETag"], "ChecksumCRC32": crc32(b"x")}]
+    with refused("BadDigest"):
+        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts}, ChecksumType="FULL_OBJECT")
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts}, ChecksumType="COMPOSITE")

@@ -296,6 +296,20 @@ async fn select_parts(bucket: &Bucket, id: &str, listed: &[CompletedPart]) -> Re
 
 /// Computes the object's checksum, and verifies the one in the request.
 fn checksum(request: &Request, upload: &Upload, parts: &[Object]) -> Result<Option<Checksum>> {
+    let kind = if upload.is_full_object {
+        "FULL_OBJECT"
+    } else {
+        "COMPOSITE"
+    };
+    if upload.algorithm.is_some()
+        && request
+            .header("x-amz-checksum-type")
+            .is_some_and(|given| given != kind)
+    {
+        return Err(Code::BadDigest.error(format!(
+            "The upload was created with the checksum type {kind}."
+        )));
+    }
     let checksums: Vec<_> = parts
         .iter()
         .filter_map(|part| Some((part.metadata.checksum.clone()?, part.blob.size())))

@@ -73,7 +73,11 @@ impl Request {
         let (bucket, key) = routes::address(head);
         let mut headers = s3::headers(head);
         // JavaScript's presigner adds the CRC of an empty body to the URL of an upload.
-        if !head.headers.contains_key("x-amz-checksum-crc32") {
+        if !head.headers.contains_key("x-amz-checksum-crc32")
+            && headers
+                .get("x-amz-checksum-crc32")
+                .is_some_and(|crc| crc == "AAAAAA==")
+        {
             headers.remove("x-amz-checksum-crc32");
         }
         let request = Self {

@@ -245,7 +245,7 @@ impl ResourceType for Rule {
         if let Some(text) = &self.schedule_expression
             && !text.is_empty()
             && text != UNRESOLVED
-            && Schedule::parse(text).is_none()
+            && !Schedule::is_valid(text)
         {
             findings
                 .errors

@@ -99,9 +99,7 @@ fn validate(key: &RuleKey, pattern: Option<&str>, schedule: Option<&str>) -> Res
         Some(_) if !key.bus.is_default() => {
             "ScheduleExpression is supported only on the default event bus."
         }
-        Some(text) if Schedule::parse(text).is_none() => {
-            "Parameter ScheduleExpression is not valid."
-        }
+        Some(text) if !Schedule::is_valid(text) => "Parameter ScheduleExpression is not valid.",
         _ => return Ok(()),
     }))
 }

@@ -5,6 +5,8 @@ use croner::parser::CronParser;
 use levada_types::calendar::utc;
 
 const MINUTE_MS: u64 = 60_000;
+/// The largest offset from the last day that falls within every month.
+const LAST_DAY_OFFSET_MAX: u64 = 27;
 /// The years that AWS allows. They also limit the search for a date that never occurs.
 const ALL_YEARS: &str = "1970-2199";
 const MONTHS: [&str; 12] = [
@@ -17,11 +19,36 @@ pub struct Schedule(Kind);
 
 #[derive(Debug)]
 enum Kind {
-    Rate { interval_ms: u64 },
-    Cron(Box<Cron>),
+    Rate {
+        interval_ms: u64,
+    },
+    /// `early_ms` is the offset of a day such as `L-2`.
+    Cron {
+        cron: Box<Cron>,
+        early_ms: u64,
+    },
 }
 
 impl Schedule {
+    /// Whether a new rule may use the expression. [`Self::parse`] also accepts some that only stored rules can have.
+    pub fn is_valid(text: &str) -> bool {
+        let fields: Vec<_> = text.trim_end_matches(')').split_whitespace().collect();
+        if text.starts_with("cron")
+            && let [.., weekday, years] = fields[..]
+        {
+            let mut years = years
+                .split(',')
+                .flat_map(|item| item.split('/').take(1))
+                .flat_map(|range| range.split('-'));
+            if (weekday.contains('#') && weekday.contains(','))
+                || !years.all(|year| year == "*" || matches!(year.parse(), Ok(1970..=2199_u32)))
+            {
+                return false;
+            }
+        }
+        Self::parse(text).is_some()
+    }
+
     /// Returns `None` if the expression is invalid.
     pub fn parse(text: &str) -> Option<Self> {
         let (function, arguments) = text.strip_suffix(')')?.split_once('(')?;
@@ -40,13 +67,15 @@ impl Schedule {
             Kind::Rate { interval_ms } => {
                 after_ms.checked_add(interval_ms - (after_ms - start_ms) % interval_ms)
             }
-            Kind::Cron(cron) => {
-                let minute = utc((after_ms - after_ms % MINUTE_MS).try_into().ok()?);
-                cron.find_next_occurrence(&minute, false)
-                    .ok()?
-                    .timestamp_millis()
+            Kind::Cron { cron, early_ms } => {
+                let minute = utc((after_ms - after_ms % MINUTE_MS)
+                    .checked_add(*early_ms)?
                     .try_into()
-                    .ok()
+                    .ok()?);
+                let next = cron.find_next_occurrence(&minute, false).ok()?;
+                u64::try_from(next.timestamp_millis())
+                    .ok()?
+                    .checked_sub(*early_ms)
             }
         }
     }
@@ -73,6 +102,15 @@ fn cron(fields: &[&str]) -> Option<Kind> {
     }
     let minute = expand_wrapping_ranges(minute, 0, 59, &[]);
     let hour = expand_wrapping_ranges(hour, 0, 23, &[]);
+    let (day, days_early) = match day.strip_prefix("L-") {
+        Some(days) => (
+            "L",
+            days.parse()
+                .ok()
+                .filter(|days| *days <= LAST_DAY_OFFSET_MAX)?,
+        ),
+        None => (day, 0),
+    };
     let day = expand_wrapping_ranges(day, 1, 31, &[]);
     let month = expand_wrapping_ranges(month, 1, 12, &MONTHS);
     let weekday = if weekday == "L" { "SAT" } else { weekday };
@@ -83,7 +121,10 @@ fn cron(fields: &[&str]) -> Option<Kind> {
         .sloppy_ranges(true)
         .build();
     let cron = parser.parse(&format!("0 {minute} {hour} {day} {month} {weekday} {year}"));
-    Some(Kind::Cron(Box::new(cron.ok()?)))
+    Some(Kind::Cron {
+        cron: Box::new(cron.ok()?),
+        early_ms: days_early * 24 * 60 * MINUTE_MS,
+    })
 }
 
 /// Rewrites ranges such as the hours `22-2` as lists. AWS accepts them, but the cron parser does not.
@@ -135,12 +176,28 @@ mod tests {
             ("cron(0 2 ? * SAT#3 *)", Some("2025-01-18T02:00:00Z")),
             ("cron(15 10 ? * 6L *)", Some("2025-01-31T10:15:00Z")),
             ("cron(0 0 L FEB ? 2028)", Some("2028-02-29T00:00:00Z")),
+            ("cron(0 9 L-2 FEB ? *)", Some("2025-02-26T09:00:00Z")),
             ("cron(0 0 30 2 ? *)", None),
             ("cron(0 0 * * ? 2022)", None),
         ] {
             let next = Schedule::parse(text).expect(text).next(START_MS, 0);
             assert_eq!(next.map(clock::iso).as_deref(), expected, "{text}");
         }
+    }
+
+    #[test]
+    fn new_rules_are_validated_more_strictly_than_stored_ones() {
+        for text in [
+            "cron(0 0 * * ? 26)",
+            "cron(0 0 * * ? 2020-3000)",
+            "cron(0 0 ? * 3#1,6#3 *)",
+        ] {
+            assert!(
+                Schedule::parse(text).is_some() && !Schedule::is_valid(text),
+                "{text}"
+            );
+        }
+        assert!(Schedule::is_valid("cron(0 0 ? * 3#1 2026-2030/2,2199)"));
     }
 
     proptest! {

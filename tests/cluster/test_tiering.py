@@ -14,7 +14,7 @@ from support.backups import restored, small_cluster
 from support.boto import client
 from support.functions import Running, lambda_client, wanted
 from support.kinesis import iterator, read, read_to_end, wait_active
-from support.nodes import ROOT, Cluster
+from support.nodes import ROOT, Cluster, NotReady
 from support.operate import eventually, leads, levada, name
 from support.s3_server import BUCKET, KEY, SECRET, S3Server
 from support.tiering import RECORD_BYTES, TIMEOUT_S, Stream, TieredCluster, metric, numbers, payload
@@ -429,3 +429,10 @@ def test_a_damaged_chunk_of_a_prefetched_object_does_not_hide_earlier_records(s3
         stream.kinesis.get_records(ShardIterator=response["NextShardIterator"])
     s3.put(last, body)
     stream.check(node)
+
+
+@pytest.mark.parametrize("setting", [{"ACCESS_KEY": "key\n"}, {"ENDPOINT": "http://127.0.0.1:500200"}], ids=["key", "port"])
+def test_settings_that_cannot_be_signed_are_rejected_at_startup(s3, setting):
+    settings = {"ACCESS_KEY": KEY, "SECRET_KEY": SECRET} | setting
+    with pytest.raises(NotReady, match="ended with [12]"), TieredCluster(s3, **{f"LEVADA_TIERING_{k}": v for k, v in settings.items()}):
+        pass

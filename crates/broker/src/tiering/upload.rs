@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -35,11 +36,12 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
     let mut schedule = Schedule::default();
     let mut queued: VecDeque<Upload<'_>> = VecDeque::new();
     let mut in_flight = FuturesUnordered::new();
+    let mut slots = UPLOADS_MAX;
     loop {
-        if queued.is_empty() && in_flight.len() < UPLOADS_MAX && state.is_verified.load(Relaxed) {
+        if queued.is_empty() && in_flight.len() < slots && state.is_verified.load(Relaxed) {
             queued = plan_uploads(broker, options, &mut schedule);
         }
-        while in_flight.len() < UPLOADS_MAX
+        while in_flight.len() < slots
             && let Some(upload) = queued.pop_front()
         {
             in_flight.push(attempt(upload));
@@ -47,9 +49,25 @@ pub(super) async fn run(broker: &Broker, options: &TierOptions) {
         state.uploads.set_error(schedule.error());
         if in_flight.is_empty() {
             sleep(INTERVAL).await;
-        } else if let Ok(Some((log, result))) = timeout(INTERVAL, in_flight.next()).await {
+        } else if let Ok(Some((log, result, elapsed))) = timeout(INTERVAL, in_flight.next()).await {
+            slots = next_slots(
+                slots,
+                elapsed,
+                result.as_ref().is_ok_and(|bytes| *bytes > 0),
+            );
             schedule.finish(log, result, Instant::now());
         }
+    }
+}
+
+/// Concurrent uploads share the link, so on a slow one they would all time out.
+fn next_slots(slots: usize, elapsed: Duration, has_uploaded: bool) -> usize {
+    if elapsed >= tier::TRANSFER_TIMEOUT {
+        1
+    } else if has_uploaded && elapsed < tier::TRANSFER_TIMEOUT / 4 {
+        UPLOADS_MAX.min(slots + 1)
+    } else {
+        slots
     }
 }
 
@@ -76,9 +94,10 @@ fn plan_uploads<'a>(
 }
 
 /// Runs an upload and updates the metrics.
-async fn attempt(upload: Upload<'_>) -> (LogId, Result<u64, String>) {
+async fn attempt(upload: Upload<'_>) -> (LogId, Result<u64, String>, Duration) {
     let (broker, log) = (upload.broker, upload.shard.log);
     let state = &broker.state.tiering;
+    let started = Instant::now();
     let result = upload.run().await;
     if let Ok(bytes) = &result {
         state.uploaded_bytes.fetch_add(*bytes, Relaxed);
@@ -87,7 +106,7 @@ async fn attempt(upload: Upload<'_>) -> (LogId, Result<u64, String>) {
         // Holding the slot limits the request rate when the uploads of many shards fail.
         sleep(INTERVAL).await;
     }
-    (log, result)
+    (log, result, started.elapsed())
 }
 
 /// The upload of one object.
@@ -253,5 +272,28 @@ impl<'a> Upload<'a> {
             return Err("timed out waiting for the local replica to apply an upload".to_owned());
         }
         Ok(matches!(outcome.kind, Some(outcome::Kind::Done(_))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_timeout_uploads_run_one_at_a_time_until_they_are_fast() {
+        let mut slots = UPLOADS_MAX;
+        let history = [
+            (120, false),
+            (1, false),
+            (60, true),
+            (5, true),
+            (5, true),
+            (5, true),
+        ]
+        .map(|(secs, has_uploaded)| {
+            slots = next_slots(slots, Duration::from_secs(secs), has_uploaded);
+            slots
+        });
+        assert_eq!(history, [1, 1, 1, 2, 3, 3]);
     }
 }

@@ -8,6 +8,6 @@ mod part;
 mod reader;
 mod store;
 
-pub use objects::{pack, unpack, upload, verify};
+pub use objects::{TRANSFER_TIMEOUT, pack, unpack, upload, verify};
 pub use reader::{ReadStats, Tier, TierOptions};
 pub use store::{StoreError, TierError, TierStore, request};

@@ -12,7 +12,7 @@ use levada_types::boxed;
 use super::store::{TierError, TierStore, request};
 
 /// Timeout of transferring a whole object, which allows for about 1 Mbit/s.
-pub(super) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(120);
+pub const TRANSFER_TIMEOUT: Duration = Duration::from_secs(120);
 /// An upload is read back in ranges of this size, so that the object is in memory only once.
 const VERIFY_BYTES: usize = 4 << 20;
 

@@ -72,13 +72,24 @@ fn open_with(
             ));
         }
     }
+    // The client panics when it signs a request with such a value.
+    for (name, _) in VARIABLES {
+        if variable(name).is_some_and(|value| value.contains(char::is_control)) {
+            return Err(format!(
+                "{name}, or the setting that overrides it, contains a line break or another control character; remove it"
+            ));
+        }
+    }
     let endpoint = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL"));
     if let Some(endpoint) = &endpoint {
         let host = endpoint
             .strip_prefix("https://")
             .or_else(|| endpoint.strip_prefix("http://"));
         // The error does not quote the endpoint, which may contain a password.
-        if host.is_none_or(|host| host.is_empty() || host.contains('@')) {
+        if host.is_none_or(|host| host.is_empty() || host.contains('@'))
+            || reqwest::Url::parse(endpoint).is_err()
+            || endpoint.parse::<http::Uri>().is_err()
+        {
             return Err(
                 "AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL is not a URL such as https://s3.example.com"
                     .into(),

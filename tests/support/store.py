@@ -24,6 +24,8 @@ class Store:
     def __init__(self, directory=None):
         self.door = lambda _: None
         self.loses = lambda _: False
+        # Whether the reason phrase of the door's status is also sent as an S3 error code.
+        self.sends_error_codes = False
         self._app = DomainDispatcherApplication(create_backend_app)
         port = free_ports(1)[0]
         self.environment, context, scheme = {}, None, "http"
@@ -85,8 +87,9 @@ class Store:
         # The body is read, as a client sends it whole before it looks.
         with contextlib.suppress(ValueError):
             environ["wsgi.input"].read(int(environ.get("CONTENT_LENGTH") or 0))
-        start_response(status, [("content-length", "0")])
-        return [b""]
+        body = f"<Error><Code>{status[4:]}</Code></Error>".encode() if self.sends_error_codes else b""
+        start_response(status, [("content-length", str(len(body)))])
+        return [body]
 
     def __enter__(self):
         self._thread.start()

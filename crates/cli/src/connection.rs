@@ -83,10 +83,11 @@ impl ProfileArgs {
     }
 
     /// Looks up the variables that configure an object store. Without keys in the environment, the profile supplies them.
+    /// The returned client then refreshes them.
     pub(crate) async fn store_variables(
         &self,
-    ) -> Result<impl Fn(&str) -> Option<String> + use<>, Error> {
-        let mut overrides = BTreeMap::new();
+    ) -> Result<(impl Fn(&str) -> Option<String> + use<>, Option<Client>), Error> {
+        let (mut overrides, mut profile) = (BTreeMap::new(), None);
         if self.profile.is_some()
             || KEY_VARIABLES
                 .into_iter()
@@ -105,6 +106,7 @@ impl ProfileArgs {
                     keys.session_token,
                 ];
                 overrides.extend(KEY_VARIABLES.into_iter().zip(values));
+                profile = Some(client);
             }
             let endpoint = settings
                 .endpoints
@@ -113,12 +115,13 @@ impl ProfileArgs {
             overrides.insert("AWS_ENDPOINT_URL_S3", endpoint.map(|(_, url)| url));
             overrides.insert("AWS_REGION", Some(settings.region));
         }
-        Ok(move |name: &str| {
+        let lookup = move |name: &str| {
             overrides
                 .get(name)
                 .cloned()
                 .unwrap_or_else(|| variable(name))
-        })
+        };
+        Ok((lookup, profile))
     }
 }
 

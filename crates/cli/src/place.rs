@@ -40,7 +40,7 @@ impl Place {
             .and_then(|text| text.trim_start().split_once("://"));
         match url.filter(|(scheme, _)| !scheme.contains('/')) {
             Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3") => Ok(Self::Bucket(
-                Bucket::new(&format!("s3://{rest}"), aws.store_variables().await?)?,
+                Bucket::open(&format!("s3://{rest}"), aws).await?,
             )),
             // As a path, it would put the backup on the machine that it should outlive.
             Some((scheme, _)) => Err(Error::Message(format!(

@@ -6,6 +6,7 @@
 //! one prefix at the same time can't mix.
 
 mod backup_set;
+mod transport;
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -16,14 +17,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_client::root_cause;
-use levada_firehose::{RetryPolicy, open_bucket};
+use levada_firehose::{RetryPolicy, open_bucket_with};
 use levada_server::backup::{FileSummary, Framer, MANIFEST_FILE, Seal, Source};
+use object_store::aws::AmazonS3Builder;
 use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use tokio::io::AsyncWriteExt as _;
 use tokio::runtime::Handle;
 
+use crate::connection::ProfileArgs;
 use crate::error::Error;
 
 /// Bytes of one part of a multipart upload. A shorter file is uploaded by one request.
@@ -36,8 +39,8 @@ const PARTS_AT_ONCE: usize = 2;
 const READ_BYTES: u64 = 8 * 1024 * 1024;
 /// Time of one attempt of a request, with its body.
 const TRY_MAX: Duration = Duration::from_secs(180);
-/// How often a request is repeated after a failure of the network or the store.
-const RETRIES_MAX: usize = 8;
+/// How often a request is repeated after a failure of the network or the store: for at least a minute.
+const RETRIES_MAX: usize = 32;
 /// The time of all attempts of a request, in multiples of [`TRY_MAX`]: a request is signed once, and the signature is
 /// valid for 15 minutes.
 const WHOLE_TRIES_MAX: u32 = 4;
@@ -74,7 +77,17 @@ pub(crate) struct Upload {
 impl Bucket {
     /// From `s3://bucket/prefix`. `set` looks up environment variables.
     pub(crate) fn new(url: &str, set: impl Fn(&str) -> Option<String>) -> Result<Self, Error> {
-        Self::with_tries(url, set, TRY_MAX)
+        Self::with_tries(url, set, TRY_MAX, AmazonS3Builder::new())
+    }
+
+    /// Like `new`, with the settings of the environment or the profile.
+    pub(crate) async fn open(url: &str, aws: &ProfileArgs) -> Result<Self, Error> {
+        let (variables, profile) = aws.store_variables().await?;
+        let mut builder = AmazonS3Builder::new();
+        if let Some(client) = profile {
+            builder = builder.with_credentials(Arc::new(transport::ProfileCredentials(client)));
+        }
+        Self::with_tries(url, variables, TRY_MAX, builder)
     }
 
     /// Like `new`, with another time for each attempt.
@@ -82,6 +95,7 @@ impl Bucket {
         url: &str,
         set: impl Fn(&str) -> Option<String>,
         try_max: Duration,
+        builder: AmazonS3Builder,
     ) -> Result<Self, Error> {
         let wrong = |why: String| Error::Message(format!("{url}: {why}"));
         let rest = url.strip_prefix("s3://").unwrap_or(url);
@@ -101,7 +115,13 @@ impl Bucket {
             retries_max: RETRIES_MAX,
             total_timeout: try_max * WHOLE_TRIES_MAX,
         };
-        let (store, endpoint) = open_bucket(bucket, set, tries).map_err(wrong)?;
+        let (store, endpoint) = open_bucket_with(
+            builder.with_http_connector(transport::Connector),
+            bucket,
+            set,
+            tries,
+        )
+        .map_err(wrong)?;
         Ok(Self {
             store: Arc::new(store),
             location: Location {
@@ -341,8 +361,6 @@ impl Location {
             (_, Some("AccessDenied" | "InvalidAccessKeyId" | "SignatureDoesNotMatch")) => {
                 io::ErrorKind::PermissionDenied
             }
-            // Another write to the key is in flight, and may still fail.
-            (_, Some("ConditionalRequestConflict")) => io::ErrorKind::Other,
             (object_store::Error::NotFound { .. }, _) => io::ErrorKind::NotFound,
             (object_store::Error::AlreadyExists { .. }, _) => io::ErrorKind::AlreadyExists,
             _ => io::ErrorKind::Other,
@@ -391,7 +409,7 @@ impl Location {
 }
 
 /// The error code in a store's answer. The rest of the answer is not shown: it may repeat the request's headers.
-fn code(error: &dyn std::error::Error) -> Option<String> {
+fn code(error: &dyn std::fmt::Display) -> Option<String> {
     let text = error.to_string();
     let (_, rest) = text.split_once("<Code>")?;
     rest.split_once("</Code>").map(|(code, _)| code.to_owned())
@@ -478,7 +496,13 @@ mod tests {
             "AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY" => Some("any".to_owned()),
             _ => None,
         };
-        let bucket = Bucket::with_tries("s3://b/1", set, Duration::from_secs(1)).unwrap();
+        let bucket = Bucket::with_tries(
+            "s3://b/1",
+            set,
+            Duration::from_secs(1),
+            AmazonS3Builder::new(),
+        )
+        .unwrap();
         bucket.put_manifest(b"{}".to_vec()).await.unwrap();
         let asked = served.await.unwrap();
         assert!(asked.starts_with("PUT /b/1/"), "{asked}");

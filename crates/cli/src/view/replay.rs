@@ -82,7 +82,7 @@ pub(super) async fn run(of: &Of, name: &str) -> Result<Replayed, Error> {
             _ => None,
         })?
     } else {
-        Bucket::new(&url, of.at.node.aws.store_variables().await?)?
+        Bucket::open(&url, &of.at.node.aws).await?
     };
     let mut replayed = Replayed::default();
     for key in bucket.keys().await? {

@@ -31,4 +31,4 @@ mod workers;
 
 pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Firehose};
-pub use store::{RetryPolicy, Stores, describe_error, key_pattern, open_bucket};
+pub use store::{RetryPolicy, Stores, describe_error, key_pattern, open_bucket, open_bucket_with};

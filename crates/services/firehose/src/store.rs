@@ -55,10 +55,14 @@ pub fn open_bucket(
     variable: impl Fn(&str) -> Option<String>,
     policy: RetryPolicy,
 ) -> Result<(AmazonS3, Option<String>), String> {
-    open_with(AmazonS3Builder::new(), bucket, variable, policy)
+    open_bucket_with(AmazonS3Builder::new(), bucket, variable, policy)
 }
 
-fn open_with(
+/// Like [`open_bucket`], starting from a builder with its own transport or credential provider.
+///
+/// # Errors
+/// As [`open_bucket`].
+pub fn open_bucket_with(
     builder: AmazonS3Builder,
     bucket: &str,
     variable: impl Fn(&str) -> Option<String>,
@@ -190,7 +194,7 @@ impl Stores {
             retries_max: 0,
             total_timeout: REQUEST_TIMEOUT,
         };
-        let store = open_with(self.builder.clone(), bucket, &self.variable, policy)?;
+        let store = open_bucket_with(self.builder.clone(), bucket, &self.variable, policy)?;
         if open.len() >= CLIENTS_MAX {
             open.clear();
         }

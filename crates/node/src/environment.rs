@@ -103,7 +103,7 @@ fn open_on_disk(paths: &StorePaths) -> Result<Stores, StartError> {
             BlockStore::open(path, BlockOptions::sealed_with(seal()))
         })?,
         checkpoints: open_when_free(&paths.checkpoints, |path| {
-            CheckpointStore::open(path).map(|store| store.sealed_with(seal()))
+            CheckpointStore::open_and_reclaim(path).map(|store| store.sealed_with(seal()))
         })?,
     })
 }

@@ -11,6 +11,7 @@
 //! calls block the thread: an async caller makes them on a blocking thread.
 
 mod difference;
+mod rewrite;
 mod row;
 mod sync;
 

@@ -1,0 +1,132 @@
+//! Reclaims sled's unused space at startup, by copying the rows to a new database.
+//!
+//! sled never shrinks its main file, and leaks the blobs whose removal was pending when the process ended.
+
+use std::path::Path;
+use std::{fs, io};
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use sled::Db;
+
+use super::{CheckpointError, CheckpointStore, wait_until_closed};
+use crate::Space;
+use crate::disk::{remove_dir, sync_dir};
+
+/// The size of the blobs and of the main file below which a copy is not worth the time.
+const BLOB_BYTES_MIN: u64 = 4 << 20;
+const FILE_BYTES_MIN: u64 = 64 << 20;
+/// The main file is normally up to this many times as large as its rows.
+const AMPLIFICATION_MAX: u64 = 8;
+/// Rows are copied at some tens of MiB per second, and must not delay a start for long.
+const COPIED_BYTES_MAX: u64 = 256 << 20;
+
+impl CheckpointStore {
+    /// Like [`Self::open`], but first rewrites a database that is mostly unused space. A failure of that is only logged.
+    pub fn open_and_reclaim(dir: &Path) -> Result<Self, CheckpointError> {
+        let (store, copy) = (Self::open(dir)?, dir.with_extension("rewrite"));
+        let copied = remove_dir(&copy).and_then(|()| store.copy_if_wasteful(&copy));
+        if matches!(copied, Ok(false)) {
+            return Ok(store);
+        }
+        drop(store);
+        let replaced = copied.and_then(|_| {
+            wait_until_closed(dir)?;
+            wait_until_closed(&copy)?;
+            // Atomic, so that a crash leaves one complete database at `dir`.
+            renameat_with(CWD, dir, CWD, &copy, RenameFlags::EXCHANGE)?;
+            sync_dir(&dir.join(".."))
+        });
+        if let Err(error) = replaced.and(remove_dir(&copy)) {
+            tracing::warn!(%error, "failed to reclaim the unused space of the checkpoints");
+        }
+        Self::open(dir)
+    }
+
+    fn copy_if_wasteful(&self, to: &Path) -> io::Result<bool> {
+        // sled removes blobs in the background.
+        let blobs =
+            fs::read_dir(self.path.join("blobs"))?.filter_map(|entry| entry.ok()?.metadata().ok());
+        let blob_bytes = blobs
+            .map(|blob| blob.len())
+            .sum::<u64>()
+            .saturating_sub(BLOB_BYTES_MIN);
+        let file_bytes = fs::metadata(self.path.join("db"))?
+            .len()
+            .saturating_sub(FILE_BYTES_MIN);
+        let free_bytes = Space::of(&self.path)?
+            .free_bytes
+            .saturating_sub(FILE_BYTES_MIN);
+        let limit = (blob_bytes * 2 / 3)
+            .max(file_bytes / AMPLIFICATION_MAX)
+            .min(free_bytes / AMPLIFICATION_MAX)
+            .min(COPIED_BYTES_MAX);
+        if limit == 0
+            || !self
+                .guard(|db| has_fewer_bytes(db, limit))
+                .map_err(io::Error::other)?
+        {
+            return Ok(false);
+        }
+        tracing::info!("reclaiming the unused space of the checkpoints");
+        crate::private::create_dir(to)?;
+        let copy = Self::open(to).map_err(io::Error::other)?;
+        let copied = self.guard(|old| {
+            Ok(copy.guard(|new| {
+                new.import(old.export());
+                copy.flush(new)
+            }))
+        });
+        copied
+            .and_then(|result| result)
+            .map(|()| true)
+            .map_err(io::Error::other)
+    }
+}
+
+fn has_fewer_bytes(db: &Db, limit: u64) -> sled::Result<bool> {
+    let mut bytes = 0;
+    for name in db.tree_names() {
+        for row in &db.open_tree(name)? {
+            let (key, value) = row?;
+            bytes += (key.len() + value.len()) as u64;
+            if bytes >= limit {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use levada_types::PartitionId;
+
+    use super::*;
+    use crate::checkpoint::CheckpointMeta;
+
+    #[test]
+    fn orphaned_blobs_are_removed_and_the_checkpoint_is_retained() {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("checkpoints");
+        let rows: Vec<_> = (0..40_u8)
+            .map(|n| (Bytes::from(vec![n]), Bytes::from(vec![n; 30_000])))
+            .collect();
+        let meta = CheckpointMeta {
+            applied_index: 7,
+            opaque: Bytes::new(),
+        };
+        CheckpointStore::open(&dir)
+            .unwrap()
+            .save(PartitionId(1), meta, &rows)
+            .unwrap();
+        let orphan = dir.join("blobs/1");
+        fs::write(&orphan, vec![0; 16 << 20]).unwrap();
+        drop(CheckpointStore::open(&dir).unwrap());
+        assert!(orphan.exists());
+
+        let store = CheckpointStore::open_and_reclaim(&dir).unwrap();
+        assert!(!orphan.exists() && !dir.with_extension("rewrite").exists());
+        assert_eq!(store.load(PartitionId(1)).unwrap().unwrap().rows, rows);
+    }
+}

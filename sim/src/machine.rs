@@ -117,7 +117,7 @@ pub(crate) struct Machine {
     id: MachineId,
     members: usize,
     partitions: u32,
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
     network: Arc<Network>,
     trace: Arc<Trace>,
     random: Random,

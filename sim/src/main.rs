@@ -9,6 +9,7 @@
     reason = "a command-line tool"
 )]
 
+mod backups;
 mod changes;
 mod creation;
 mod event;

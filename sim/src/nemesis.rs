@@ -77,6 +77,8 @@ pub(crate) enum Canary {
     UnverifiedUpload,
     /// Tiered objects are never deleted.
     IgnoredDelete,
+    /// A backup captures each partition at a different time.
+    SeparateCaptures,
 }
 
 const KINDS: [Kind; 17] = [
@@ -165,9 +167,10 @@ impl Nemesis {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
             Canary::EarlyAnswers => &[Kind::EarlyAnswers],
             Canary::StaleRead => &[Kind::CatalogFirst],
-            Canary::NoRepair | Canary::UnverifiedUpload | Canary::IgnoredDelete => {
-                &[Kind::Checkpoint]
-            }
+            Canary::SeparateCaptures
+            | Canary::NoRepair
+            | Canary::UnverifiedUpload
+            | Canary::IgnoredDelete => &[Kind::Checkpoint],
         };
         Self::new(seed, kinds)
     }

@@ -10,7 +10,7 @@ use crate::services::stacks;
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
-use crate::{creation, repair, tiering, workload};
+use crate::{backups, creation, repair, tiering, workload};
 
 /// A cluster forms within this time, and comes back within it when all is healed.
 const READY_MS_MAX: u64 = 120_000;
@@ -124,7 +124,8 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             levada_pipeline::STALE_READ_CANARY.store(true, Ordering::Relaxed)
         }
         Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
-        Some(Canary::UnverifiedUpload | Canary::IgnoredDelete) | None => {}
+        Some(Canary::UnverifiedUpload | Canary::SeparateCaptures | Canary::IgnoredDelete)
+        | None => {}
     }
     if options.tiering {
         tiering::scenario::enable(&mut world, options.canary);
@@ -177,6 +178,10 @@ fn live(
         Some(scenario) => until_ok(world, nemesis, None, |_| scenario.check_created())?,
         None => workload::begin(&world.shared, &world.clients),
     }
+    let takes_backups = matches!(options.canary, None | Some(Canary::SeparateCaptures));
+    if takes_backups {
+        backups::start(world, options.canary.is_none());
+    }
     if options.workload == Workload::Repair {
         repair::run(world, nemesis, options.seed, fault_ms)?;
     } else {
@@ -192,8 +197,19 @@ fn live(
     until_ready(world, nemesis, changes)?;
     event!(world.trace, "the cluster is whole again");
     tiering::scenario::heal(world, nemesis)?;
+    if takes_backups {
+        until_ok(world, nemesis, Some(changes), |world| {
+            let failure = || Failure::Stuck("every backup fails".to_owned());
+            world
+                .shared
+                .backups
+                .has_backup()
+                .then_some(())
+                .ok_or_else(failure)
+        })?;
+    }
     world.shared.drain(&world.members);
-    match scenario {
+    match &scenario {
         Some(scenario) => until_ok(world, nemesis, Some(changes), |world| {
             scenario.check_drained(world)?;
             let lagging =
@@ -203,7 +219,11 @@ fn live(
         None => drain(world, nemesis, changes)?,
     }
     world.end()?;
-    tiering::scenario::expire(world, nemesis)
+    tiering::scenario::expire(world, nemesis)?;
+    if takes_backups {
+        backups::verify(world, scenario.as_ref())?;
+    }
+    Ok(())
 }
 
 /// Runs without new faults until `check` succeeds, or returns its last failure.

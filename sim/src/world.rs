@@ -229,6 +229,19 @@ impl World {
             .try_for_each(|machine| self.start(machine))
     }
 
+    /// Stops the clients, erases every disk, and drops the invariants, which describe one cluster.
+    pub(crate) fn destroy_cluster(&mut self) -> io::Result<()> {
+        self.clients = Stepped::new(self.now_ms)?;
+        for machine in 0..self.machines.len() {
+            self.crash(machine, Crash::Kill)?;
+            self.machines[machine].wipe()?;
+        }
+        self.members.clear();
+        self.invariants.clear();
+        self.tiering = None;
+        Ok(())
+    }
+
     /// A machine is no member any more.
     pub(crate) fn leave(&mut self, machine: MachineId) {
         self.members.remove(&machine);

@@ -225,3 +225,14 @@ fn objects_that_are_never_deleted_are_detected() {
     let violation = "broken: expired objects are deleted";
     assert!(ran.said.contains(violation), "{}", ran.said);
 }
+
+#[test]
+fn a_backup_without_a_cut_is_detected_as_lost_records() {
+    let detects = |seed: u64| {
+        let args = format!("--canary separate-captures --seed {seed} --fault-secs 6");
+        let ran = simulate(&args.split(' ').collect::<Vec<_>>());
+        ran.said
+            .contains("broken: a backup contains every acknowledged record: messages")
+    };
+    assert!((1..=10).any(detects), "no seed lost a record");
+}

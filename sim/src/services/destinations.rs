@@ -40,6 +40,19 @@ pub(super) struct State {
     ledgers: BTreeMap<Flow, Ledger>,
 }
 
+/// The ledgers of all flows at one time.
+pub(crate) struct Ledgers(BTreeMap<Flow, Ledger>);
+
+impl Ledgers {
+    /// Forgets the records that were acknowledged after `earlier`.
+    pub(crate) fn with_acknowledgements_of(mut self, mut earlier: Self) -> Self {
+        for (flow, ledger) in &mut self.0 {
+            ledger.acknowledged = earlier.0.remove(flow).unwrap_or_default().acknowledged;
+        }
+        self
+    }
+}
+
 type Response = (StatusCode, String);
 
 impl Destinations {
@@ -53,6 +66,19 @@ impl Destinations {
             token: None,
             ledgers: BTreeMap::new(),
         })))
+    }
+
+    pub(crate) fn ledgers(&self) -> Ledgers {
+        Ledgers(self.lock().ledgers.clone())
+    }
+
+    /// Undoes later deliveries, so that a restored cluster must repeat them.
+    pub(super) fn roll_back(&self, ledgers: Ledgers) {
+        let mut state = self.lock();
+        state.ledgers = ledgers.0;
+        for flow in Flow::ALL {
+            state.ledger(flow).is_restored = true;
+        }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {

@@ -105,8 +105,10 @@ pub(super) fn records_in(body: &str) -> Vec<u64> {
 }
 
 /// The history of one flow.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Ledger {
+    /// The cluster was restored from a backup, so it repeats the deliveries that followed the cut.
+    pub(super) is_restored: bool,
     pub(super) acknowledged: BTreeSet<u64>,
     /// The stream's records by shard id and sequence number, which is how failure records name them.
     pub(super) positions: BTreeMap<(String, String), u64>,
@@ -187,7 +189,7 @@ impl Ledger {
                 format!("record {:?} went to {places:?}", self.probe),
             );
         }
-        if matches!(flow, Flow::DirectToBucket | Flow::StreamToBucket) {
+        if !self.is_restored && matches!(flow, Flow::DirectToBucket | Flow::StreamToBucket) {
             // A bucket that denies access cannot confirm an earlier write, so an update may repeat it in the new bucket.
             let mut seen = BTreeMap::new();
             for (path, record) in arrivals {

@@ -1,14 +1,14 @@
 //! The clients of the services workload. Each flow has a producer, and an operator who breaks and updates it.
 
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, OnceLock};
 
 use futures::future::join_all;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::client::{Client, sqs, text};
-use super::destinations::Destinations;
+use super::destinations::{Destinations, Ledgers};
 use super::ledger::{Flow, is_poison, records_in};
 use super::resources::{put, queue_url};
 use crate::random::Random;
@@ -20,7 +20,7 @@ use crate::world::{Failure, World};
 const PUT_INTERVAL_MS: RangeInclusive<u64> = 50..=600;
 /// Longer than the retention of a stream, and shorter than that of a queue.
 const OUTAGE_MS: u64 = 25 * 3_600_000;
-/// The longest that a message stays hidden: after its worker crashed, or while SNS waits for a dead-letter queue.
+/// The longest that a message stays hidden, while SNS waits for a dead-letter queue.
 const VISIBILITY_MS: u64 = 3_600_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +41,8 @@ pub(crate) struct Scenario {
     has_outage: bool,
     phase: watch::Sender<Phase>,
     suspension: Once,
+    /// Each flow, and the ID with which it is updated.
+    flows: OnceLock<Vec<(Flow, String)>>,
 }
 
 impl Scenario {
@@ -52,9 +54,39 @@ impl Scenario {
             has_outage: world.shared.seed.is_multiple_of(8),
             phase: watch::Sender::new(Phase::Creating),
             suspension: Once::new(),
+            flows: OnceLock::new(),
         });
         world.clients.spawn(scenario.clone().run());
         scenario
+    }
+
+    /// Repeats the end of the run on a restored cluster. `None` after an outage, which the backup's records did not outlive.
+    pub(crate) fn resume_on_copy(&self, world: &World, ledgers: Ledgers) -> Option<Arc<Self>> {
+        let flows = self.flows.get().filter(|_| !self.has_outage)?.clone();
+        self.destinations.roll_back(ledgers);
+        let copy = Arc::new(Self {
+            shared: self.shared.clone(),
+            destinations: self.destinations.clone(),
+            phase: watch::Sender::new(Phase::Draining),
+            suspension: Once::new(),
+            flows: OnceLock::new(),
+            ..*self
+        });
+        for (flow, id) in flows {
+            if flow.has_failure_queue() {
+                for queue in [flow.old_target(), flow.new_target()] {
+                    world.clients.spawn(copy.clone().consume(flow, queue));
+                }
+            }
+            let copy = copy.clone();
+            world.clients.spawn(async move {
+                copy.client("operator", flow)
+                    .update(flow, &id, &flow.new_target())
+                    .await;
+                copy.finish(flow, &id).await;
+            });
+        }
+        Some(copy)
     }
 
     pub(crate) fn check_created(&self) -> Result<(), Failure> {
@@ -99,6 +131,7 @@ impl Scenario {
 
     async fn run(self: Arc<Self>) {
         let flows = join_all(Flow::ALL.map(|flow| self.create(flow))).await;
+        let flows = self.flows.get_or_init(|| flows);
         self.destinations.lock().failure_rate =
             Random::of(self.shared.seed, "failure rate").within(0..=250);
         self.phase.send_replace(Phase::Running);

@@ -29,6 +29,7 @@ use crate::trace::{self, Trace, event};
 
 pub(crate) use access::Access;
 pub(crate) use leases::held_by;
+pub(crate) use producer::message;
 pub(crate) use stream::hash_of_key;
 pub(crate) use topics::{form_of, topic_of};
 
@@ -100,6 +101,7 @@ pub(crate) struct Shared {
     /// Who is in the cluster, once nothing fails and nobody comes or goes any more.
     members: OnceLock<BTreeSet<MachineId>>,
     pub(crate) keys: keys::Progress,
+    pub(crate) backups: crate::backups::History,
     queues: Mutex<BTreeMap<&'static str, Arc<Queue>>>,
     pub(crate) stream: stream::Progress,
     pub(crate) leases: leases::Progress,
@@ -119,6 +121,7 @@ impl Shared {
             draining: AtomicBool::new(false),
             members: OnceLock::new(),
             keys: keys::Progress::default(),
+            backups: crate::backups::History::default(),
             queues: Mutex::default(),
             stream: stream::Progress::default(),
             leases: leases::Progress::default(),
@@ -129,6 +132,7 @@ impl Shared {
     /// Notes what happened, for the invariants and the trace.
     pub(crate) fn note(&self, event: Event) {
         event!(self.trace, "{event:?}");
+        self.backups.record(&event);
         self.last_event_ms.store(trace::now_ms(), Ordering::Relaxed);
         self.events
             .lock()
@@ -235,7 +239,7 @@ async fn create(shared: &Shared, plan: Plan) -> Arc<Queue> {
 }
 
 /// Asks one machine after the other until there is a queue of that name.
-async fn create_queue(
+pub(crate) async fn create_queue(
     shared: &Shared,
     name: &str,
     attributes: &BTreeMap<String, String>,

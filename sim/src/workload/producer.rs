@@ -109,7 +109,7 @@ pub(super) async fn send(
     true
 }
 
-pub(super) fn message(
+pub(crate) fn message(
     random: &mut Random,
     number: u64,
     group: Option<u64>,

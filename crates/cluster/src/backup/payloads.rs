@@ -202,7 +202,7 @@ async fn read_block(
     };
     let read = || {
         let blocks = records.blocks.clone();
-        tokio::task::spawn_blocking(move || blocks.read_block(id))
+        records.blocking.run(move || blocks.read_block(id))
     };
     if let Ok(Ok(block)) = read().await {
         return Ok(block);

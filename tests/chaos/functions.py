@@ -21,7 +21,6 @@ SOURCES = ("queue", "stream", "event", "failing-event")
 THINK_S = 0.1
 CALL_TIMEOUT_S = 10
 START_TIMEOUT_S = 60
-# An event that a killed node had claimed returns after the function's timeout and a minute.
 ARRIVE_TIMEOUT_S = 300
 
 

@@ -37,6 +37,8 @@ class Objects:
         # The ETags that each key can have.
         self.possible: dict[str, set[str]] = defaultdict(lambda: {DELETED})
         self.acknowledged: set[str] = set()
+        # The key and the ETag of every attempted write.
+        self.writes: list[tuple[str, str]] = []
         self.stopping = threading.Event()
         self.threads = [threading.Thread(target=self._run, args=(n,), daemon=True) for n in range(len(endpoints))]
 
@@ -78,6 +80,7 @@ class Objects:
         data = rng.randbytes(rng.choice(SIZES))
         etag = rng.choices([hashlib.md5(data).hexdigest(), DELETED], [4, 1])[0]
         self.possible[key].add(etag)
+        self.writes.append((key, etag))
         if etag == DELETED:
             s3.delete_object(Bucket=NAME, Key=key)
         else:

@@ -41,13 +41,13 @@ class Run:
         cellar = Cellar(endpoints, self.cellar_mb)
         cellar.fill()
         self.say(f"{len(cellar.kept)} messages lie in the cellar")
-        self._torment(minutes, count, endpoints)
+        self._torment(minutes, count, endpoints, cellar)
         if not self.wrong:
             self.wrong = cellar.count()
             self.history.mark("cellar", kept=len(cellar.kept), found=len(cellar.found), wrong=self.wrong)
             self.say(f"{len(cellar.found)} messages found in the cellar, {len(self.wrong)} wrong")
 
-    def _torment(self, minutes, count, endpoints):
+    def _torment(self, minutes, count, endpoints, cellar):
         end = time.monotonic() + minutes * 60 if minutes is not None else float("inf")
         course = Course(self.names, random.Random(self.seed), self.even)
         slowdown = max(1, self.think_s / SLOWDOWN_FROM_S)
@@ -68,6 +68,7 @@ class Run:
             Functions(endpoints, self.world.directory, slowdown) as functions,
             self._hosted(slowdown, load) as hosted,
             Events(endpoints, slowdown) as events,
+            self._backups(slowdown, cellar, objects, deliveries, events, [functions, hosted]) as self.world.backups,
             TieredStream(self.world, load, slowdown) if self.world.s3 else nullcontext() as tiered,
             Probe(self.world.directory / "probe", self.history) as self.probe,
         ):
@@ -89,6 +90,8 @@ class Run:
                         load.resume()
                 if not self.wrong:
                     self._drain(load)
+                if not self.wrong and self.world.backups:
+                    self.wrong = self.world.backups.verify()
                 if not self.wrong:
                     self._deliver(deliveries)
                 if not self.wrong:
@@ -139,6 +142,13 @@ class Run:
         self.wrong, expected, found = events.count()
         self.history.mark("events", kept=expected, found=found, wrong=self.wrong)
         self.say(f"rules and log filters: {expected} deliveries expected, {found} found, {len(self.wrong)} wrong")
+
+    def _backups(self, slowdown, cellar, objects, deliveries, events, functions):
+        if "restore" not in self.names:
+            return nullcontext()
+        from chaos.backups import Backups  # only this fault needs boto3
+
+        return Backups(self.world, slowdown, cellar, objects, deliveries, events, list(filter(None, functions)), self.say)
 
     def _hosted(self, slowdown, load):
         if not self.world.has_host:

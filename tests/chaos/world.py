@@ -42,7 +42,7 @@ class World(Cluster):
         self.lacking = {}
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at
-        self.fifo_partition = self.tiered_stream = self.hosted_function = None  # known once there is load
+        self.fifo_partition = self.tiered_stream = self.hosted_function = self.backups = None  # known once there is load
         self.network = self.library = self.s3 = None
         self.disks, self.shims = {}, {}
         if why := network.why_not() if namespaces else "not asked for":
@@ -140,7 +140,7 @@ class World(Cluster):
 
     def has(self, needs):
         """Whether faults that need these can be done."""
-        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None, "function host": self.has_host}
+        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None, "function host": self.has_host, "buckets": self.has_buckets}
         return all(need not in self.lacking and options.get(need, True) for need in needs)
 
     def missing(self):

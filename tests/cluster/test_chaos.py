@@ -77,6 +77,14 @@ def test_cuts_loss_power_and_damage_break_no_promise(tmp_path):
     assert "5 faults, every promise kept" in said
 
 
+@pytest.mark.slow
+def test_maintenance_and_a_restored_backup_lose_nothing(tmp_path):
+    skip_without_root(tmp_path)
+    load = ("--buckets", "--hosted", "--partitions", "5", "--think-ms", "100")
+    output = chaos(tmp_path, *load, "--even", "--faults", "4", "--seed", "1", "--only", "restart,drain,disk-low,restore")
+    assert "backup: 0 violations" in output
+
+
 def test_power_that_is_cut_takes_what_was_not_synced(tmp_path):
     skip_without_root(tmp_path)
     with disks.Disk(tmp_path / "disk", 64 << 20) as disk:

@@ -21,8 +21,8 @@ from support import panics
 ROOT = Path(__file__).resolve().parents[2]
 # A node on an empty directory is ready within 5 s; a busy machine gets more, a hung one is not waited for.
 READY_TIMEOUT_S = 60
-# A node hands its leaders over before it ends.
-STOP_TIMEOUT_S = 20
+# A node transfers its leaderships, and waits up to 20 s for running invocations.
+STOP_TIMEOUT_S = 35
 POLL_S = 0.01
 # A debug build on a busy machine can take seconds to render its status or metrics.
 RESPONSE_TIMEOUT_S = 30

@@ -6,21 +6,23 @@ from support.sqs import Client, ServiceError, Unknown
 
 from chaos.faults.base import Fault
 
-# Below the 256 MiB that a node keeps in reserve: it refuses sends and goes on with the rest.
+# Below the 256 MiB that a node keeps in reserve.
 LITTLE_BYTES = 128 << 20
 # More than a log has preallocated.
-FLOOD_BODY_BYTES, FLOOD_MESSAGES_MAX = 1 << 20, 300
+FLOOD_BODY_BYTES, FLOOD_MESSAGES_MAX = 1 << 20, 100
 FLOOD_CALL_TIMEOUT_S = 5
-# Once the node has reported its low space, sends are rejected, and more attempts would only prolong the fault.
 FLOOD_FAILURES_MAX = 10
 # A process that has met the full disk just before there was room again is gone by then.
 ENDING_S = 1
 
 
 class NearlyFull(Fault):
-    """One node has less free space than its reserve: sends to its partitions are rejected."""
+    """One node has less free space than its reserve: it stops replicating, and the others keep accepting sends."""
 
-    name, weight, needs, serves = "disk-low", 1, ("disks",), False
+    name, weight, needs = "disk-low", 1, ("disks",)
+
+    def draw(self, source):
+        self.hold_s = source.uniform(1, 15)
 
     def inject(self):
         self.world.disks[self.number].fill(LITTLE_BYTES)
@@ -47,9 +49,9 @@ class AllNearlyFull(Fault):
 
 
 class Full(Fault):
-    """One node has no room at all: a write fails, which ends its process. It is started when there is room again.
+    """One node has no room at all: it stops replicating, or a write fails first and ends its process.
 
-    A log that has room of its own left would not notice, so large messages are sent until it does.
+    Large messages use up the space that its log has preallocated.
     """
 
     name, weight, needs = "disk-full", 2, ("disks",)

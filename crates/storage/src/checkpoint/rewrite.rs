@@ -68,7 +68,8 @@ impl CheckpointStore {
             return Ok(false);
         }
         tracing::info!("reclaiming the unused space of the checkpoints");
-        crate::private::create_dir(to)?;
+        fs::create_dir(to)?;
+        fs::set_permissions(to, fs::metadata(&self.path)?.permissions())?;
         let copy = Self::open(to).map_err(io::Error::other)?;
         let copied = self.guard(|old| {
             Ok(copy.guard(|new| {

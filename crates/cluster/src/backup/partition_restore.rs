@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use levada_engine::Partition;
 use levada_engine::proto::TieredObject;
+use levada_engine::{BlockRef, Partition};
 use levada_replica::proto;
 use levada_router::tier::{self, TierStore};
 use levada_storage::MasterKeys;
@@ -137,7 +137,15 @@ impl<'a> PartitionRestore<'a> {
             return self.add_piece(name, &piece.record);
         }
         let records = block.records.into_iter().map(|r| (r.position, r.record));
-        self.put_block(name.queue, name.first, records.collect())
+        let records: Vec<_> = records.collect();
+        self.state.adopt_compacted_block(
+            BlockRef {
+                queue: QueueId(name.queue),
+                first: name.first,
+            },
+            &records,
+        );
+        self.put_block(name.queue, name.first, records)
     }
 
     fn put_block(

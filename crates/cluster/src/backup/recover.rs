@@ -238,7 +238,10 @@ impl Recovery<'_> {
         for (done, block) in (1_usize..).zip(&blocks) {
             let id = block_id(state.id(), *block);
             match self.read_block(id) {
-                Ok(records) => new.put_block(id, records.to_vec())?,
+                Ok(records) => {
+                    state.adopt_compacted_block(*block, &records);
+                    new.put_block(id, records.to_vec())?;
+                }
                 Err(error) => {
                     lost.entry(block.queue).or_insert((0, error)).0 += state.discard_block(*block)
                 }
@@ -257,7 +260,7 @@ impl Recovery<'_> {
         Ok(warnings.collect())
     }
 
-    /// A stored block results from committed entries, so it is identical on every survivor that has it.
+    /// A stored block results from committed entries, so the copies on survivors differ only in deleted messages.
     fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
         let mut failure = BlockError::Missing(id);
         for survivor in &self.survivors {

@@ -33,4 +33,27 @@ impl Log {
             .retain(|position, _| !positions.contains(position));
         Some((positions, meta.live.into()))
     }
+
+    /// If a block has fewer records than are live, makes the others dead and returns their positions.
+    pub(crate) fn retain_in_block(&mut self, first: u64, present: &[u64]) -> Vec<Range<u64>> {
+        let Some(meta) = self
+            .blocks
+            .get_mut(&first)
+            .filter(|meta| (1..meta.live as usize).contains(&present.len()))
+        else {
+            return Vec::new();
+        };
+        meta.live = present.len() as u32;
+        let starts = std::iter::once(first).chain(present.iter().map(|position| position + 1));
+        let ends = present.iter().copied().chain([meta.last + 1]);
+        let gaps: Vec<_> = starts
+            .zip(ends)
+            .map(|(start, end)| start..end)
+            .filter(|gap| !gap.is_empty())
+            .collect();
+        for position in gaps.iter().cloned().flatten() {
+            self.held.remove(&position);
+        }
+        gaps
+    }
 }

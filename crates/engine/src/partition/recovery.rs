@@ -121,6 +121,19 @@ impl Partition {
         records
     }
 
+    /// Deletes the messages that a block lacks because it was compacted for a later state, as on a node with a full disk.
+    pub fn adopt_compacted_block(&mut self, block: BlockRef, records: &[(u64, bytes::Bytes)]) {
+        let Some(queue) = self.queues.get_mut(&block.queue) else {
+            return;
+        };
+        let present: Vec<_> = records.iter().map(|(position, _)| *position).collect();
+        for deleted in queue.log.retain_in_block(block.first, &present) {
+            self.transfers.drop_records(block.queue, &deleted);
+            queue.discard(self.at, &mut Effects::default(), &deleted);
+        }
+        self.reschedule(block.queue);
+    }
+
     /// The highest resource id that the partition refers to.
     fn highest_id(&self) -> Option<LogId> {
         let destinations = self.outbox_destinations().into_iter();

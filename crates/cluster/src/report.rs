@@ -162,14 +162,6 @@ impl ClusterReport {
             .map(|(node, _)| *node)
             .collect()
     }
-
-    /// Number of partitions in which the node is a voter or a learner.
-    pub fn partitions_of(&self, node: NodeId) -> usize {
-        self.partitions
-            .values()
-            .filter(|p| p.voters.contains(&node) || p.learners.contains(&node))
-            .count()
-    }
 }
 
 /// This node's version. The binary has it as text, so that a test can patch a copy into an older version.

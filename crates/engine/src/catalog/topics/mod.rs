@@ -13,7 +13,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{QueueId, Timestamp};
 
 use super::{Catalog, Name, after_name};
 use crate::effects::Effects;
@@ -388,13 +388,6 @@ impl Catalog {
     ) -> Result<(), crate::snapshot::RestoreError> {
         let taken = self.topics.insert_subscription(Subscription::from_row(row));
         taken.map_err(|_| crate::snapshot::RestoreError::Row("subscription"))
-    }
-
-    /// The partitions that hold a topic's parts.
-    pub fn topic_partitions(&self, topic: u64) -> Vec<PartitionId> {
-        let row = self.topic(topic);
-        let partitions = row.into_iter().flat_map(|row| &row.partitions);
-        partitions.copied().map(PartitionId).collect()
     }
 }
 

@@ -1,5 +1,7 @@
 //! Topics and subscriptions in fixed steps; `tests/topics_of_catalog.rs` has random ones.
 
+use levada_types::PartitionId;
+
 use super::*;
 use crate::proto::{DeliveryQueue, SetSubscription, SetTopic, SubscriptionRow};
 

@@ -106,6 +106,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="LevadaPartitionsUnderReplicated", namespace="blocked"}', value: 1}
 
+  - name: a failed task and a gap in a backup fire and resolve
+    interval: 1m
+    input_series:
+      - {series: 'levada_task_failures_total{instance="a"}', values: '0 1x15'}
+      - {series: 'levada_backup_gaps{instance="a", kind="full"}', values: '0 2 0x14'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="LevadaTaskFailed", instance="a"}', value: 1}
+          - {labels: '{alertname="LevadaBackupHasGaps"}', value: 1}
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: []
+
   - name: disk alerts fire and resolve
     interval: 1m
     input_series:

@@ -103,8 +103,14 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.address }} is nearly full, so sends are rejected"
-          action: "Consume messages, free space or enlarge the volume."
+          summary: "The disk of {{ $labels.address }} is nearly full"
+          action: "Consume messages, free space or enlarge the volume. Do not stop another node."
+      - alert: LevadaTaskFailed
+        expr: increase(levada_task_failures_total[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A background task on {{ $labels.instance }} panicked and was restarted"
+          action: "Run `levada doctor` to see which, and report the panic in the node's log as a bug."
       - alert: LevadaDiskStalled
         expr: levada_disk_stalled == 1
         for: 1m
@@ -128,6 +134,12 @@ groups:
         annotations:
           summary: "The newest full or incremental backup is more than 26 hours old"
           action: "Check the backup job. If you do not schedule backups, run `levada backup --forget`."
+      - alert: LevadaBackupHasGaps
+        expr: max by (job, namespace) (levada_backup_gaps) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The last backup lacks {{ $value }} tiered objects"
+          action: "The backup's output names them. Check the tiering store, and take another backup."
       - alert: LevadaBackupMissing
         expr: count by (job, namespace) (levada_ready) unless count by (job, namespace) (levada_backup_age_seconds)
         for: 26h

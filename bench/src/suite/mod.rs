@@ -6,6 +6,7 @@
 
 mod backlog;
 mod backup;
+mod backup_latency;
 mod builds;
 mod console;
 mod console_scale;
@@ -120,6 +121,10 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "backup",
         "one node: an incremental backup after 1 % new data, against a full backup",
+    ),
+    (
+        "backup-latency",
+        "three nodes: SendMessage p99 with a continuous backup, against without",
     ),
     (
         "idle",
@@ -453,6 +458,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "backlog" => backlog::standard(bench).await,
         "fifo-backlog" => backlog::fifo(bench).await,
         "backup" => backup::backup(bench).await,
+        "backup-latency" => backup_latency::backup_latency(bench).await,
         "idle" => idle::idle(bench).await,
         "start" => idle::start(bench).await,
         "repair" => repair::repair(bench).await,

@@ -72,7 +72,7 @@ pub(super) async fn repair(bench: &mut Bench) -> Result<(), String> {
 }
 
 /// The p99 in microseconds of one sender per plan, until `period` ends. A failed send fails the scenario.
-async fn p99_during(
+pub(super) async fn p99_during(
     plans: &[Plan],
     period: impl Future<Output = Result<(), String>>,
 ) -> Result<u64, String> {

@@ -497,6 +497,7 @@ impl Machine {
     pub(crate) fn set_pace(&mut self, pace: DiskPace) {
         event!(self.trace, "machine {} syncs in {pace:?}", self.id);
         self.pace = pace;
+        self.next_write_ms = self.next_write_ms.min(trace::now_ms() + pace.max_ms);
     }
 
     /// Whether a process is there.

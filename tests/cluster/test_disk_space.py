@@ -125,10 +125,10 @@ def test_sparse_blocks_are_compacted_and_their_messages_stay_intact(tmp_path):
 @pytest.mark.slow
 def test_a_full_node_releases_deleted_messages_and_can_be_recovered_from(cluster):
     full, second, _ = cluster.nodes
-    queue = Dataset(second, "queue", 16_000).add(second, 4_000)
-    # A stop writes checkpoints, so that the log does not contain the messages.
-    full.upgrade()
-    fill(cluster, full)
+    # More than 64 MiB causes a checkpoint, so that a recovery cannot rebuild every block from the log.
+    queue = Dataset(second, "queue", 32_000).add(second, 3_000)
+    # Compaction needs more than the last reserve of 64 MiB, after the log has preallocated its files.
+    fill(cluster, full, 240 * MIB)
     full.disk, peak = full.volume.path, block_bytes(full.volume.path / "data")
     delete_most(second, queue)
     eventually(lambda: block_bytes(full.data_dir) < peak / 4, 150)
@@ -138,5 +138,5 @@ def test_a_full_node_releases_deleted_messages_and_can_be_recovered_from(cluster
         levada("recover", full.data_dir, "--data", copy.nodes[0].data_dir)
         sqs = client("sqs", copy.start().endpoints[0])
         count = int(attributes(sqs, queue.name)["ApproximateNumberOfMessages"])
-        assert count < 4_000
+        assert count < 3_000
         assert not set(queue.values) - {message["Body"] for message in receive_all(sqs, queue.name, count)}

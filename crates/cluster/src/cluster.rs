@@ -10,7 +10,7 @@ use levada_types::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::{self, Sessions, cut, incremental};
+use crate::backup::{self, Cuts, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_copies, membership, removal, report};
 
@@ -35,7 +35,7 @@ pub struct State {
     /// Partitions that are being backed up.
     pub(crate) backups: Sessions,
     /// The consistent cuts of both kinds of backup.
-    pub(crate) cuts: cut::Cuts,
+    pub(crate) cuts: Cuts,
     /// Incremental backups that use this node.
     pub(crate) backup_runs: incremental::Runs,
     /// The node was started with its service workers paused.
@@ -59,7 +59,7 @@ impl State {
             removed: watch::Sender::new(None),
             gone: CancellationToken::new(),
             backups: Sessions::default(),
-            cuts: cut::Cuts::default(),
+            cuts: Cuts::default(),
             backup_runs: incremental::Runs::default(),
             workers_paused: AtomicBool::new(false),
             signing_percent: OnceLock::new(),
@@ -95,7 +95,7 @@ impl State {
             method::BACKUP_CUT,
             self,
             |router, state, question| async move {
-                cut::answer(&Cluster { router, state }, question).await
+                backup::answer_cut(&Cluster { router, state }, question).await
             },
         );
         duties.watchers.push(self.clone());

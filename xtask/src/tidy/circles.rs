@@ -20,7 +20,7 @@ const LARGER: &[(&str, usize, &str)] = &[
     ),
     (
         "crates/cluster/src/cluster.rs",
-        10,
+        9,
         "so is the cluster, whose operations begin what its tasks finish",
     ),
     (

@@ -6,7 +6,7 @@
 mod answers;
 mod capture;
 mod consistent;
-pub(crate) mod cut;
+mod cut;
 mod files;
 mod gaps;
 mod history;
@@ -19,10 +19,12 @@ mod recovery_report;
 mod remote;
 mod restore;
 mod session;
+mod session_table;
 
 pub(crate) use answers::answer;
 pub use capture::{Chunk, Opened};
 pub use consistent::{Captures, NO_CUT_WARNING, Seen};
+pub(crate) use cut::{Cuts, answer as answer_cut};
 pub use files::{
     BackupError, FileSummary, Framer, MANIFEST_FILE, Manifest, PartitionWriter, Source,
 };
@@ -33,4 +35,4 @@ pub use partition_restore::{Restored, Target};
 pub use recover::recover;
 pub use recovery_report::{Origin, Recovered, RecoveredPartition};
 pub use restore::restore;
-pub(crate) use session::Sessions;
+pub(crate) use session_table::Sessions;

@@ -1,92 +1,22 @@
 //! Partitions that are frozen at this node while the maker of a backup fetches them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
-use levada_replica::{Frozen, Group, proto};
+use levada_replica::{Group, proto};
 use levada_router::Router;
 use levada_router::proto::BackupOpen;
-use levada_types::{NodeId, PartitionId, boxed};
+use levada_types::{PartitionId, boxed};
 use prost::Message as _;
 
 use super::capture::{Capture, Chunk, Opened, catch_up, seen_in};
-use super::payloads::Payloads;
+use super::session_table::{Held, SESSIONS_MAX};
 use super::{Seen, cut, remote};
 use crate::Cluster;
 use crate::operations::{OperationError, Operator};
 
-/// Limit of partitions that are frozen at one time: each holds its rows in memory.
-const SESSIONS_MAX: usize = 4;
-/// A session without requests for this long is dropped.
-const IDLE_MAX: Duration = Duration::from_secs(60);
 /// A chunk is full when it has gathered this many bytes.
 const CHUNK_BYTES: usize = 1024 * 1024;
-
-/// The frozen partitions.
-#[derive(Default)]
-pub(crate) struct Sessions(Mutex<Table>);
-
-#[derive(Default)]
-struct Table {
-    last: u32,
-    open: BTreeMap<u32, Session>,
-    /// The cut of a client that does not name one in its requests.
-    implicit_cut: Option<u64>,
-}
-
-struct Session {
-    partition: PartitionId,
-    cut: Option<u64>,
-    held: Held,
-    used: Instant,
-}
-
-/// Where the frozen partition is.
-#[derive(Clone)]
-enum Held {
-    Here(Arc<Frozen>, Arc<Payloads>),
-    /// At another member, with that member's session number.
-    At(NodeId, u32),
-}
-
-impl Sessions {
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(|e| e.into_inner())
-    }
-
-    fn open(&self, partition: PartitionId, cut: Option<u64>, held: Held) -> Option<u32> {
-        let mut table = self.lock();
-        table
-            .open
-            .retain(|_, session| session.used.elapsed() < IDLE_MAX);
-        if table.open.len() >= SESSIONS_MAX {
-            return None;
-        }
-        table.last = table.last.wrapping_add(1);
-        let number = table.last;
-        let session = Session {
-            partition,
-            cut,
-            held,
-            used: Instant::now(),
-        };
-        table.open.insert(number, session);
-        Some(number)
-    }
-
-    fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, Held)> {
-        let mut table = self.lock();
-        let session = table.open.get_mut(&number)?;
-        session.used = Instant::now();
-        Some((session.partition, session.cut, session.held.clone()))
-    }
-
-    fn close(&self, number: u32) -> Option<(PartitionId, Held)> {
-        let closed = self.lock().open.remove(&number);
-        closed.map(|session| (session.partition, session.held))
-    }
-}
 
 impl Operator {
     /// The transfers that every partition has seen by now.

@@ -6,6 +6,7 @@
 
 mod peer;
 mod registry;
+mod renewal;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -102,7 +103,7 @@ async fn attempt(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), Failur
     if partition_count(cluster) != holders.len() {
         return Err(Failure::retryable("partitions are being added"));
     }
-    registry::insert(cluster, id, points, holders);
+    renewal::register(cluster, id, points, holders);
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use levada_types::{NodeId, PartitionId, boxed};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::registry;
+use super::renewal;
 use crate::Cluster;
 
 /// Longer than the longest pause.
@@ -115,7 +115,7 @@ async fn execute(cluster: &Cluster, request: Request) -> Result<Indexes, String>
                 .collect();
             points.retain(|id, _| preserve.contains(&id.0));
             if !points.is_empty() {
-                registry::insert(cluster, cut, points, BTreeMap::new());
+                renewal::register(cluster, cut, points, BTreeMap::new());
             }
             Ok(indexes)
         }

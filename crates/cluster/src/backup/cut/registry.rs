@@ -4,13 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures::future::join_all;
 use levada_replica::{CutPoint, WriteBarrier};
 use levada_types::{NodeId, PartitionId};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::peer::{Request, call};
-use crate::Cluster;
 use crate::backup::payloads::StoreOutage;
 use crate::operations::OperationError;
 
@@ -20,7 +17,6 @@ const CUTS_MAX: usize = 4;
 const IDLE_MAX: Duration = Duration::from_secs(300);
 /// Other nodes release it after this time without a renewal from the coordinator.
 const UNRENEWED_MAX: Duration = Duration::from_secs(30);
-const RENEW_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct Cuts {
@@ -85,7 +81,30 @@ impl Cuts {
             .ok_or_else(expired)
     }
 
-    fn holders(&self, id: u64) -> Option<BTreeSet<NodeId>> {
+    /// Returns whether the cut is new.
+    pub(super) fn insert(
+        &self,
+        id: u64,
+        points: BTreeMap<PartitionId, Arc<CutPoint>>,
+        holders: BTreeMap<PartitionId, NodeId>,
+    ) -> bool {
+        let mut cuts = self.lock();
+        let cut = Cut {
+            used: Instant::now(),
+            points,
+            holders,
+            outage: StoreOutage::default(),
+        };
+        let is_new = cuts.insert(id, cut).is_none();
+        if cuts.len() > CUTS_MAX
+            && let Some((&oldest, _)) = cuts.iter().min_by_key(|(_, cut)| cut.used)
+        {
+            cuts.remove(&oldest);
+        }
+        is_new
+    }
+
+    pub(super) fn holders(&self, id: u64) -> Option<BTreeSet<NodeId>> {
         Some(self.lock().get(&id)?.holders.values().copied().collect())
     }
 }
@@ -94,44 +113,4 @@ fn expired() -> OperationError {
     OperationError::Refused(format!(
         "the backup session expired because it was idle, a node restarted, or more than {CUTS_MAX} backups were running; start the backup again"
     ))
-}
-
-pub(super) fn insert(
-    cluster: &Cluster,
-    id: u64,
-    points: BTreeMap<PartitionId, Arc<CutPoint>>,
-    holders: BTreeMap<PartitionId, NodeId>,
-) {
-    let mut cuts = cluster.state.cuts.lock();
-    let cut = Cut {
-        used: Instant::now(),
-        points,
-        holders,
-        outage: StoreOutage::default(),
-    };
-    if cuts.insert(id, cut).is_none() {
-        cluster
-            .router
-            .spawn(renew_until_released(cluster.clone(), id));
-    }
-    if cuts.len() > CUTS_MAX
-        && let Some((&oldest, _)) = cuts.iter().min_by_key(|(_, cut)| cut.used)
-    {
-        cuts.remove(&oldest);
-    }
-}
-
-/// Also expires the cut, which happens when the registry is locked.
-async fn renew_until_released(cluster: Cluster, cut: u64) {
-    while let Some(mut holders) = cluster.state.cuts.holders(cut) {
-        holders.remove(&cluster.router.node());
-        // A node that has lost the cut fails the backup when one of its partitions is opened.
-        join_all(
-            holders
-                .into_iter()
-                .map(|node| call(&cluster, node, Request::Renew { cut })),
-        )
-        .await;
-        sleep(RENEW_INTERVAL).await;
-    }
 }

@@ -1,0 +1,80 @@
+//! The open sessions of full backups on this node.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+use levada_replica::Frozen;
+use levada_types::{NodeId, PartitionId};
+
+use super::payloads::Payloads;
+
+/// Limit of partitions that are frozen at one time: each holds its rows in memory.
+pub(super) const SESSIONS_MAX: usize = 4;
+/// A session without requests for this long is dropped.
+const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The frozen partitions.
+#[derive(Default)]
+pub(crate) struct Sessions(Mutex<Table>);
+
+#[derive(Default)]
+pub(super) struct Table {
+    last: u32,
+    open: BTreeMap<u32, Session>,
+    /// The cut of a client that does not name one in its requests.
+    pub(super) implicit_cut: Option<u64>,
+}
+
+struct Session {
+    partition: PartitionId,
+    cut: Option<u64>,
+    held: Held,
+    used: Instant,
+}
+
+/// Where the frozen partition is.
+#[derive(Clone)]
+pub(super) enum Held {
+    Here(Arc<Frozen>, Arc<Payloads>),
+    /// At another member, with that member's session number.
+    At(NodeId, u32),
+}
+
+impl Sessions {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(|e| e.into_inner())
+    }
+
+    pub(super) fn open(&self, partition: PartitionId, cut: Option<u64>, held: Held) -> Option<u32> {
+        let mut table = self.lock();
+        table
+            .open
+            .retain(|_, session| session.used.elapsed() < IDLE_MAX);
+        if table.open.len() >= SESSIONS_MAX {
+            return None;
+        }
+        table.last = table.last.wrapping_add(1);
+        let number = table.last;
+        let session = Session {
+            partition,
+            cut,
+            held,
+            used: Instant::now(),
+        };
+        table.open.insert(number, session);
+        Some(number)
+    }
+
+    pub(super) fn get(&self, number: u32) -> Option<(PartitionId, Option<u64>, Held)> {
+        let mut table = self.lock();
+        let session = table.open.get_mut(&number)?;
+        session.used = Instant::now();
+        Some((session.partition, session.cut, session.held.clone()))
+    }
+
+    pub(super) fn close(&self, number: u32) -> Option<(PartitionId, Held)> {
+        let closed = self.lock().open.remove(&number);
+        closed.map(|session| (session.partition, session.held))
+    }
+}

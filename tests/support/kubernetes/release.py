@@ -48,7 +48,7 @@ class Release:
 
     def __exit__(self, *_):
         print(self.logs())
-        kubectl("delete", "statefulsets,deployments,cronjobs,jobs", "--all", "--cascade=orphan")
+        kubectl("delete", "statefulsets,deployments,replicasets,cronjobs,jobs", "--all", "--cascade=orphan")
         kubectl("delete", "pods", "--all", "--now")
         kubectl("delete", "namespace", "levada")
         kubectl("delete", "persistentvolumes", "--all")

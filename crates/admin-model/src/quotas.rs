@@ -12,14 +12,16 @@ pub enum Quota {
     RequestsPerSecond,
     BytesPerSecond,
     Connections,
+    MetadataBytes,
 }
 
 impl Quota {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::StoredBytes,
         Self::RequestsPerSecond,
         Self::BytesPerSecond,
         Self::Connections,
+        Self::MetadataBytes,
     ];
 
     /// The JSON key and metric label.
@@ -29,11 +31,17 @@ impl Quota {
             Self::RequestsPerSecond => "requests_per_second",
             Self::BytesPerSecond => "bytes_per_second",
             Self::Connections => "connections",
+            Self::MetadataBytes => "metadata_bytes",
         }
     }
 
     pub const fn is_in_bytes(self) -> bool {
-        matches!(self, Self::StoredBytes | Self::BytesPerSecond)
+        self.is_capacity() || matches!(self, Self::BytesPerSecond)
+    }
+
+    /// Whether the quota limits what is stored, as opposed to traffic.
+    pub const fn is_capacity(self) -> bool {
+        matches!(self, Self::StoredBytes | Self::MetadataBytes)
     }
 }
 
@@ -45,6 +53,7 @@ pub struct PerQuota<T: Default> {
     pub requests_per_second: T,
     pub bytes_per_second: T,
     pub connections: T,
+    pub metadata_bytes: T,
 }
 
 impl<T: Default> PerQuota<T> {
@@ -54,12 +63,14 @@ impl<T: Default> PerQuota<T> {
             requests_per_second,
             bytes_per_second,
             connections,
+            metadata_bytes,
         ] = Quota::ALL.map(value);
         Self {
             stored_bytes,
             requests_per_second,
             bytes_per_second,
             connections,
+            metadata_bytes,
         }
     }
 }
@@ -73,6 +84,7 @@ impl<T: Default> std::ops::Index<Quota> for PerQuota<T> {
             &self.requests_per_second,
             &self.bytes_per_second,
             &self.connections,
+            &self.metadata_bytes,
         ][quota as usize]
     }
 }

@@ -8,6 +8,7 @@ use levada_types::clock::Clock;
 use levada_types::{PartitionId, QueueId, boxed};
 
 use crate::counts::{Counted, CountedOf, Counts, Samples};
+use crate::metadata::state::{Admission, State as MetadataState};
 use crate::tiering::State as TieringState;
 use crate::usage::local::LocalUsage;
 use crate::{Shutdown, dropped, homes, queues, streams, tables, topics};
@@ -17,6 +18,7 @@ use crate::{Shutdown, dropped, homes, queues, streams, tables, topics};
 pub struct Broker {
     pub(crate) router: Router,
     pub(crate) state: Arc<State>,
+    pub(crate) admission: Admission,
 }
 
 /// What a node keeps in memory for its broker. It is made before the router, which holds it, so it can't hold a router
@@ -30,6 +32,7 @@ pub struct State {
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) counts: Counts,
+    pub(crate) metadata: MetadataState,
     shutdown: Shutdown,
     pub(crate) usage: Arc<LocalUsage>,
 }
@@ -51,7 +54,11 @@ impl Watcher for State {
 impl Broker {
     /// `router` must have been given the duties of `state`.
     pub fn new(router: Router, state: Arc<State>) -> Self {
-        Self { router, state }
+        Self {
+            router,
+            state,
+            admission: Admission::Quota,
+        }
     }
 
     /// The cluster's number, the same on every node and another in every cluster.

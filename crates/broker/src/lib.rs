@@ -14,6 +14,7 @@ mod duties;
 mod everything;
 mod home_calls;
 mod homes;
+mod metadata;
 mod outbox;
 mod queues;
 mod resource_policies;
@@ -35,6 +36,8 @@ pub use dropped::{
 };
 pub use homes::{HomeAnswer, HomeKind};
 pub use levada_router::{Change, DropReason, Dropped, RouteError, tier, with_write_expiry};
+pub use metadata::MetadataStatus;
+pub use metadata::state::Admission;
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
     DeadLetters, DeliveryFailure, PEEKED_MAX, PartHolds, Peek, PeekedMessage, Queue, QueueCounts,

@@ -110,14 +110,25 @@ impl Broker {
     /// Makes all changes of values, or none. When this answers, every member that can be reached knows of them.
     ///
     /// # Errors
-    /// When the catalog has no leader that answers.
+    /// The catalog has no leader, or the account has reached its metadata quota.
     #[boxed]
     pub async fn set_values(&self, writes: Vec<ValueWrite>) -> Change<()> {
         if !self.has_values() {
             return Err(RouteError::Unavailable);
         }
+        // Without an owner, a value would escape the metadata quota.
+        let lacks_owner = |write: &&ValueWrite| {
+            write.value.is_some() && write.owner().is_none() && !write.is_cluster_value()
+        };
+        if let Some(write) = writes.iter().find(lacks_owner) {
+            tracing::error!(
+                kind = write.kind,
+                "the name of a catalog value must start with an account ID"
+            );
+            return Err(RouteError::Unavailable);
+        }
         let change = catalog::Kind::SetValues(SetValues { writes });
-        match self.router.change(change).await? {
+        match self.change_catalog(change).await? {
             Ok(levada_engine::proto::catalog_outcome::Kind::Done(_)) => {
                 self.router.spread_catalog(SPREAD_MAX).await;
                 Ok(Ok(()))

@@ -81,6 +81,9 @@ pub(crate) struct NewLimits {
     /// Maximum number of open connections.
     #[arg(long, value_name = "COUNT", allow_negative_numbers = true)]
     connections: Option<String>,
+    /// Maximum memory that the account's resource definitions take on each node. Unless you set it, the limit is 256MiB.
+    #[arg(long, value_name = "SIZE", allow_negative_numbers = true)]
+    metadata_bytes: Option<String>,
 }
 
 #[derive(Args)]
@@ -97,6 +100,9 @@ pub(crate) struct Selection {
     /// Remove the connection limit.
     #[arg(long)]
     connections: bool,
+    /// Restore the default metadata limit.
+    #[arg(long)]
+    metadata_bytes: bool,
 }
 
 /// Runs the command.
@@ -123,6 +129,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 limits.requests_per_second,
                 limits.bytes_per_second,
                 limits.connections,
+                limits.metadata_bytes,
             ];
             let limits = Quota::ALL.into_iter().zip(values);
             let limits = limits
@@ -140,6 +147,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
                 selection.requests_per_second,
                 selection.bytes_per_second,
                 selection.connections,
+                selection.metadata_bytes,
             ];
             let selected = Quota::ALL
                 .into_iter()
@@ -167,9 +175,8 @@ fn render(list: &QuotaList) -> String {
     for AccountQuotas { account, quotas } in &list.accounts {
         for quota in Quota::ALL {
             let status = quotas[quota];
-            let is_full = quota == Quota::StoredBytes
-                && status.limit.is_some()
-                && status.usage >= status.limit;
+            let is_full =
+                quota.is_capacity() && status.limit.is_some() && status.usage >= status.limit;
             let state = match (is_full, status.throttled) {
                 (true, _) => "full",
                 (false, true) => "recently throttled",

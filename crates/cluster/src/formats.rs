@@ -32,15 +32,17 @@ pub async fn keep_formats(cluster: Cluster) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let catalog = router.catalog().group();
+        // Revoking access keys is more urgent than the option to roll back.
+        let is_frozen = catalog.read(|partition| partition.is_catalog_frozen());
         if format_of(catalog) >= FORMAT || !catalog.is_leader() {
             known_since = None;
-        } else if asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY) {
+        } else if is_frozen || asked.is_none_or(|asked| asked.elapsed() >= ASK_EVERY) {
             asked = Some(Instant::now());
             let format = known_by_all(&report::gather(&cluster).await);
             let newer = format.filter(|format| *format > format_of(catalog));
             known_since = newer.map(|_| known_since.unwrap_or_else(Instant::now));
             if let (Some(format), Some(since)) = (newer, known_since)
-                && since.elapsed() >= ROLLBACK_WINDOW
+                && (since.elapsed() >= ROLLBACK_WINDOW || is_frozen)
             {
                 raise(&router, vec![PartitionId::CATALOG], format).await;
             }

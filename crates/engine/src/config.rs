@@ -142,7 +142,12 @@ mod tests {
         };
         let kind = Some(proto::catalog::Kind::CreateQueue(command));
         let at = Timestamp::from_millis(1);
-        let outcome = catalog.apply(at, proto::Catalog { kind }, &mut Effects::default());
+        let outcome = catalog.apply(
+            at,
+            crate::format::Format::FIRST,
+            proto::Catalog { kind },
+            &mut Effects::default(),
+        );
         match outcome.kind {
             Some(proto::catalog_outcome::Kind::Queue(row)) => row,
             other => panic!("{other:?}"),

@@ -48,6 +48,11 @@ impl Format {
         self.0 >= RENEWAL_FORMAT
     }
 
+    /// Whether a full catalog still accepts shrinking values and changes to IAM.
+    pub(crate) fn has_catalog_reserve(self) -> bool {
+        self.0 >= 6
+    }
+
     /// Whether shards can move blocks to an object store.
     pub(crate) fn has_tiering(self) -> bool {
         self.0 >= 4

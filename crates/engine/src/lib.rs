@@ -32,7 +32,9 @@ mod view;
 mod wanted;
 
 pub use blobs::{RETIRED_PREFIX, retired_key};
-pub use catalog::{Catalog, Subscription, SubscriptionCounts, Value};
+pub use catalog::{
+    Catalog, Growth, IAM_KIND_PREFIX, MetadataUsage, Subscription, SubscriptionCounts, Value,
+};
 pub use compatibility::{NotKnown, read_proposal};
 pub use config::{config_of, replaced_shards, shard_config_of, table_config_of, topic_config_of};
 pub use effects::{BlockRef, Effects, SealedBlock};

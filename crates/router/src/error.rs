@@ -1,5 +1,6 @@
 //! Why the cluster could not carry out a request. The gateway gives each its AWS code.
 
+use levada_types::AccountId;
 use thiserror::Error;
 
 /// A request that was not carried out, or whose outcome is not known.
@@ -15,6 +16,11 @@ pub enum RouteError {
     /// The disk has less free space than the node keeps in reserve; nothing was done.
     #[error("the server's disk is nearly full")]
     DiskFull,
+    /// The change would exceed the account's metadata quota; nothing was done.
+    #[error(
+        "Account {0} has reached its metadata_bytes quota. Delete unused resources, or ask the operator to run `levada quotas set {0} --metadata-bytes SIZE`."
+    )]
+    MetadataQuota(AccountId),
     /// The queue was deleted meanwhile.
     #[error("the queue does not exist")]
     NoSuchQueue,

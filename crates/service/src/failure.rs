@@ -13,6 +13,8 @@ use tracing::{debug, error};
 
 use levada_wire::message::UuidText;
 
+use crate::quotas::metadata_quota_error;
+
 /// Why an action gave no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
@@ -98,7 +100,12 @@ impl Failure {
         if let Self::DynamoDb(error) = self {
             return (error.encode(), (*error).into());
         }
-        let error = self.into_aws(route.action_name(), request_id);
+        let error = match self {
+            Self::Route(RouteError::MetadataQuota(account)) => {
+                metadata_quota_error(account, route.api.signing_name, route.action_name())
+            }
+            other => other.into_aws(route.action_name(), request_id),
+        };
         (route.encode_error(&error, request_id.as_str()), error)
     }
 
@@ -120,6 +127,7 @@ impl Failure {
             RouteError::NoSuchStream | RouteError::NoSuchTable | RouteError::NoSuchTopic => {
                 AwsError::internal_failure()
             }
+            RouteError::MetadataQuota(account) => metadata_quota_error(account, "", action),
             RouteError::Overloaded => AwsError::throttling(),
             RouteError::Unavailable => {
                 debug!(%request_id, action, "request timed out waiting for a partition leader");

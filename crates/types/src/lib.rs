@@ -9,6 +9,7 @@ mod hex;
 pub mod ids;
 pub mod json;
 pub mod limits;
+pub mod memory;
 pub mod names;
 pub mod number;
 mod place;

@@ -53,6 +53,8 @@ pub const LIST_RESULTS_MAX: u32 = 1_000;
 pub const MOVE_TASK_RATE_MAX: u32 = 500;
 /// Queues of one account, in all regions, where callers must prove who they are. AWS has no such limit; here every node holds them all.
 pub const ACCOUNT_QUEUES_MAX: usize = 100_000;
+/// The default `metadata_bytes` quota of an account: an eighth of the memory that the Helm chart gives a node.
+pub const METADATA_BYTES_DEFAULT: u64 = 256 * 1_024 * 1_024;
 /// Tags of one queue.
 pub const QUEUE_TAGS_MAX: usize = 50;
 /// Characters in a tag's key.

@@ -90,8 +90,7 @@ impl Broker {
         let single = command.name.ends_with(".fifo") && !self.should_spread(&command);
         command.partitions = self.router.place_queue(&command.name, single);
         let row = match self
-            .router
-            .change(catalog::Kind::CreateQueue(command))
+            .change_catalog(catalog::Kind::CreateQueue(command))
             .await?
         {
             Ok(catalog_outcome::Kind::Queue(row)) => row,
@@ -114,8 +113,7 @@ impl Broker {
             if_version: if_version.unwrap_or(0),
         };
         let row = match self
-            .router
-            .change(catalog::Kind::SetQueueAttributes(change))
+            .change_catalog(catalog::Kind::SetQueueAttributes(change))
             .await?
         {
             Ok(catalog_outcome::Kind::Queue(row)) => row,
@@ -127,41 +125,37 @@ impl Broker {
     /// Deletes the queue; its partitions' leaders drop what it held when they see that in the catalog.
     #[boxed]
     pub async fn delete_queue(&self, queue: &Queue) -> Change<()> {
-        self.router
-            .plain_change(catalog::Kind::DeleteQueue(DeleteQueue {
-                queue: queue.id.0,
-            }))
-            .await
+        self.update_catalog(catalog::Kind::DeleteQueue(DeleteQueue {
+            queue: queue.id.0,
+        }))
+        .await
     }
 
     /// Sets tags.
     #[boxed]
     pub async fn tag_queue(&self, queue: &Queue, tags: BTreeMap<String, String>) -> Change<()> {
-        self.router
-            .plain_change(catalog::Kind::TagQueue(TagQueue {
-                queue: queue.id.0,
-                tags,
-            }))
-            .await
+        self.update_catalog(catalog::Kind::TagQueue(TagQueue {
+            queue: queue.id.0,
+            tags,
+        }))
+        .await
     }
 
     /// Removes tags.
     #[boxed]
     pub async fn untag_queue(&self, queue: &Queue, keys: Vec<String>) -> Change<()> {
-        self.router
-            .plain_change(catalog::Kind::UntagQueue(UntagQueue {
-                queue: queue.id.0,
-                keys,
-            }))
-            .await
+        self.update_catalog(catalog::Kind::UntagQueue(UntagQueue {
+            queue: queue.id.0,
+            keys,
+        }))
+        .await
     }
 
     /// Deletes all messages; refused within 60 s of the last purge.
     #[boxed]
     pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
         let noted = self
-            .router
-            .plain_change(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
+            .update_catalog(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
             .await?;
         if let Err(refusal) = noted {
             return Ok(Err(refusal));
@@ -274,7 +268,7 @@ impl Broker {
     }
 
     async fn task_change(&self, kind: catalog::Kind) -> Change<MoveTaskRow> {
-        match self.router.change(kind).await? {
+        match self.change_catalog(kind).await? {
             Ok(catalog_outcome::Kind::MoveTask(row)) => Ok(Ok(row)),
             other => unexpected(other),
         }

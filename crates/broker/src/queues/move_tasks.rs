@@ -195,7 +195,7 @@ async fn report(
         failure_reason: failure,
     };
     let change = catalog::Kind::UpdateMoveTask(update);
-    broker.router.change(change).await.is_ok()
+    broker.change_catalog(change).await.is_ok()
 }
 
 /// Limits a task to its rate, of which each partition gets an equal share.

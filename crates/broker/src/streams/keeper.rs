@@ -14,7 +14,7 @@ use levada_types::{Timestamp, boxed};
 
 use super::on_demand::Watch;
 use super::reshard::{steps_towards, with_children};
-use crate::Broker;
+use crate::{Admission, Broker};
 
 /// Interval between two rounds while the catalog does not change: closed shards expire.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
@@ -24,6 +24,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// Runs until the process ends. Streams in on-demand mode are measured once in each window.
 #[boxed]
 pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
+    // A started resharding must finish. It was charged when it was requested.
+    let finisher = broker.with_admission(Admission::Always);
     let router = broker.router.clone();
     let mut rounds = router.catalog_rounds();
     let mut watch = Watch::new(on_demand_window);
@@ -31,7 +33,7 @@ pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
         let mut pause = LOOK_EVERY;
         if rounds.begin() {
             for row in unfinished(&router) {
-                if let Err(error) = step(&broker, row).await {
+                if let Err(error) = step(&finisher, row).await {
                     tracing::warn!(%error, "a step of a stream update failed; will retry");
                     pause = RETRY_PAUSE;
                 }

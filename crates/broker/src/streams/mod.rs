@@ -264,7 +264,7 @@ impl Broker {
             row: Some(row),
             if_version,
         };
-        match self.router.change(catalog::Kind::SetStream(set)).await? {
+        match self.change_catalog(catalog::Kind::SetStream(set)).await? {
             Ok(catalog_outcome::Kind::Stream(row)) => match Stream::from_row(row) {
                 Some(stream) => Ok(Ok(Arc::new(stream))),
                 None => Err(RouteError::Unavailable),
@@ -275,8 +275,7 @@ impl Broker {
 
     /// Removes a stream's row at once; its shards' leaders see that in the catalog and drop the records.
     async fn drop_stream(&self, stream: u64) -> Change<()> {
-        self.router
-            .plain_change(catalog::Kind::DropStream(DropStream { stream }))
+        self.update_catalog(catalog::Kind::DropStream(DropStream { stream }))
             .await
     }
 

@@ -147,7 +147,7 @@ impl Broker {
             row: Some(row),
             if_version,
         };
-        let table = match self.router.change(catalog::Kind::SetTable(set)).await? {
+        let table = match self.change_catalog(catalog::Kind::SetTable(set)).await? {
             Ok(catalog_outcome::Kind::Table(row)) => {
                 Arc::new(Table::from_row(row).ok_or(RouteError::Unavailable)?)
             }
@@ -166,10 +166,7 @@ impl Broker {
             table: table.row.table,
             if_version: table.row.version,
         };
-        let dropped = self
-            .router
-            .plain_change(catalog::Kind::DropTable(drop))
-            .await?;
+        let dropped = self.update_catalog(catalog::Kind::DropTable(drop)).await?;
         if dropped.is_ok() {
             // Drops the items at once, so that a node whose catalog is behind can't write or read any more. If that
             // fails, the partition's leader does it when it sees the catalog.

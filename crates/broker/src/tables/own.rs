@@ -18,7 +18,7 @@ use levada_types::attribute::{decode_item, encode_item};
 use levada_types::{AccountId, AttributeValue, Item, Region};
 
 use super::Table;
-use crate::Broker;
+use crate::{Admission, Broker};
 
 /// First character of their names.
 const MARK: char = ':';
@@ -92,7 +92,11 @@ impl OwnTable {
             if let Some(table) = self.find(broker).await? {
                 return Ok(table);
             }
-            match broker.create_table(self.row()?).await? {
+            match broker
+                .with_admission(Admission::Always)
+                .create_table(self.row()?)
+                .await?
+            {
                 Ok(table) => return Ok(table),
                 // Another node was faster: its table is found in the next round.
                 Err(CatalogRefusal::TableExists) => {}

@@ -59,7 +59,7 @@ impl Broker {
             row: Some(row),
             if_version,
         };
-        match self.router.change(catalog::Kind::SetTopic(set)).await? {
+        match self.change_catalog(catalog::Kind::SetTopic(set)).await? {
             Ok(catalog_outcome::Kind::Topic(row)) => {
                 let topic = Topic::from_row(row).ok_or(RouteError::Unavailable)?;
                 Ok(Ok(Arc::new(topic)))
@@ -90,9 +90,7 @@ impl Broker {
             topic,
             if_version: 0,
         };
-        self.router
-            .plain_change(catalog::Kind::DropTopic(drop))
-            .await
+        self.update_catalog(catalog::Kind::DropTopic(drop)).await
     }
 
     /// Creates a subscription, or returns the existing one for its protocol and endpoint. If it is confirmed, every
@@ -133,8 +131,7 @@ impl Broker {
             delivery,
         };
         let outcome = match self
-            .router
-            .change(catalog::Kind::SetSubscription(set))
+            .change_catalog(catalog::Kind::SetSubscription(set))
             .await?
         {
             Ok(catalog_outcome::Kind::Subscription(outcome)) => outcome,
@@ -157,7 +154,7 @@ impl Broker {
             if_version,
         };
         let kind = catalog::Kind::DropSubscription(drop);
-        let dropped = self.router.plain_change(kind).await?;
+        let dropped = self.update_catalog(kind).await?;
         if dropped.is_ok() {
             match self.configure_topic_parts(topic).await {
                 // The topic was deleted, too.

@@ -9,6 +9,7 @@
 
 mod attributes;
 mod epochs;
+mod footprint;
 mod members;
 mod move_tasks;
 mod placement;
@@ -19,6 +20,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod usage;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,13 +29,15 @@ use std::ops::Bound;
 use levada_types::{PartitionId, QueueArn, QueueId, Timestamp};
 
 use crate::effects::Effects;
+use crate::format::Format;
 use crate::proto;
 
 pub(crate) use attributes::is_fifo;
 pub use attributes::{RedrivePolicy, attribute, default_of, redrive_policy};
 pub use placement::PARTITIONS_MAX;
 pub use topics::{SUBSCRIPTIONS_DROPPED_MAX, Subscription, SubscriptionCounts};
-pub use values::Value;
+pub use usage::{Growth, MetadataUsage};
+pub use values::{IAM_KIND_PREFIX, Value};
 
 /// What partition 0 knows besides messages.
 #[derive(Clone, Debug, PartialEq)]
@@ -57,6 +61,7 @@ pub struct Catalog {
     tables: tables::Tables,
     topics: topics::Topics,
     values: values::Values,
+    usage: MetadataUsage,
 }
 
 impl Default for Catalog {
@@ -77,6 +82,7 @@ impl Default for Catalog {
             tables: tables::Tables::default(),
             topics: topics::Topics::default(),
             values: values::Values::default(),
+            usage: MetadataUsage::default(),
         }
     }
 }
@@ -242,11 +248,17 @@ impl Catalog {
     pub(crate) fn apply(
         &mut self,
         at: Timestamp,
+        format: Format,
         command: proto::Catalog,
         effects: &mut Effects,
     ) -> proto::CatalogOutcome {
         use proto::catalog::Kind;
         self.forget_deleted_names(at);
+        let row = command
+            .kind
+            .as_ref()
+            .and_then(|kind| self.addressed_row(kind));
+        let before = row.and_then(|id| self.footprint(id));
         let result = match command.kind {
             Some(Kind::CreateQueue(c)) => self.create_queue(at, c, effects).map(queue_outcome),
             Some(Kind::DeleteQueue(c)) => self.delete_queue(at, c.queue, effects).map(done),
@@ -284,9 +296,11 @@ impl Catalog {
                 .set_subscription(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Subscription),
             Some(Kind::DropSubscription(c)) => self.drop_subscription(&c, effects).map(done),
-            Some(Kind::SetValues(c)) => self.set_values(c, effects).map(done),
+            Some(Kind::SetValues(c)) => self.set_values(format, c, effects).map(done),
             None => Err(proto::CatalogRefusal::Unspecified),
         };
+        self.usage
+            .replace(before, row.and_then(|id| self.footprint(id)));
         let kind = result.unwrap_or_else(|why| proto::catalog_outcome::Kind::Refusal(why as i32));
         proto::CatalogOutcome { kind: Some(kind) }
     }

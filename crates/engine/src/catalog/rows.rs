@@ -130,13 +130,16 @@ impl Catalog {
                 let row: proto::QueueRow = decode(value, "queue")?;
                 self.index(&row);
                 self.count_parts(&row);
-                self.queues.insert(row.queue, row);
+                let queue = row.queue;
+                self.queues.insert(queue, row);
+                self.count_loaded(queue);
             }
             Some(b's') => {
                 let row: proto::StreamRow = decode(value, "stream")?;
                 let stream = row.stream;
                 self.streams.insert(row);
                 self.count_shards(stream, true);
+                self.count_loaded(stream);
             }
             Some(b't') => self.load_table(decode(value, "table")?),
             Some(b'o') => self.load_topic(decode(value, "topic")?),
@@ -144,9 +147,10 @@ impl Catalog {
                 let some: proto::SubscriptionRows = decode(value, "subscription")?;
                 for row in &some.rows {
                     self.load_subscription(row)?;
+                    self.count_loaded(row.subscription);
                 }
             }
-            Some(b'v') => self.values.insert(decode(value, "value")?),
+            Some(b'v') => self.insert_value(decode(value, "value")?),
             _ => return Err(RestoreError::Row("catalog row of an unknown kind")),
         }
         Ok(())

@@ -127,7 +127,9 @@ impl Catalog {
     /// Inserts a table that is read from a snapshot.
     pub(super) fn load_table(&mut self, row: TableRow) {
         self.count_in(&[row.partition], true);
+        let table = row.table;
         self.tables.insert(row);
+        self.count_loaded(table);
     }
 
     /// Removes a table. Its partition drops the items.

@@ -20,7 +20,7 @@ impl Bench {
         let at = Timestamp::from_millis(self.at_ms);
         let command = proto::Catalog { kind: Some(kind) };
         self.catalog
-            .apply(at, command, &mut self.effects)
+            .apply(at, crate::format::Format::FIRST, command, &mut self.effects)
             .kind
             .unwrap()
     }

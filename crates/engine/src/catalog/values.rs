@@ -10,13 +10,21 @@ use std::ops::Bound;
 use bytes::Bytes;
 
 use super::Catalog;
+use super::footprint::{CLUSTER_KINDS, Footprint};
 use crate::effects::Effects;
+use crate::format::Format;
 use crate::proto::{self, CatalogRefusal as Refusal, ValueRow};
 
 /// Bytes of one value.
 const VALUE_BYTES_MAX: usize = 256 * 1024;
-/// Bytes of all values with their names. Every node has them in memory.
-const ALL_BYTES_MAX: usize = 512 * 1024 * 1024;
+/// Bytes of all values with their names. Quotas normally keep the total far below this limit.
+const ALL_BYTES_MAX: usize = 768 * 1024 * 1024;
+/// Additional bytes for IAM and for the cluster's own settings.
+const RESERVE_BYTES: usize = 64 * 1024 * 1024;
+/// The limit of formats without a reserve, in which a replaced value counts twice.
+const LEGACY_BYTES_MAX: usize = 512 * 1024 * 1024;
+/// The prefix of the kinds that hold users, roles, policies and access keys.
+pub const IAM_KIND_PREFIX: &str = "iam/";
 /// Values of one change.
 const WRITES_MAX: usize = 256;
 
@@ -42,24 +50,6 @@ pub struct Value {
 }
 
 impl Values {
-    /// Takes a row in the place of the one before it, if there was one.
-    pub(super) fn insert(&mut self, row: ValueRow) {
-        self.remove(&row.kind, &row.name);
-        self.bytes += size_of(&row.kind, &row.name, &row.value);
-        let value = Value {
-            bytes: row.value,
-            version: row.version,
-        };
-        self.rows.insert((row.kind.into(), row.name.into()), value);
-    }
-
-    fn remove(&mut self, kind: &str, name: &str) {
-        let key = (kind.into(), name.into());
-        if let Some(old) = self.rows.remove(&key) {
-            self.bytes -= size_of(kind, name, &old.bytes);
-        }
-    }
-
     /// All rows, by kind and name.
     pub(super) fn rows(&self) -> impl Iterator<Item = ValueRow> {
         self.rows.iter().map(|((kind, name), value)| ValueRow {
@@ -68,6 +58,18 @@ impl Values {
             value: value.bytes.clone(),
             version: value.version,
         })
+    }
+}
+
+impl proto::ValueWrite {
+    /// Whether the value belongs to the cluster. The name of any other value must start with the ID of its account.
+    pub fn is_cluster_value(&self) -> bool {
+        CLUSTER_KINDS.contains(&self.kind.as_str())
+    }
+
+    /// The account in the value's name.
+    pub fn owner(&self) -> Option<levada_types::AccountId> {
+        Footprint::of_value(&self.kind, &self.name, &[]).owner
     }
 }
 
@@ -107,9 +109,58 @@ impl Catalog {
         self.values.version
     }
 
+    /// Whether the catalog is so full that a format without a reserve rejects changes.
+    pub fn needs_reserve(&self) -> bool {
+        self.values.bytes + VALUE_BYTES_MAX > LEGACY_BYTES_MAX
+    }
+
+    /// Inserts or replaces a value.
+    pub(super) fn insert_value(&mut self, row: ValueRow) {
+        self.remove_value(&row.kind, &row.name);
+        self.values.bytes += size_of(&row.kind, &row.name, &row.value);
+        self.usage.replace(
+            None,
+            Some(Footprint::of_value(&row.kind, &row.name, &row.value)),
+        );
+        let value = Value {
+            bytes: row.value,
+            version: row.version,
+        };
+        self.values
+            .rows
+            .insert((row.kind.into(), row.name.into()), value);
+    }
+
+    fn remove_value(&mut self, kind: &str, name: &str) {
+        if let Some(old) = self.values.rows.remove(&(kind.into(), name.into())) {
+            self.values.bytes -= size_of(kind, name, &old.bytes);
+            self.usage
+                .replace(Some(Footprint::of_value(kind, name, &old.bytes)), None);
+        }
+    }
+
+    /// Whether there is room for writes whose new values have `added` bytes.
+    fn has_room(&self, format: Format, writes: &[proto::ValueWrite], added: usize) -> bool {
+        if !format.has_catalog_reserve() {
+            return added == 0 || self.values.bytes + added <= LEGACY_BYTES_MAX;
+        }
+        let replaced = writes.iter().filter_map(|write| {
+            let old = self.value(&write.kind, &write.name)?;
+            Some(size_of(&write.kind, &write.name, &old.bytes))
+        });
+        let growth = added.saturating_sub(replaced.sum());
+        let uses_reserve = writes
+            .iter()
+            .all(|write| write.kind.starts_with(IAM_KIND_PREFIX) || write.is_cluster_value());
+        growth == 0
+            || self.values.bytes + growth
+                <= ALL_BYTES_MAX + if uses_reserve { RESERVE_BYTES } else { 0 }
+    }
+
     /// Makes all changes, or none.
     pub(super) fn set_values(
         &mut self,
+        format: Format,
         command: proto::SetValues,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
@@ -131,18 +182,18 @@ impl Catalog {
                 added += size_of(&write.kind, &write.name, value);
             }
         }
-        // What is taken away by the same change may be needed for it to fit: a removal alone is always possible.
-        if added > 0 && self.values.bytes + added > ALL_BYTES_MAX {
+        if !self.has_room(format, &command.writes, added) {
             return Err(Refusal::ValuesFull);
         }
         self.values.version += 1;
         for write in command.writes {
             match write.value {
-                None => self.values.remove(&write.kind, &write.name),
-                Some(value) => self.values.insert(ValueRow {
+                None => self.remove_value(&write.kind, &write.name),
+                Some(value) => self.insert_value(ValueRow {
                     kind: write.kind,
                     name: write.name,
-                    value,
+                    // A slice would retain the whole log entry.
+                    value: Bytes::copy_from_slice(&value),
                     version: self.values.version,
                 }),
             }
@@ -170,7 +221,11 @@ mod tests {
     }
 
     fn set(catalog: &mut Catalog, writes: Vec<proto::ValueWrite>) -> Result<(), Refusal> {
-        catalog.set_values(proto::SetValues { writes }, &mut Effects::default())
+        catalog.set_values(
+            Format::of(6).unwrap(),
+            proto::SetValues { writes },
+            &mut Effects::default(),
+        )
     }
 
     #[test]
@@ -213,6 +268,30 @@ mod tests {
         assert_eq!(names("1/", Some("1/b"), 9), ["1/c"]);
         assert_eq!(names("", None, 9).len(), 4);
         assert!(catalog.values("group", "", None, 9).is_empty());
+    }
+
+    #[test]
+    fn a_full_catalog_accepts_shrinking_values_and_iam_from_format_6() {
+        let mut catalog = Catalog::default();
+        set(&mut catalog, vec![write("a", Some("long"), None)]).unwrap();
+        catalog.values.bytes = ALL_BYTES_MAX;
+        let key = proto::ValueWrite {
+            kind: "iam/user".to_owned(),
+            ..write("b", Some("inactive"), None)
+        };
+        for writes in [vec![key], vec![write("a", Some("1"), None)]] {
+            let command = proto::SetValues {
+                writes: writes.clone(),
+            };
+            let legacy =
+                catalog.set_values(Format::of(5).unwrap(), command, &mut Effects::default());
+            assert_eq!(legacy, Err(Refusal::ValuesFull));
+            assert_eq!(set(&mut catalog, writes), Ok(()));
+        }
+        assert_eq!(
+            set(&mut catalog, vec![write("a", Some("12"), None)]),
+            Err(Refusal::ValuesFull)
+        );
     }
 
     #[test]

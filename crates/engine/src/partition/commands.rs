@@ -453,6 +453,15 @@ impl Partition {
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
     }
 
+    /// Whether the catalog is full, and its format has no reserve for deletions and IAM.
+    pub fn is_catalog_frozen(&self) -> bool {
+        !self.format.has_catalog_reserve()
+            && self
+                .catalog
+                .as_ref()
+                .is_some_and(crate::Catalog::needs_reserve)
+    }
+
     fn apply_catalog(
         &mut self,
         c: proto::Catalog,
@@ -461,7 +470,7 @@ impl Partition {
         let Some(catalog) = &mut self.catalog else {
             return Err(Misconfigured::default());
         };
-        let outcome = catalog.apply(self.at, c, fx);
+        let outcome = catalog.apply(self.at, self.format, c, fx);
         Ok(outcome::Kind::Catalog(Box::new(outcome)))
     }
 }

@@ -1,4 +1,4 @@
-//! Reports accounts that are throttled or close to their storage quota.
+//! Reports accounts that are throttled or close to their storage or metadata quota.
 
 use levada_admin_model::quotas::{AccountQuotas, Quota, QuotaList};
 use levada_cluster::Finding;
@@ -25,14 +25,19 @@ pub fn check_quotas(list: &QuotaList) -> Vec<Finding> {
 
 fn finding(AccountQuotas { account, quotas }: &AccountQuotas, quota: Quota) -> Option<Finding> {
     let (status, name) = (quotas[quota], quota.name());
-    let problem = if quota == Quota::StoredBytes {
+    let problem = if quota.is_capacity() {
         let percent = status
             .usage?
             .saturating_mul(100)
             .checked_div(status.limit?)?;
+        let what = if quota == Quota::StoredBytes {
+            "data"
+        } else {
+            "unused resources"
+        };
         (percent >= WARNING_PERCENT).then(|| {
             format!(
-                "uses {percent}% of its {name} quota, and writes are rejected at 100%; delete data"
+                "uses {percent}% of its {name} quota, and writes are rejected at 100%; delete {what}"
             )
         })
     } else {

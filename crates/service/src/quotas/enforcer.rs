@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::error::QuotaExceeded;
 use super::ledger::{Demand, Ledger};
-use super::settings::{self, Settings};
+use super::settings::{self, Limit, Settings};
 use crate::auth::caller::Caller;
 
 /// The shortest interval between two traffic reports, and between two measurements of storage.
@@ -95,7 +95,29 @@ impl Quotas {
                 quotas.ledger().apply_report(peer, &report, Instant::now());
             }
         }));
+        let weak = Arc::downgrade(&shared);
+        broker.set_metadata_quotas(Box::new(move |account| {
+            Some(
+                Self(weak.upgrade()?)
+                    .metadata_limit(Some(account))
+                    .unwrap_or(u64::MAX),
+            )
+        }));
         Self(shared)
+    }
+
+    /// Unlike the other quotas, this one has a built-in default.
+    fn metadata_limit(&self, account: Option<AccountId>) -> Option<u64> {
+        self.refresh();
+        let configured = self
+            .ledger()
+            .settings()
+            .configured(account, Quota::MetadataBytes);
+        match configured {
+            Some(Limit::Max(limit)) => Some(limit),
+            Some(Limit::Unlimited) => None,
+            None => Some(self.0.broker.built_in_metadata_quota()),
+        }
     }
 
     /// Whether any quota is set. Takes no lock unless the catalog has changed.
@@ -291,24 +313,34 @@ impl Quotas {
 
     /// The limits of accounts without overrides.
     pub fn default_limits(&self) -> Limits {
-        self.refresh();
-        self.ledger().settings().limits(None)
+        let metadata_bytes = self.metadata_limit(None);
+        Limits {
+            metadata_bytes,
+            ..self.ledger().settings().limits(None)
+        }
     }
 
-    /// The accounts that have overrides, recent traffic or measured data.
+    /// The accounts that have overrides, recent traffic, resources or measured data.
     pub fn accounts(&self) -> BTreeSet<AccountId> {
         self.refresh();
-        self.ledger().accounts()
+        let mut accounts = self.ledger().accounts();
+        accounts.extend(self.0.broker.metadata_accounts());
+        accounts
     }
 
     /// The state of an account's quotas.
     pub fn usage(&self, account: AccountId) -> AccountUsage {
-        self.refresh();
+        let limit = self.metadata_limit(Some(account));
+        let metadata = self.0.broker.metadata_status(account);
         let ledger = self.ledger();
-        AccountUsage {
-            status: ledger.status(account, Instant::now()),
-            throttled: ledger.throttled(account),
-        }
+        let mut status = ledger.status(account, Instant::now());
+        status.metadata_bytes.limit = limit;
+        status.metadata_bytes.usage = Some(metadata.bytes);
+        let throttled = PerQuota {
+            metadata_bytes: metadata.rejected,
+            ..ledger.throttled(account)
+        };
+        AccountUsage { status, throttled }
     }
 
     /// Exchanges usage with the other nodes. Idle while no quota is set.

@@ -1,9 +1,10 @@
-//! The throttling error of each service. SDKs retry every combination of code and status used here.
+//! The quota errors of each service. SDKs retry every combination of code and status that [`QuotaExceeded`] uses.
 
 use std::fmt;
 use std::time::Duration;
 
 use levada_admin_model::quotas::Quota;
+use levada_broker::RouteError;
 use levada_types::AccountId;
 use levada_wire::AwsError;
 
@@ -29,7 +30,7 @@ impl fmt::Display for QuotaExceeded {
             self.quota.name()
         )?;
         match self.quota {
-            Quota::StoredBytes => f.write_str("Delete stored data")?,
+            Quota::StoredBytes | Quota::MetadataBytes => f.write_str("Delete stored data")?,
             Quota::Connections => f.write_str("Close unused connections")?,
             Quota::RequestsPerSecond | Quota::BytesPerSecond => {
                 write!(f, "Retry in {} s", self.retry_after.as_secs_f64().ceil())?;
@@ -79,4 +80,27 @@ impl QuotaExceeded {
     pub fn is_cause_of(error: &AwsError) -> bool {
         error.message.starts_with(MESSAGE_PREFIX)
     }
+}
+
+/// The error with which a service reports that an account has too many resources. Unlike throttling, it is not temporary.
+pub(crate) fn metadata_quota_error(account: AccountId, service: &str, action: &str) -> AwsError {
+    let (code, status) = match (service, action) {
+        ("sqs", _) => ("OverLimit", 403),
+        ("sns", "Subscribe" | "SetSubscriptionAttributes") => ("SubscriptionLimitExceeded", 403),
+        ("sns", _) => ("TopicLimitExceeded", 403),
+        ("iam", _) => ("LimitExceeded", 409),
+        ("monitoring", _) => ("LimitExceeded", 400),
+        ("glue", _) => ("ResourceNumberLimitExceededException", 400),
+        ("kinesisvideo", _) => ("AccountStreamLimitExceededException", 400),
+        ("lambda", _) => ("CodeStorageExceededException", 400),
+        ("ssm", _) => ("ParameterLimitExceeded", 400),
+        (_, "CreateBucket") => ("TooManyBuckets", 400),
+        _ => ("LimitExceededException", 400),
+    };
+    AwsError::sender(
+        code,
+        code,
+        status,
+        RouteError::MetadataQuota(account).to_string().into(),
+    )
 }

@@ -39,7 +39,7 @@ pub(super) struct Traffic {
     bytes: u64,
     /// The current number, not a difference.
     connections: u64,
-    /// In the order of [`Quota::ALL`].
+    /// In the order of [`Quota::ALL`], without `metadata_bytes`. Older nodes require exactly four elements.
     throttled: [bool; 4],
 }
 
@@ -60,9 +60,9 @@ struct Meter {
     connections: u64,
     peer_connections: BTreeMap<NodeId, (u64, Instant)>,
     /// Rejections on this node, in the order of [`Quota::ALL`].
-    throttled: [u64; 4],
+    throttled: [u64; Quota::ALL.len()],
     /// The last rejection on any node.
-    throttled_at: [Option<Instant>; 4],
+    throttled_at: [Option<Instant>; Quota::ALL.len()],
     active_at: Instant,
 }
 
@@ -120,7 +120,7 @@ impl Ledger {
             if limits != meter.limits {
                 meter.requests.set_rate(limits.requests_per_second, now);
                 meter.bytes.set_rate(limits.bytes_per_second, now);
-                (meter.limits, meter.throttled_at) = (limits, [None; 4]);
+                (meter.limits, meter.throttled_at) = (limits, [None; _]);
             }
         }
         // Writes of an account that had no storage quota were not counted.
@@ -152,8 +152,8 @@ impl Ledger {
                     bytes: Bucket::new(limits.bytes_per_second, now),
                     connections: 0,
                     peer_connections: BTreeMap::new(),
-                    throttled: [0; 4],
-                    throttled_at: [None; 4],
+                    throttled: [0; _],
+                    throttled_at: [None; _],
                     active_at: now,
                 })
             }
@@ -399,6 +399,8 @@ impl Ledger {
                 Quota::RequestsPerSecond => traffic(|meter| meter.requests.usage),
                 Quota::BytesPerSecond => traffic(|meter| meter.bytes.usage),
                 Quota::Connections => traffic(Meter::all_connections),
+                // The broker tracks it.
+                Quota::MetadataBytes => None,
             },
             throttled: meter
                 .and_then(|meter| meter.throttled_at[quota as usize])

@@ -1,7 +1,8 @@
 //! Quotas per account (ADR 64).
 //!
 //! The gateway admits each request against the caller's rates and connections. A handler that stores a client's data calls
-//! [`Quotas::admit_write`] for the resource's owner. Workers are never limited.
+//! [`Quotas::admit_write`] for the resource's owner. Workers are never limited. The broker enforces the
+//! metadata quota on every catalog change.
 
 mod bucket;
 mod enforcer;
@@ -13,5 +14,6 @@ mod tests;
 
 pub use enforcer::{AccountUsage, ConnectionPermit, Quotas};
 pub use error::QuotaExceeded;
+pub(crate) use error::metadata_quota_error;
 pub use levada_admin_model::quotas::Quota;
 pub use settings::{Limit, change_limits};

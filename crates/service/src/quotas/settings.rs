@@ -56,13 +56,16 @@ impl Settings {
 
     /// The effective limits of an account, or the default limits.
     pub(super) fn limits(&self, account: Option<AccountId>) -> Limits {
-        let own = account.and_then(|account| self.overrides.get(&account));
-        Limits::from_fn(|quota| {
-            match own.and_then(|row| row.0[quota]).or(self.default.0[quota])? {
-                Limit::Unlimited => None,
-                Limit::Max(limit) => Some(limit),
-            }
+        Limits::from_fn(|quota| match self.configured(account, quota)? {
+            Limit::Unlimited => None,
+            Limit::Max(limit) => Some(limit),
         })
+    }
+
+    /// The account's override, or else the configured default.
+    pub(super) fn configured(&self, account: Option<AccountId>, quota: Quota) -> Option<Limit> {
+        let own = account.and_then(|account| self.overrides.get(&account));
+        own.and_then(|row| row.0[quota]).or(self.default.0[quota])
     }
 
     /// Whether the quota applies to any account.

@@ -20,7 +20,7 @@ const RETRYABLE_CODES: [&str; 4] = [
 /// Whether the request may have taken effect despite the error.
 pub(crate) fn is_ambiguous(failure: &Failure) -> bool {
     match failure {
-        Failure::Route(_) => true,
+        Failure::Route(error) => !matches!(error, RouteError::MetadataQuota(_)),
         Failure::Aws(error) => error.status >= 500,
         Failure::DynamoDb(_) => false,
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_broker::{Broker, Counted, Put, RouteError, Stream, StreamRecord};
+use levada_broker::{Admission, Broker, Counted, Put, RouteError, Stream, StreamRecord};
 use levada_delivery::{RecordIntake, Report};
 use levada_engine::proto::{StreamRow, StreamStatus};
 use levada_types::Region;
@@ -39,7 +39,10 @@ pub(crate) async fn create_buffer(
         ..StreamRow::default()
     };
     // An earlier attempt may have created it.
-    let _ = broker.create_stream(row, 1).await?;
+    let _ = broker
+        .with_admission(Admission::Reserve)
+        .create_stream(row, 1)
+        .await?;
     let ready = async {
         loop {
             // Read before the check, so that no change is missed.

@@ -4,7 +4,7 @@
 //! renamed, by its new ARN. A later principal of the old name therefore inherits nothing. Source: the IAM user guide, "AWS JSON policy
 //! elements: Principal".
 
-use levada_broker::{Broker, PolicyEdit, RouteError};
+use levada_broker::{Admission, Broker, PolicyEdit, RouteError};
 use levada_engine::proto::ValueWrite;
 use levada_service::limits::CHANGE_ATTEMPTS_MAX;
 use serde_json::Value;
@@ -60,6 +60,13 @@ impl Rebinding {
 
     /// Rewrites the policies of all accounts. It is idempotent, so a request that fails halfway can be repeated.
     pub(crate) async fn apply(&self, broker: &Broker) -> Result<(), RouteError> {
+        // A full account must not prevent the deletion of a user that its policies name. Only a new name can be longer.
+        let admission = if self.to.len() > self.from.len() {
+            Admission::Quota
+        } else {
+            Admission::Always
+        };
+        let broker = &broker.with_admission(admission);
         let edit = PolicyEdit {
             is_candidate: &|text| self.may_occur_in(text),
             apply: &|text| self.edit_text(text),

@@ -364,6 +364,7 @@ impl Catalog {
     }
 
     fn remove_subscription(&mut self, subscription: u64, effects: &mut Effects) {
+        self.usage.replace(self.footprint(subscription), None);
         let Some(row) = self.topics.remove_subscription(subscription) else {
             return;
         };
@@ -378,7 +379,9 @@ impl Catalog {
             let partitions = row.partitions.clone();
             self.count_in(&partitions, true);
         }
+        let topic = row.topic;
         self.topics.insert(row);
+        self.count_loaded(topic);
     }
 
     /// Inserts a subscription that is read from a snapshot, after its topic.

@@ -5,7 +5,7 @@
 
 use std::iter::successors;
 
-use levada_broker::{Broker, DropReason, RouteError};
+use levada_broker::{Admission, Broker, DropReason, RouteError};
 use levada_engine::proto::{CatalogRefusal, ValueWrite};
 use levada_service::Failure;
 use levada_service::tags::Tags;
@@ -181,7 +181,9 @@ impl<'a> Alarms<'a> {
             alarm.iter_mut().for_each(change);
             Ok(alarm)
         };
-        self.update(name, &edit).await
+        // An alarm must be able to change its state in a full account.
+        let broker = &self.broker.with_admission(Admission::Reserve);
+        Alarms { broker, ..self }.update(name, &edit).await
     }
 
     /// Creates, changes or deletes an alarm atomically, and returns the new row.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Put, RouteError, Stream, StreamRecord};
+use levada_broker::{Admission, Broker, Put, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{Record, StreamRow, StreamStatus};
 use levada_types::{AccountId, Region, Timestamp};
 use tokio::sync::OnceCell;
@@ -48,6 +48,8 @@ impl Log {
             record_kib_max: RECORD_KIB_MAX,
             ..StreamRow::default()
         };
+        // All accounts share the stream.
+        let broker = broker.with_admission(Admission::Always);
         let ready = async {
             loop {
                 // Read before the lookup, so that no change is missed.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::{
-    Broker, DropReason, EVENT_RETRIES_REGION, Queue, RULE_ARN_ATTRIBUTE, RouteError,
+    Admission, Broker, DropReason, EVENT_RETRIES_REGION, Queue, RULE_ARN_ATTRIBUTE, RouteError,
 };
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_service::random;
@@ -41,6 +41,7 @@ async fn open(broker: &Broker, target: &CompiledTarget) -> Result<Arc<Queue>, Ro
     if let Some(queue) = find(broker, account, &target.row) {
         return Ok(queue);
     }
+    let broker = &broker.with_admission(Admission::Reserve);
     let created = broker.create_queue(CreateQueue {
         account: account.to_string(),
         region: EVENT_RETRIES_REGION.to_owned(),

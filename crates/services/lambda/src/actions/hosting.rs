@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use levada_broker::Admission;
 use levada_service::Failure;
 use tokio::time::{Instant, sleep};
 
@@ -51,7 +52,9 @@ pub(super) async fn list(
                 expires_ms: call.host.now_ms() + LEASE_MS,
             };
             // Functions must keep running even if the catalog is full.
-            let _ = call.replace(account.to_string(), Some(&lease)).await;
+            let broker = call.broker.with_admission(Admission::Always);
+            let renew = |_| Ok::<_, Failure>((Some(lease.clone()), ()));
+            let _ = broker.change_document(account.to_string(), renew).await;
         }
         let list = current_list(call);
         if list.digest != input.digest || Instant::now() >= deadline {

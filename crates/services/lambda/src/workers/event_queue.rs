@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{
-    Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, ReceiveOptions, RouteError,
+    Admission, Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, ReceiveOptions, RouteError,
     UNDELIVERED_EVENTS_SUFFIX,
 };
 use levada_engine::proto::{CreateQueue, NewMessage};
@@ -160,6 +160,7 @@ impl EventQueue {
         if let Some(found) = broker.find_queue(account, &region, &name).await? {
             return Ok(found);
         }
+        let broker = &broker.with_admission(Admission::Reserve);
         let created = broker.create_queue(CreateQueue {
             account: account.to_string(),
             region: region.to_string(),

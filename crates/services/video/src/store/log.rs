@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Put, RouteError, Stream, StreamRecord};
+use levada_broker::{Admission, Broker, Put, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 use levada_types::limits::MAX_RECORD_SIZE_KIB_MIN;
 use levada_types::{Region, boxed};
@@ -98,7 +98,10 @@ impl VideoStream {
             ..StreamRow::default()
         };
         // A rejection means that an earlier attempt created it.
-        let _ = broker.create_stream(row, 2).await?;
+        let _ = broker
+            .with_admission(Admission::Reserve)
+            .create_stream(row, 2)
+            .await?;
         let ready = async {
             loop {
                 // Read before the check, so that no change is missed.

@@ -1,0 +1,139 @@
+//! Estimates the memory that each catalog row takes on every node, and determines the account that it counts against.
+//!
+//! An estimate ignores versions, times and states, so only a command that addresses a row can change it.
+
+use std::collections::BTreeMap;
+
+use levada_types::AccountId;
+use levada_types::memory::of_text;
+
+use crate::proto::{CreateQueue, QueueRow, StreamRow, SubscriptionRow, TableRow, TopicRow};
+
+/// A row with its index entries.
+const ROW_BYTES: u64 = 1_024;
+/// An attribute or tag, without its text.
+const ENTRY_BYTES: u64 = 128;
+/// The state of an empty queue, shard, table or topic in one partition.
+const PART_BYTES: u64 = 2_048;
+const ACCOUNT_DIGITS: usize = 12;
+/// The kinds of values that belong to no account: the cluster's settings, and small index rows whose number other limits bound.
+pub(super) const CLUSTER_KINDS: [&str; 8] = [
+    "auth",
+    "backup",
+    "iam/account-alias",
+    "iam/key",
+    "iam/secret",
+    "quota",
+    "quota-revision",
+    "tiering-marker",
+];
+
+/// The estimated memory of a row.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Footprint {
+    /// `None` for a row of the cluster itself.
+    pub(super) owner: Option<AccountId>,
+    pub(super) bytes: u64,
+}
+
+impl Footprint {
+    fn new(account: &str, name: &str, parts: usize, content_bytes: u64) -> Self {
+        Self {
+            owner: account.parse().ok(),
+            bytes: ROW_BYTES + of_text(name) + parts as u64 * PART_BYTES + content_bytes,
+        }
+    }
+
+    pub(super) fn of_queue(row: &QueueRow) -> Self {
+        // A delivery queue counts against its subscriber, as a part of the subscription.
+        if row.subscription != 0 {
+            return Self::default();
+        }
+        let content = of_entries(&row.attributes) + of_entries(&row.tags);
+        Self::new(&row.account, &row.name, row.partitions.len(), content)
+    }
+
+    pub(super) fn of_new_queue(create: &CreateQueue) -> Self {
+        let content = of_entries(&create.attributes) + of_entries(&create.tags);
+        Self::new(
+            &create.account,
+            &create.name,
+            create.partitions.len(),
+            content,
+        )
+    }
+
+    pub(super) fn of_stream(row: &StreamRow) -> Self {
+        let member =
+            |name, policy, tags| ROW_BYTES + of_text(name) + of_text(policy) + of_entries(tags);
+        let consumers = row
+            .consumers
+            .iter()
+            .map(|one| member(&one.name, &one.policy, &one.tags));
+        let queues = row
+            .queues
+            .iter()
+            .map(|one| member(&one.name, &one.policy, &one.tags));
+        let content = of_text(&row.policy)
+            + of_text(&row.encryption_key)
+            + of_entries(&row.tags)
+            + consumers.chain(queues).sum::<u64>();
+        // Requested shards count at once, because a resharding cannot be rejected halfway.
+        let shards = row.shards.len() + row.shards_wanted as usize;
+        Self::new(
+            &row.account,
+            &row.name,
+            shards * (1 + row.queues.len()),
+            content,
+        )
+    }
+
+    pub(super) fn of_table(row: &TableRow) -> Self {
+        let owner = if row.blob_owner.is_empty() {
+            &row.account
+        } else {
+            &row.blob_owner
+        };
+        let configs = row.indexes.iter().filter_map(|index| index.config.as_ref());
+        let indexes = configs.map(|config| of_text(prost::Message::encode_to_vec(config)));
+        let content = of_entries(&row.tags) + indexes.sum::<u64>();
+        Self::new(owner, &row.name, 1 + row.indexes.len(), content)
+    }
+
+    pub(super) fn of_topic(row: &TopicRow) -> Self {
+        let content = of_entries(&row.attributes) + of_entries(&row.tags);
+        Self::new(&row.account, &row.name, row.partitions.len(), content)
+    }
+
+    pub(super) fn of_subscription(row: &SubscriptionRow, queue_parts: usize) -> Self {
+        Self::new(
+            &row.account,
+            &row.endpoint,
+            queue_parts,
+            of_entries(&row.attributes),
+        )
+    }
+
+    /// A value belongs to the account whose ID is the first component of its name.
+    pub(super) fn of_value(kind: &str, name: &str, value: &[u8]) -> Self {
+        if CLUSTER_KINDS.contains(&kind) {
+            return Self::default();
+        }
+        let account = name
+            .split_at_checked(ACCOUNT_DIGITS)
+            .filter(|(_, rest)| rest.is_empty() || rest.starts_with(['/', ':']));
+        Self::new(
+            account.map_or("", |(account, _)| account),
+            name,
+            0,
+            of_text(value),
+        )
+    }
+}
+
+fn of_entries(entries: &BTreeMap<String, String>) -> u64 {
+    entries
+        .iter()
+        .map(|(key, value)| ENTRY_BYTES + of_text(key) + of_text(value))
+        .sum()
+}

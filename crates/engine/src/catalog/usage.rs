@@ -1,0 +1,256 @@
+//! The metadata usage of each account, and how much a command would add to it.
+//!
+//! Usage is derived from the rows. It is not stored and never affects the result of a command, so nodes of different
+//! versions may estimate it differently.
+
+use std::collections::BTreeMap;
+
+use levada_types::AccountId;
+use levada_types::limits::METADATA_BYTES_DEFAULT;
+
+use super::Catalog;
+use super::footprint::Footprint;
+use crate::proto::ValueWrite;
+use crate::proto::catalog::Kind;
+
+/// The estimated memory that the rows of each account take on every node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct MetadataUsage {
+    accounts: BTreeMap<AccountId, u64>,
+    within_default: u64,
+}
+
+impl MetadataUsage {
+    /// The bytes of an account, in all regions.
+    pub fn of(&self, account: AccountId) -> u64 {
+        self.accounts.get(&account).copied().unwrap_or(0)
+    }
+
+    /// The accounts that have rows.
+    pub fn accounts(&self) -> impl Iterator<Item = AccountId> {
+        self.accounts.keys().copied()
+    }
+
+    /// The bytes of all accounts, each counted up to the default quota.
+    pub const fn within_default(&self) -> u64 {
+        self.within_default
+    }
+
+    /// Records that a row was created, changed or deleted. A row's owner never changes.
+    pub(super) fn replace(&mut self, old: Option<Footprint>, new: Option<Footprint>) {
+        let Growth {
+            owner: Some(owner),
+            bytes,
+            ..
+        } = Growth::between(old, new)
+        else {
+            return;
+        };
+        let before = self.accounts.remove(&owner).unwrap_or(0);
+        let after = before.saturating_add_signed(bytes);
+        self.within_default -= before.min(METADATA_BYTES_DEFAULT);
+        self.within_default += after.min(METADATA_BYTES_DEFAULT);
+        if after > 0 {
+            self.accounts.insert(owner, after);
+        }
+    }
+}
+
+/// The effect of a command on an account's metadata usage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Growth {
+    /// `None` if the command cannot enlarge an account's rows.
+    pub owner: Option<AccountId>,
+    /// Negative only if values shrink. Other commands can succeed without freeing the predicted bytes.
+    pub bytes: i64,
+    /// Whether the command creates a row of the account.
+    pub creates: bool,
+}
+
+impl Growth {
+    fn between(old: Option<Footprint>, new: Option<Footprint>) -> Self {
+        let bytes = |row: Option<Footprint>| row.map_or(0, |row| row.bytes.cast_signed());
+        let owner = old.or(new).and_then(|row| row.owner);
+        Self {
+            owner,
+            bytes: bytes(new) - bytes(old),
+            creates: old.is_none() && owner.is_some(),
+        }
+    }
+}
+
+impl Catalog {
+    /// The metadata usage of all accounts.
+    pub const fn usage(&self) -> &MetadataUsage {
+        &self.usage
+    }
+
+    /// Predicts the effect of a command on its account's usage.
+    pub fn growth(&self, command: &Kind) -> Growth {
+        if let Kind::SetValues(set) = command {
+            return self.growth_of_values(&set.writes);
+        }
+        let Some((stored, new)) = self.row_after(command) else {
+            return Growth::default();
+        };
+        let old = stored
+            .and_then(|id| self.footprint(id))
+            .filter(|old| old.owner == new.owner);
+        let growth = Growth::between(old, Some(new));
+        Growth {
+            bytes: growth.bytes.max(0),
+            ..growth
+        }
+    }
+
+    fn growth_of_values(&self, writes: &[ValueWrite]) -> Growth {
+        let mut total = Growth::default();
+        for write in writes {
+            let stored = self.value(&write.kind, &write.name);
+            if stored
+                .zip(write.if_version)
+                .is_some_and(|(stored, expected)| expected != 0 && stored.version > expected)
+            {
+                // The command will fail with a conflict.
+                return Growth::default();
+            }
+            let [old, new] =
+                [stored.map(|stored| &stored.bytes), write.value.as_ref()].map(|value| {
+                    value.map(|value| Footprint::of_value(&write.kind, &write.name, value))
+                });
+            let growth = Growth::between(old, new);
+            total.owner = total.owner.or(growth.owner);
+            total.bytes += growth.bytes;
+            total.creates |= growth.creates;
+        }
+        total
+    }
+
+    /// The ID of the row that a command replaces, and the new footprint. `None` if the command cannot enlarge a row.
+    ///
+    /// Creating a row whose name is taken counts as replacing it, because a concurrent deletion can free the name.
+    fn row_after(&self, command: &Kind) -> Option<(Option<u64>, Footprint)> {
+        let unless_outdated = |stored: Option<(u64, u64)>, expected: u64, new| {
+            let (id, version) = stored.unzip();
+            (expected == 0 || version <= Some(expected)).then_some((id, new))
+        };
+        match command {
+            Kind::CreateQueue(create) => {
+                let stored = self.queue_by_name(&create.account, &create.region, &create.name);
+                Some((stored.map(|row| row.queue), Footprint::of_new_queue(create)))
+            }
+            Kind::SetQueueAttributes(set) => {
+                let mut row = self.queues.get(&set.queue)?.clone();
+                row.attributes.extend(set.attributes.clone());
+                row.attributes.retain(|_, value| !value.is_empty());
+                Some((Some(row.queue), Footprint::of_queue(&row)))
+            }
+            Kind::TagQueue(tag) => {
+                let mut row = self.queues.get(&tag.queue)?.clone();
+                row.tags.extend(tag.tags.clone());
+                Some((Some(row.queue), Footprint::of_queue(&row)))
+            }
+            Kind::SetStream(set) => {
+                let row = set.row.as_ref()?;
+                let stored = self.stream_by_name(&row.account, &row.region, &row.name);
+                let stored = stored.map(|row| (row.stream, row.version));
+                unless_outdated(stored, set.if_version, Footprint::of_stream(row))
+            }
+            Kind::SetTable(set) => {
+                let row = set.row.as_ref()?;
+                let stored = self.table_by_name(&row.account, &row.region, &row.name);
+                let stored = stored.map(|row| (row.table, row.version));
+                unless_outdated(stored, set.if_version, Footprint::of_table(row))
+            }
+            Kind::SetTopic(set) => {
+                let row = set.row.as_ref()?;
+                let stored = self.topic_by_name(&row.account, &row.region, &row.name);
+                let stored = stored.map(|row| (row.topic, row.version));
+                unless_outdated(stored, set.if_version, Footprint::of_topic(row))
+            }
+            Kind::SetSubscription(set) => {
+                let row = set.row.as_ref()?;
+                let stored = self.subscription_of(row.topic, &row.protocol, &row.endpoint);
+                let stored = stored.map(|row| (row.number, row.version));
+                let parts = set.delivery.as_ref().map(|queue| queue.partitions.len());
+                let parts = parts.unwrap_or_else(|| self.queue_parts(row.queue));
+                unless_outdated(
+                    stored,
+                    set.if_version,
+                    Footprint::of_subscription(row, parts),
+                )
+            }
+            // Listed one by one, so that a new command cannot be overlooked.
+            Kind::ChangeMembers(_)
+            | Kind::DeleteQueue(_)
+            | Kind::DropStream(_)
+            | Kind::DropSubscription(_)
+            | Kind::DropTable(_)
+            | Kind::DropTopic(_)
+            | Kind::NotePurge(_)
+            | Kind::RemoveMember(_)
+            | Kind::SetMember(_)
+            | Kind::SetValues(_)
+            | Kind::StartMoveTask(_)
+            | Kind::UntagQueue(_)
+            | Kind::UpdateMoveTask(_) => None,
+        }
+    }
+
+    /// The ID of the row that a command creates, changes or deletes. Values and deleted subscriptions are counted where
+    /// they change, because one command can affect many.
+    pub(super) fn addressed_row(&self, command: &Kind) -> Option<u64> {
+        let stored_or_next = |id, if_version| if if_version == 0 { self.next_queue } else { id };
+        Some(match command {
+            Kind::CreateQueue(_) => self.next_queue,
+            Kind::DeleteQueue(delete) => delete.queue,
+            Kind::SetQueueAttributes(set) => set.queue,
+            Kind::TagQueue(tag) => tag.queue,
+            Kind::UntagQueue(untag) => untag.queue,
+            Kind::SetStream(set) => stored_or_next(set.row.as_ref()?.stream, set.if_version),
+            Kind::DropStream(drop) => drop.stream,
+            Kind::SetTable(set) => stored_or_next(set.row.as_ref()?.table, set.if_version),
+            Kind::DropTable(drop) => drop.table,
+            Kind::SetTopic(set) => stored_or_next(set.row.as_ref()?.topic, set.if_version),
+            Kind::DropTopic(drop) => drop.topic,
+            Kind::SetSubscription(set) => {
+                stored_or_next(set.row.as_ref()?.subscription, set.if_version)
+            }
+            Kind::ChangeMembers(_)
+            | Kind::DropSubscription(_)
+            | Kind::NotePurge(_)
+            | Kind::RemoveMember(_)
+            | Kind::SetMember(_)
+            | Kind::SetValues(_)
+            | Kind::StartMoveTask(_)
+            | Kind::UpdateMoveTask(_) => return None,
+        })
+    }
+
+    /// The footprint of a queue, stream, table, topic or subscription. They share one sequence of IDs.
+    pub(super) fn footprint(&self, id: u64) -> Option<Footprint> {
+        if let Some(row) = self.topics.subscriptions.get(&id) {
+            return Some(Footprint::of_subscription(
+                &row.to_row(),
+                self.queue_parts(row.queue),
+            ));
+        }
+        self.queues
+            .get(&id)
+            .map(Footprint::of_queue)
+            .or_else(|| self.stream(id).map(Footprint::of_stream))
+            .or_else(|| self.table(id).map(Footprint::of_table))
+            .or_else(|| self.topic(id).map(Footprint::of_topic))
+    }
+
+    /// Counts a row that was read from a snapshot.
+    pub(super) fn count_loaded(&mut self, id: u64) {
+        self.usage.replace(None, self.footprint(id));
+    }
+
+    fn queue_parts(&self, queue: u64) -> usize {
+        self.queues
+            .get(&queue)
+            .map_or(0, |row| row.partitions.len())
+    }
+}

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::Waker;
 use std::time::Instant;
 
@@ -47,6 +47,8 @@ pub(crate) struct Connection {
     /// Counts the connection against the account of its latest API call.
     pub(crate) quota_permit: Mutex<Option<ConnectionPermit>>,
     is_over_quota: AtomicBool,
+    /// `1.2` or `1.3`, after a TLS handshake.
+    pub(crate) tls_version: OnceLock<&'static str>,
     terms: Terms,
 }
 
@@ -85,6 +87,7 @@ impl Connection {
             bodies: memory(CONNECTION_BODIES_BYTES_MAX),
             answers: memory(CONNECTION_ANSWERS_BYTES_MAX),
             quota_permit: Mutex::new(None),
+            tls_version: OnceLock::new(),
             is_over_quota: AtomicBool::new(false),
             terms,
         }

@@ -221,6 +221,11 @@ impl Port {
             match handshake {
                 Some(Some((tls, handshake))) => {
                     if let Some(stream) = leave.shake_hands(&tls, handshake, stream, peer).await {
+                        let is_current = stream.get_ref().1.protocol_version()
+                            == Some(rustls::ProtocolVersion::TLSv1_3);
+                        let _ = connection
+                            .tls_version
+                            .set(if is_current { "1.3" } else { "1.2" });
                         leave.serve(stream, connection, peer).await;
                     }
                 }

@@ -50,6 +50,6 @@ pub use rows::{
 };
 pub use secrets::Marks;
 pub use service_roles::service_role;
-pub use service_sessions::ServiceSession;
+pub use service_sessions::{STS_CONDITION_KEYS, ServiceSession};
 pub use sessions::{Session, SessionRequest, SessionToken, assume_unproved, unverified_token};
 pub use transaction::{Page, Paging, Transaction, Values};

@@ -1,6 +1,6 @@
 //! Temporary credentials that a node issues without an STS request.
 
-use levada_policy::iam::{self, Context, Outcome};
+use levada_policy::iam::{self, ConditionKey, Context, Outcome};
 
 use crate::error::{IdentityError, Kind};
 use crate::principal::{Actor, Principal};
@@ -24,6 +24,15 @@ pub struct ServiceSession<'a> {
     /// Condition keys of every request in the session.
     pub keys: &'a [(&'a str, &'a str)],
 }
+
+/// The condition keys of STS, which also apply when a service assumes a role.
+pub const STS_CONDITION_KEYS: &[ConditionKey] = &[
+    ConditionKey::Supported("sts:DurationSeconds"),
+    ConditionKey::Supported("sts:ExternalId"),
+    ConditionKey::Supported("sts:RoleSessionName"),
+    ConditionKey::Supported("sts:SourceIdentity"),
+    ConditionKey::Supported("sts:TransitiveTagKeys"),
+];
 
 impl Transaction<'_> {
     /// Issues credentials of a role to a service.
@@ -88,7 +97,8 @@ impl Transaction<'_> {
             (&owner, region),
             (&owner, source_arn),
             self.now_ms(),
-        );
+        )
+        .declaring(STS_CONDITION_KEYS.into());
         add_role_keys(&mut context, account, role);
         let assume = iam::Request {
             caller: iam::Caller::Service(service),

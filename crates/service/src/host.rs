@@ -116,9 +116,14 @@ impl Host {
         outbound.client.set_clock(broker.clock());
         outbound.streams = ports.delivery_streams.as_ref().map(|port| port.intake());
         outbound.functions.here = ports.functions.as_ref().map(|port| port.invoker());
+        let condition_keys = services
+            .iter()
+            .flat_map(|service| service.condition_keys())
+            .copied()
+            .collect();
         let host = Arc::new_cyclic(|handle| Self {
             options,
-            access: Access::new(broker.clock()),
+            access: Access::new(broker.clock(), condition_keys),
             quotas: Quotas::new(&broker),
             ports,
             outbound,

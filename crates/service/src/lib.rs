@@ -29,6 +29,7 @@ pub mod web;
 pub use auth::caller::Caller;
 pub use failure::Failure;
 pub use host::{Auditor, Host, Process};
+pub use levada_policy::iam::ConditionKey;
 pub use options::{Options, Token};
 pub use sequence_numbers::sequence_number;
 pub use service::{Context, Pending, Response, Service};

@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::StatusCode;
 use hyper::body::Incoming;
+use levada_policy::iam::ConditionKey;
 use levada_wire::{Api, ApiRequest, AwsError, Encoded, Protocol};
 
 use crate::admin::{AdminCall, AdminOperation, AdminResult};
@@ -30,6 +31,9 @@ pub type Pending<'a, T = Response> = BoxFuture<'a, Result<T, Failure>>;
 pub trait Service: Send + Sync {
     /// The service's API.
     fn api(&self) -> &'static Api;
+
+    /// The service's own condition keys. A policy condition on any other key with the service's prefix fails closed.
+    fn condition_keys(&self) -> &'static [ConditionKey];
 
     /// Decodes a request and returns the future that executes it. That future cannot borrow the request, so a long poll does not
     /// keep its body in memory.

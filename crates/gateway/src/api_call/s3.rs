@@ -169,19 +169,59 @@ async fn execute(
         .read(&gateway.apis, head, &bytes::Bytes::new())?
         .action;
     let (service, cx) = call.service(&caller)?;
-    let response = service
-        .transfer(
-            cx,
-            Transfer {
-                action,
-                head,
-                body,
-                verifier,
-            },
-        )
-        .await?;
+    let condition_keys = condition_keys(client, head, signature.is_some(), host.now_ms());
+    let transfer = Transfer {
+        action,
+        head,
+        body,
+        verifier,
+        condition_keys,
+    };
+    let response = service.transfer(cx, transfer).await?;
     call.check_authorized(&caller)?;
     Ok(response)
+}
+
+/// The condition keys of the signature and the connection.
+fn condition_keys(
+    client: Client<'_>,
+    head: &Parts,
+    is_v4: bool,
+    now_ms: u64,
+) -> Vec<(&'static str, String)> {
+    // Version 4 signs the whole query, so the holder of a URL can neither change nor remove its date.
+    let signed = s3::query(head)
+        .get("X-Amz-Date")
+        .and_then(|date| BasicTime::parse(date));
+    let (version, signed_secs) = match PresignedV2::parse(head) {
+        _ if is_v4 => (
+            "AWS4-HMAC-SHA256",
+            signed.map(|time| u64::try_from(time.0).unwrap_or(0)),
+        ),
+        // Version 2 has no signing time, so its URLs exceed every age limit.
+        Some(_) => ("AWS", Some(0)),
+        None => ("", None),
+    };
+    let mut keys = Vec::new();
+    if !version.is_empty() {
+        let auth_type = signed_secs.map_or("REST-HEADER", |_| "REST-QUERY-STRING");
+        keys.push(("s3:signatureversion", version.to_owned()));
+        keys.push(("s3:authType", auth_type.to_owned()));
+    }
+    keys.extend(signed_secs.map(|secs| {
+        (
+            "s3:signatureAge",
+            now_ms.saturating_sub(secs * 1_000).to_string(),
+        )
+    }));
+    keys.extend(
+        client
+            .connection
+            .tls_version
+            .get()
+            .map(|version| ("s3:TlsVersion", (*version).to_owned())),
+    );
+    keys
 }
 
 /// None unless the URL is presigned with Signature Version 4.

@@ -199,7 +199,7 @@ impl Condition {
             return false;
         }
         let values = context.get(&self.key);
-        if values.is_none() && is_unsupported(&self.key, action) {
+        if values.is_none() && is_unsupported(&context.declared, &self.key, action) {
             return denies;
         }
         if let Wanted::Absent(absent) = &self.wanted {

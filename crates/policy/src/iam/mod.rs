@@ -26,6 +26,7 @@ use condition::Condition;
 pub use cost::EVALUATION_COST_MAX;
 pub use decision::{Considered, Decision, Mismatch, Outcome};
 pub use error::PolicyError;
+pub use keys::ConditionKey;
 use pattern::Pattern;
 pub use places::{Place, statement_places};
 use principal::Principals;

@@ -1,7 +1,9 @@
 //! The request that a policy decides on.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use super::keys::ConditionKey;
 use super::moment;
 
 /// A request, as far as policies look at it.
@@ -40,6 +42,7 @@ pub enum Caller<'a> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Context {
     values: BTreeMap<String, Vec<String>>,
+    pub(super) declared: Arc<[ConditionKey]>,
 }
 
 impl Context {
@@ -72,6 +75,25 @@ impl Context {
         }
         context.insert_now(now_ms);
         context
+    }
+
+    /// Sets the keys that services have declared. Without them, every missing key of the action's service fails closed.
+    #[must_use]
+    pub fn declaring(self, declared: Arc<[ConditionKey]>) -> Self {
+        Self { declared, ..self }
+    }
+
+    /// Adds the tags of the resource that `action` addresses.
+    pub fn insert_resource_tags(&mut self, action: &str, tags: &BTreeMap<String, String>) {
+        let is_alias = |key: &&ConditionKey| {
+            matches!(key, ConditionKey::ResourceTags(_)) && key.shares_service(action)
+        };
+        let alias = self.declared.iter().find(is_alias).map(|key| key.name());
+        for prefix in alias.into_iter().chain(["aws:ResourceTag/"]) {
+            for (key, value) in tags {
+                self.insert(&format!("{prefix}{key}"), value.as_str());
+            }
+        }
     }
 
     /// Adds a value to those of a key.

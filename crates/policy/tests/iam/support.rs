@@ -1,6 +1,6 @@
 //! Policies and requests in a short form.
 
-use levada_policy::iam::{Caller, Context, Decision, Outcome, Policy, Request};
+use levada_policy::iam::{Caller, ConditionKey, Context, Decision, Outcome, Policy, Request};
 use serde_json::{Value, json};
 
 /// The resource of requests that name none.
@@ -31,7 +31,11 @@ pub(crate) fn policy_of(statement: &Value) -> String {
 /// principals.
 pub(crate) fn decided(policy: &str, request: &Value) -> Decision {
     let policy = Policy::parse(policy).unwrap_or_else(|error| panic!("{policy}: {error}"));
-    let mut context = Context::new();
+    let declared = [ConditionKey::OnlyFor(
+        "kms:ReEncryptOnSameKey",
+        &["reencrypt"],
+    )];
+    let mut context = Context::new().declaring(declared.into());
     for (key, values) in request["context"].as_object().into_iter().flatten() {
         match values {
             Value::Array(list) if list.is_empty() => context.insert_empty(key),

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use levada_admin_model::quotas::{AccountQuotas, QuotaList, SetQuotas};
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult, Audience, Request, ViewError};
 use levada_service::quotas::change_limits;
-use levada_service::{Context, Failure, Host, Pending, Service};
+use levada_service::{ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_types::AccountId;
 use levada_wire::{Api, ApiRequest, AwsError};
 use serde::de::DeserializeOwned;
@@ -29,6 +29,10 @@ pub(crate) struct QuotaAdmin;
 impl Service for QuotaAdmin {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use futures::future::BoxFuture;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
-use levada_service::{Context, Failure, Pending, Service};
+use levada_service::{ConditionKey, Context, Failure, Pending, Service};
 use levada_wire::{Api, ApiRequest, AwsError};
 use serde::Deserialize;
 use serde_json::json;
@@ -49,6 +49,10 @@ pub(crate) struct TopologyAdmin(Cache);
 impl Service for TopologyAdmin {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_identity::{Actor, Principal};
-use levada_policy::iam::{self, Outcome, PolicyKind, Refusal};
+use levada_policy::iam::{self, ConditionKey, Outcome, PolicyKind, Refusal};
 use levada_types::AccountId;
 use levada_types::clock::Clock;
 use levada_wire::AwsError;
@@ -26,6 +26,7 @@ const HEADER_KEY_BYTES_MAX: usize = 1_024;
 #[derive(Debug)]
 pub struct Access {
     clock: Clock,
+    declared_keys: Arc<[ConditionKey]>,
     /// A cache of parsed policies.
     pub policies: Policies,
     /// Calls that `enforce` would deny.
@@ -49,12 +50,18 @@ pub struct AccessRequest<'a> {
 
 impl Access {
     /// Date conditions are evaluated against `clock`.
-    pub fn new(clock: Clock) -> Self {
+    pub fn new(clock: Clock, declared_keys: Arc<[ConditionKey]>) -> Self {
         Self {
             policies: Policies::default(),
             reports: Reports::default(),
             clock,
+            declared_keys,
         }
+    }
+
+    /// The condition keys of all services.
+    pub fn declared_keys(&self) -> Arc<[ConditionKey]> {
+        Arc::clone(&self.declared_keys)
     }
 
     /// Whether no policy has a say: a root deals with what its account owns, and the policy of that denies nothing.
@@ -149,11 +156,8 @@ impl Access {
         for (key, value) in asked.keys {
             context.insert(key, *value);
         }
-        for (key, value) in asked.tags.into_iter().flatten() {
-            context.insert(&format!("aws:ResourceTag/{key}"), value.as_str());
-            if asked.action.starts_with("iam:") {
-                context.insert(&format!("iam:ResourceTag/{key}"), value.as_str());
-            }
+        if let Some(tags) = asked.tags {
+            context.insert_resource_tags(asked.action, tags);
         }
         judge(&iam::Request {
             caller: iam::Caller::Aws {
@@ -203,7 +207,7 @@ impl Access {
             }
         }
         context.insert_now(self.clock.now_ms());
-        context
+        context.declaring(self.declared_keys())
     }
 
     /// Authorizes an action on a resource of the caller's account that need not exist. A request with tags also needs `tag_action`.
@@ -387,7 +391,7 @@ mod tests {
             keys: &[("sns:Protocol", "sqs")],
             tags: None,
         };
-        Access::new(Clock::system()).check(&caller, policy, asked)
+        Access::new(Clock::system(), Arc::default()).check(&caller, policy, asked)
     }
 
     #[test]

@@ -95,9 +95,7 @@ impl SharedResource<'_> {
         for (key, value) in &requester.condition_keys {
             context.set(key, vec![value.clone()]);
         }
-        for (key, value) in self.tags {
-            context.insert(&format!("aws:ResourceTag/{key}"), value.as_str());
-        }
+        context.insert_resource_tags(action, self.tags);
         let role = role.filter(|role| is_in_account(role, &account));
         let names: Vec<&str> = requester
             .arns

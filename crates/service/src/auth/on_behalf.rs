@@ -166,7 +166,8 @@ impl OnBehalf<'_> {
             to,
             (&account, writer.source),
             self.host.now_ms(),
-        );
+        )
+        .declaring(self.host.access.declared_keys());
         context.insert("aws:SourceOwner", account);
         let request = iam::Request {
             caller: iam::Caller::Service(writer.service),

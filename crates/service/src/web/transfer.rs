@@ -17,6 +17,8 @@ pub struct Transfer<'a> {
     pub body: &'a mut Incoming,
     /// None if signatures are not verified.
     pub verifier: Option<ChunkVerifier>,
+    /// The condition keys that describe the signature and the connection.
+    pub condition_keys: Vec<(&'static str, String)>,
 }
 
 /// A failure, with additional elements for the error document.

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_service::auth::resource::Arn;
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::{Caller, Context, Failure, Host, Pending, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::api::LARGE_BODY_BYTES_MAX;
 use levada_wire::{Api, ApiRequest};
@@ -43,6 +43,10 @@ impl Analytics {
 impl Service for Analytics {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

@@ -10,7 +10,7 @@ use levada_service::stacks::Provider;
 use levada_service::tags::Taggable;
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
 use levada_service::web::response::HttpResponse;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_types::boxed;
 use levada_wire::api::Query;
@@ -78,6 +78,18 @@ impl CloudFormation {
 impl Service for CloudFormation {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("cloudformation:ChangeSetName"),
+            ConditionKey::Supported("cloudformation:ResourceTypes"),
+            ConditionKey::Supported("cloudformation:RoleArn"),
+            ConditionKey::Supported("cloudformation:TemplateUrl"),
+            // Requests that would have these keys are rejected.
+            ConditionKey::Supported("cloudformation:ImportResourceTypes"),
+            ConditionKey::Supported("cloudformation:StackPolicyUrl"),
+        ]
     }
 
     fn call<'a>(

@@ -14,7 +14,7 @@ use levada_service::ports::{self, Metric, Ports};
 use levada_service::prometheus::Page;
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_service::topology::Topology;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::api::{ErrorFormat, Query};
 use levada_wire::{Api, ApiRequest, AwsError};
@@ -65,6 +65,16 @@ impl CloudWatch {
 impl Service for CloudWatch {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("cloudwatch:namespace"),
+            ConditionKey::OnlyFor(
+                "cloudwatch:AlarmActions",
+                &["putmetricalarm", "putcompositealarm"],
+            ),
+        ]
     }
 
     fn call<'a>(

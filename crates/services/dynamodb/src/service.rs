@@ -2,7 +2,7 @@
 
 use levada_service::auth::resource::{Arn, Resource};
 use levada_service::tags::Taggable;
-use levada_service::{Context, Failure, Host, Pending, Response, Service};
+use levada_service::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::dynamodb as wire;
 use levada_wire::{Api, ApiRequest};
 
@@ -19,6 +19,10 @@ pub struct DynamoDb;
 impl Service for DynamoDb {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

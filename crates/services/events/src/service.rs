@@ -11,7 +11,9 @@ use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, Ports, ServiceEvent};
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_service::topology::{Graph, Topology};
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service, random};
+use levada_service::{
+    Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service, random,
+};
 use levada_shapes::Source;
 use levada_types::AccountId;
 use levada_wire::{Api, ApiRequest, AwsError};
@@ -49,6 +51,21 @@ pub struct EventBridge {
 impl Service for EventBridge {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("events:creatorAccount"),
+            ConditionKey::Supported("events:detail-type"),
+            ConditionKey::Supported("events:detail.eventTypeCode"),
+            ConditionKey::Supported("events:detail.service"),
+            ConditionKey::Supported("events:detail.userIdentity.principalId"),
+            ConditionKey::Supported("events:eventBusInvocation"),
+            ConditionKey::Supported("events:source"),
+            ConditionKey::Supported("events:TargetArn"),
+            // There are no managed rules.
+            ConditionKey::Supported("events:ManagedBy"),
+        ]
     }
 
     fn call<'a>(

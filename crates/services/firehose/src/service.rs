@@ -11,7 +11,7 @@ use levada_service::auth::resource::{Arn, Resource, Target};
 use levada_service::ports::{self, Ports};
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_service::topology::Topology;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -49,6 +49,10 @@ impl Firehose {
 impl Service for Firehose {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

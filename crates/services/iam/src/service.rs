@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_service::{Context, Failure, Pending, Response, Service};
+use levada_service::{ConditionKey, Context, Failure, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::api::Query;
 use levada_wire::{Api, ApiRequest};
@@ -25,6 +25,17 @@ pub struct Iam;
 impl Service for Iam {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("iam:AWSServiceName"),
+            ConditionKey::Supported("iam:PassedToService"),
+            ConditionKey::Supported("iam:PermissionsBoundary"),
+            ConditionKey::Supported("iam:PolicyARN"),
+            ConditionKey::ResourceTags("iam:ResourceTag/"),
+            ConditionKey::OnlyFor("iam:AssociatedResourceArn", &["passrole"]),
+        ]
     }
 
     fn call<'a>(

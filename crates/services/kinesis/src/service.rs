@@ -10,7 +10,7 @@ use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, Ports};
 use levada_service::tags::Taggable;
 use levada_service::topology::Topology;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::kinesis as wire;
 use levada_wire::protocol::member::Blob;
 use levada_wire::{Api, ApiRequest};
@@ -29,6 +29,10 @@ pub struct Kinesis;
 impl Service for Kinesis {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

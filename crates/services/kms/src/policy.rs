@@ -52,7 +52,7 @@ pub(crate) fn validate(
             },
             action: "kms:PutKeyPolicy",
             resource: "*",
-            context: &iam::Context::new(),
+            context: &iam::Context::new().declaring(call.host.access.declared_keys()),
         };
         policy.evaluate(&request).outcome == Outcome::Allow
     };

@@ -8,7 +8,7 @@ use levada_service::auth::resource::Arn;
 use levada_service::encryption::{KeyRefusal, KeyUse};
 use levada_service::ports::{self, Ports};
 use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::{Caller, Context, Failure, Host, Pending, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -39,6 +39,42 @@ pub struct Kms;
 impl Service for Kms {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("kms:BypassPolicyLockoutSafetyCheck"),
+            ConditionKey::Supported("kms:CallerAccount"),
+            ConditionKey::Supported("kms:CustomerMasterKeySpec"),
+            ConditionKey::Supported("kms:CustomerMasterKeyUsage"),
+            ConditionKey::Supported("kms:DataKeyPairSpec"),
+            ConditionKey::Supported("kms:EncryptionContext:"),
+            ConditionKey::Supported("kms:EncryptionContextKeys"),
+            ConditionKey::Supported("kms:GranteePrincipal"),
+            ConditionKey::Supported("kms:GrantIsForAWSResource"),
+            ConditionKey::Supported("kms:GrantOperations"),
+            ConditionKey::Supported("kms:KeyAgreementAlgorithm"),
+            ConditionKey::Supported("kms:KeyOrigin"),
+            ConditionKey::Supported("kms:KeySpec"),
+            ConditionKey::Supported("kms:KeyUsage"),
+            ConditionKey::Supported("kms:MacAlgorithm"),
+            ConditionKey::Supported("kms:MessageType"),
+            ConditionKey::Supported("kms:MultiRegion"),
+            ConditionKey::Supported("kms:ReplicaRegion"),
+            ConditionKey::Supported("kms:RequestAlias"),
+            ConditionKey::Supported("kms:RetiringPrincipal"),
+            ConditionKey::Supported("kms:RotationPeriodInDays"),
+            ConditionKey::Supported("kms:ScheduleKeyDeletionPendingWindowInDays"),
+            ConditionKey::Supported("kms:SigningAlgorithm"),
+            ConditionKey::Supported("kms:ViaService"),
+            ConditionKey::Supported("kms:WrappingAlgorithm"),
+            ConditionKey::Supported("kms:WrappingKeySpec"),
+            ConditionKey::OnlyFor("kms:EncryptionAlgorithm", &["crypt", "generatedatakey"]),
+            ConditionKey::OnlyFor("kms:ExpirationModel", &["importkeymaterial"]),
+            ConditionKey::OnlyFor("kms:GrantConstraintType", &["creategrant"]),
+            ConditionKey::OnlyFor("kms:ReEncryptOnSameKey", &["reencrypt"]),
+            ConditionKey::OnlyFor("kms:ValidTo", &["importkeymaterial"]),
+        ]
     }
 
     fn call<'a>(

@@ -165,7 +165,8 @@ pub(crate) fn topic_may_invoke(
     };
     let (owner, source) = (key.account.to_string(), topic.account.to_string());
     let to = (&*owner, key.region.as_str());
-    let mut context = iam::Context::of_service(SERVICE, to, (&source, &topic.arn()), host.now_ms());
+    let mut context = iam::Context::of_service(SERVICE, to, (&source, &topic.arn()), host.now_ms())
+        .declaring(host.access.declared_keys());
     context.insert("aws:SourceOwner", source);
     // Earlier versions authorized a subscription of an alias by the function's own policy.
     [target.scope(), None].into_iter().any(|scope| {

@@ -13,7 +13,7 @@ use levada_service::tags::Taggable;
 use levada_service::topology::Topology;
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
 use levada_service::web::response::{Frames, HttpResponse};
-use levada_service::{Context, Failure, Host, Pending, Response, Service};
+use levada_service::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::{Api, ApiRequest, AwsError};
 
 use crate::actions::call::Call;
@@ -44,6 +44,26 @@ impl Lambda {
 impl Service for Lambda {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        const SETTINGS: &[&str] = &["createfunction", "updatefunctionconfiguration"];
+        &[
+            ConditionKey::Supported("lambda:EventSourceToken"),
+            ConditionKey::Supported("lambda:SourceFunctionArn"),
+            ConditionKey::OnlyFor(
+                "lambda:CodeSigningConfigArn",
+                &["createfunction", "putfunctioncodesigningconfig"],
+            ),
+            ConditionKey::OnlyFor("lambda:FunctionArn", &["eventsourcemapping", "functionurl"]),
+            ConditionKey::OnlyFor("lambda:FunctionUrlAuthType", &["functionurl"]),
+            ConditionKey::OnlyFor("lambda:InvokedViaFunctionUrl", &["invokefunction"]),
+            ConditionKey::OnlyFor("lambda:Principal", &["addpermission", "removepermission"]),
+            ConditionKey::OnlyFor("lambda:Layer", SETTINGS),
+            ConditionKey::OnlyFor("lambda:SecurityGroupIds", SETTINGS),
+            ConditionKey::OnlyFor("lambda:SubnetIds", SETTINGS),
+            ConditionKey::OnlyFor("lambda:VpcIds", SETTINGS),
+        ]
     }
 
     fn call<'a>(

@@ -10,7 +10,7 @@ use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, LogWrite, Ports};
 use levada_service::tags::{TagChange, Taggable, Tagged};
 use levada_service::topology::Topology;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest, Protocol};
 use serde_json::json;
@@ -40,6 +40,10 @@ pub struct Logs {
 impl Service for Logs {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

@@ -64,7 +64,10 @@ pub(crate) fn permit(
             );
             let requester = Requester {
                 arns: vec![arn.clone()],
-                condition_keys: BTreeMap::from([("aws:PrincipalArn".to_owned(), arn.clone())]),
+                condition_keys: BTreeMap::from([
+                    ("aws:PrincipalArn".to_owned(), arn.clone()),
+                    ("s3:ResourceAccount".to_owned(), owner.to_string()),
+                ]),
             };
             let shared = SharedResource {
                 arn: &resource,

@@ -2,6 +2,7 @@
 
 mod access;
 mod actions;
+mod condition_keys;
 mod destination;
 mod error;
 mod fuzzing;

@@ -72,7 +72,7 @@ impl Buckets for S3 {
                 action,
                 resource: &format!("{arn}/{key}"),
                 owner: caller.account,
-                keys: &[],
+                keys: &[("s3:ResourceAccount", &caller.account.to_string())],
                 tags: None,
             };
             Ok(host.access.permit_too(caller, None, request)?)
@@ -92,7 +92,15 @@ fn permit(
         BucketActor::Caller(_) => BucketActor::Caller(&caller),
         worker @ BucketActor::Worker { .. } => worker,
     };
-    access::permit(host, actor, bucket, action, Some(key), &[])
+    let owner = bucket.owner().to_string();
+    access::permit(
+        host,
+        actor,
+        bucket,
+        action,
+        Some(key),
+        &[("s3:ResourceAccount", &owner)],
+    )
 }
 
 fn caller_of(host: &Host, actor: BucketActor<'_>) -> Caller {

@@ -20,7 +20,7 @@ use levada_service::web::is_read_only;
 use levada_service::web::pacer::Pacer;
 use levada_service::web::response::{self, HttpResponse};
 use levada_service::web::transfer::Transfer;
-use levada_service::{Context, Failure, Host, Pending, Response, Service};
+use levada_service::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::api::RestXml;
 use levada_wire::{Api, ApiRequest, AwsError, Encoded};
 
@@ -109,6 +109,10 @@ impl Service for S3 {
         &API
     }
 
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        crate::condition_keys::DECLARED
+    }
+
     fn call<'a>(
         &'a self,
         cx: Context<'a>,
@@ -129,7 +133,8 @@ impl Service for S3 {
         transfer: Transfer<'a>,
     ) -> BoxFuture<'a, Result<HttpResponse, Error>> {
         Box::pin(async move {
-            let request = self.parse(transfer.action, transfer.head)?;
+            let mut request = self.parse(transfer.action, transfer.head)?;
+            request.transport_keys = transfer.condition_keys;
             let size = if transfer.body.is_end_stream() {
                 Some(0)
             } else {

@@ -264,7 +264,8 @@ fn permit(
             caller: iam::Caller::Service(S3_PRINCIPAL),
             action,
             resource,
-            context: &context_of(bucket, owner, region, host.now_ms()),
+            context: &context_of(bucket, owner, region, host.now_ms())
+                .declaring(host.access.declared_keys()),
         };
         let policy = host.access.policies.parsed(text);
         policy.is_some_and(|policy| policy.evaluate(&request).outcome == Outcome::Allow)

@@ -14,7 +14,7 @@ use levada_service::tags::Taggable;
 use levada_service::topology::Topology;
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
 use levada_service::web::response::HttpResponse;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::sns as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
 
@@ -70,6 +70,13 @@ impl Sns {
 impl Service for Sns {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("sns:Endpoint"),
+            ConditionKey::Supported("sns:Protocol"),
+        ]
     }
 
     fn call<'a>(

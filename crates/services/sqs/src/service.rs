@@ -9,7 +9,7 @@ use levada_service::auth::resource::{Arn, Resource};
 use levada_service::ports::{self, Claimed, Ports};
 use levada_service::tags::Taggable;
 use levada_service::topology::Topology;
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::sqs as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
 
@@ -36,6 +36,10 @@ impl Sqs {
 impl Service for Sqs {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

@@ -7,7 +7,7 @@ use http::header::CONTENT_TYPE;
 use levada_service::auth::resource::Arn;
 use levada_service::stacks::TagList;
 use levada_service::tags::{TagChange, Taggable, Tagged};
-use levada_service::{Caller, Context, Failure, Host, Pending, Response, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest, AwsError, Protocol};
 use serde_json::json;
@@ -41,6 +41,15 @@ pub struct Ssm;
 impl Service for Ssm {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[
+            ConditionKey::Supported("ssm:Overwrite"),
+            ConditionKey::Supported("ssm:Recursive"),
+            ConditionKey::ResourceTags("ssm:resourceTag/"),
+            ConditionKey::OnlyFor("ssm:Policies", &["putparameter"]),
+        ]
     }
 
     fn call<'a>(

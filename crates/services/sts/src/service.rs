@@ -1,7 +1,7 @@
 //! Connects STS to the node.
 
 use levada_identity::Actor;
-use levada_service::{Context, Failure, Pending, Response, Service};
+use levada_service::{ConditionKey, Context, Failure, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::api::Query;
 use levada_wire::{Api, ApiRequest};
@@ -25,6 +25,10 @@ pub struct Sts;
 impl Service for Sts {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        levada_identity::STS_CONDITION_KEYS
     }
 
     fn call<'a>(

@@ -10,7 +10,7 @@ use levada_service::auth::resource::Arn;
 use levada_service::tags::{TagChange, Taggable, Tagged};
 use levada_service::web::endpoint::{Endpoint, EndpointRequest};
 use levada_service::web::response::{Frames, HttpResponse};
-use levada_service::{Caller, Context, Failure, Host, Pending, Service};
+use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::api::Rest;
 use levada_wire::{Api, ApiRequest, AwsError};
@@ -54,6 +54,10 @@ impl Video {
 impl Service for Video {
     fn api(&self) -> &'static Api {
         &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
     }
 
     fn call<'a>(

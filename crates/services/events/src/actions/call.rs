@@ -94,6 +94,8 @@ impl<'a> Call<'a> {
         keys: &[(&str, &str)],
     ) -> Result<RuleKey, AwsError> {
         let key = self.any_bus(bus).rule(name);
+        let creator = key.bus.account.to_string();
+        let keys = &[keys, &[("events:creatorAccount", &creator)]].concat();
         self.check_owner(&key.bus)?;
         self.authorize(
             &key.arn(),

@@ -174,7 +174,8 @@ fn is_allowed(host: &Host, target: &CompiledTarget, found: &Target, event: &Even
             (&owner, target.owner.region.as_str()),
             source,
             host.now_ms(),
-        );
+        )
+        .declaring(host.access.declared_keys());
         let request = iam::Request {
             caller: iam::Caller::Service(PRINCIPAL),
             action: found.action,

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use levada_identity::{HeldPolicy, Principal};
 use levada_policy::iam::{self, Policy};
-use levada_service::Failure;
 use levada_service::auth::access::context_of_principal;
+use levada_service::{Failure, Host};
 
 use crate::call::{Call, Result, split_principal};
 use crate::shapes::{
@@ -109,6 +109,12 @@ pub(super) fn run(
     let start = start.map_err(|_| invalid("Marker must come from an earlier response."))?;
 
     let missing = simulation.missing_keys();
+    for key in missing
+        .iter()
+        .filter(|key| is_of_other_aws_service(call.host, key))
+    {
+        simulation.context.insert_empty(key);
+    }
     let policies = || simulation.sources().map(|source| &*source.policy);
     let members = policies().map(Policy::statement_count).sum::<usize>() + missing.len();
     let result_bytes = members * MEMBER_BYTES + missing.iter().map(String::len).sum::<usize>();
@@ -160,6 +166,19 @@ pub(super) fn run(
     })
 }
 
+/// Whether a key belongs to a service that Levada lacks. A simulation treats it as absent, because no real request can differ.
+fn is_of_other_aws_service(host: &Host, key: &str) -> bool {
+    let prefix = key.split(':').next().unwrap_or_default();
+    !prefix.contains('.')
+        && !host.services().any(|service| {
+            service.api().signing_name.eq_ignore_ascii_case(prefix)
+                || service
+                    .condition_keys()
+                    .iter()
+                    .any(|own| own.shares_service(key))
+        })
+}
+
 impl Simulation {
     fn new(call: &Call, principal: Option<&str>, input: &Input) -> Result<Self> {
         let boundaries = input.permissions_boundary_policy_input_list.as_deref();
@@ -189,7 +208,8 @@ impl Simulation {
             context: match &principal {
                 Some(principal) => context_of_principal(principal, call.partition()),
                 None => iam::Context::new(),
-            },
+            }
+            .declaring(call.host.access.declared_keys()),
             principal,
             identity,
             boundary: boundaries.into_iter().next(),

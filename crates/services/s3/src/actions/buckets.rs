@@ -68,13 +68,19 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
     };
     let tags = configuration.tags.validate()?;
     caller.note_tags(tags::added(&tags));
-    host.access.permit_new(
-        caller,
-        "s3:CreateBucket",
-        &bucket_arn(&region, name),
-        "s3:TagResource",
-    )?;
-
+    // AWS creates a bucket only through the endpoint of its region, so that region is `aws:RequestedRegion`.
+    let mut regional = caller.clone();
+    regional.region.clone_from(&region);
+    let (arn, location) = (
+        bucket_arn(&region, name),
+        configuration.location_constraint.as_str(),
+    );
+    // Only us-east-1 needs no constraint on AWS.
+    let location_key = (!location.is_empty() || region != Region::us_east_1())
+        .then(|| ("s3:LocationConstraint", region.as_str()));
+    call.permit_own(&regional, &arn, location_key)?;
+    host.access
+        .permit_first_tags(&regional, "s3:TagResource", &arn)?;
     let broker = host.broker();
     broker.catch_up_catalog().await?;
     if !broker.has_blob_stores() {
@@ -141,8 +147,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<HttpResponse> {
 
 pub(super) async fn list(call: &Call<'_>) -> Result<HttpResponse> {
     let (host, caller, request) = (call.cx.host, call.cx.caller, call.request);
-    host.access
-        .permit_account(caller, request.action.permission())?;
+    call.permit_own(caller, "*", None)?;
     host.broker().catch_up_catalog().await?;
     let mut buckets = Bucket::owned_by(host.broker(), caller.account);
     buckets.retain(|bucket| {

@@ -1,13 +1,13 @@
 //! The context of one request, and the steps that handlers share.
 
 use levada_engine::proto::BlobCondition;
-use levada_service::Context;
+use levada_service::auth::access::AccessRequest;
 use levada_service::buckets::BucketActor;
 use levada_service::limits::ANSWER_ROOM_WAIT_MAX;
+use levada_service::{Caller, Context};
 use levada_wire::AwsError;
 use tokio::time::timeout;
 
-use crate::access;
 use crate::error::{Error, Result, no_such_key, precondition_failed, unsupported};
 use crate::model::event::{Event, EventKind};
 use crate::model::keys;
@@ -17,23 +17,7 @@ use crate::storage::bucket::Bucket;
 use crate::storage::transaction::Transaction;
 use crate::storage::upload::Admission;
 use crate::transfer_slots::Slot;
-
-/// Condition keys with the value of the query parameter of the same name.
-const PARAMETER_KEYS: [&str; 3] = ["s3:delimiter", "s3:max-keys", "s3:prefix"];
-/// Condition keys with the value of the header of the same name.
-const HEADER_KEYS: [&str; 9] = [
-    "s3:if-match",
-    "s3:if-none-match",
-    "s3:x-amz-acl",
-    "s3:x-amz-content-sha256",
-    "s3:x-amz-copy-source",
-    "s3:x-amz-metadata-directive",
-    "s3:x-amz-server-side-encryption",
-    "s3:x-amz-server-side-encryption-aws-kms-key-id",
-    "s3:x-amz-storage-class",
-];
-/// Limits the work of matching wildcards.
-const CONDITION_VALUE_BYTES_MAX: usize = 4_096;
+use crate::{access, condition_keys};
 
 pub(super) struct Call<'a> {
     pub(super) service: &'a S3,
@@ -67,24 +51,7 @@ impl Call<'_> {
 
     pub(super) fn permit(&self, bucket: &Bucket, action: &str, key: Option<&str>) -> Result<()> {
         let owner = bucket.owner().to_string();
-        let mut keys = vec![("s3:ResourceAccount", owner.as_str())];
-        let name = |key: &'static str| key.trim_start_matches("s3:");
-        keys.extend(
-            HEADER_KEYS
-                .into_iter()
-                .filter_map(|key| Some((key, self.request.header(name(key))?))),
-        );
-        // On an object, these parameters have no effect, so they must not satisfy a condition.
-        if self.request.key.is_empty() && action.starts_with("s3:ListBucket") {
-            keys.extend(
-                PARAMETER_KEYS
-                    .into_iter()
-                    .filter_map(|key| Some((key, self.request.parameters(name(key)).pop()?))),
-            );
-        }
-        for (_, value) in &mut keys {
-            *value = &value[..value.floor_char_boundary(CONDITION_VALUE_BYTES_MAX)];
-        }
+        let keys = condition_keys::values(self.request, action, &owner);
         access::permit(
             self.cx.host,
             BucketActor::Caller(self.cx.caller),
@@ -93,6 +60,26 @@ impl Call<'_> {
             key,
             &keys,
         )
+    }
+
+    /// Authorizes the request's action on a resource of the caller's account that is not an existing bucket.
+    pub(super) fn permit_own(
+        &self,
+        caller: &Caller,
+        resource: &str,
+        extra_key: Option<(&'static str, &str)>,
+    ) -> Result<()> {
+        let (action, owner) = (self.request.action.permission(), caller.account.to_string());
+        let mut keys = condition_keys::values(self.request, action, &owner);
+        keys.extend(extra_key);
+        let request = AccessRequest {
+            action,
+            resource,
+            owner: caller.account,
+            keys: &keys,
+            tags: None,
+        };
+        Ok(self.cx.host.access.permit(caller, request)?)
     }
 
     /// As on AWS, only a caller who may list the bucket learns that a key does not exist.

@@ -64,6 +64,8 @@ pub(crate) struct Request {
     pub(crate) bucket: String,
     /// Empty for an action on a bucket.
     pub(crate) key: String,
+    /// The condition keys that describe a client's signature and connection.
+    pub(crate) transport_keys: Vec<(&'static str, String)>,
     query: Vec<(String, String)>,
     headers: BTreeMap<String, String>,
 }
@@ -85,6 +87,7 @@ impl Request {
             method: head.method.clone(),
             bucket: decode(bucket)?,
             key: decode(key)?,
+            transport_keys: Vec::new(),
             query: form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
                 .into_owned()
                 .collect(),

@@ -49,6 +49,11 @@ impl Cidr {
             .map_or_else(|_| Self::parse(text), |ip| Ok(Self(ip.into())))
     }
 
+    /// Whether S3 considers the range too large to restrict access.
+    pub(crate) fn is_broad(self) -> bool {
+        self.prefix_len() < self.0.max_prefix_len() / 4
+    }
+
     pub(crate) fn prefix_len(self) -> u8 {
         self.0.prefix_len()
     }

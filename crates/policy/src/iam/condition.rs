@@ -185,6 +185,29 @@ impl Condition {
         }
     }
 
+    /// Whether the condition holds only if the key has one of a few values. An ARN may have wildcards after its account,
+    /// and a user ID after its role.
+    pub(super) fn requires_fixed_value(&self) -> bool {
+        let fixed_parts = if self.key == "aws:userid" { 1 } else { 5 };
+        let is_fixed = |pattern: &Pattern| {
+            pattern.prefix_before_wildcard().is_none_or(|prefix| {
+                let mut parts = prefix.split(':');
+                parts
+                    .nth(fixed_parts - 1)
+                    .is_some_and(|owner| !owner.is_empty())
+                    && parts.next().is_some()
+            })
+        };
+        let has_fixed_values = match &self.wanted {
+            Wanted::Address(ranges) => !ranges.iter().any(|range| range.is_broad()),
+            _ => !self.patterns().is_empty() && self.patterns().iter().all(is_fixed),
+        };
+        has_fixed_values
+            && !self.negated
+            && !self.if_exists
+            && self.set_operator != SetOperator::All
+    }
+
     /// The keys that the condition depends on: its own, and those of variables.
     pub(super) fn context_keys(&self) -> impl Iterator<Item = &str> {
         let variables = self.patterns().iter().flat_map(Pattern::variables);

@@ -19,6 +19,7 @@ mod parse;
 mod pattern;
 mod places;
 mod principal;
+mod public;
 mod request;
 
 pub use authorize::{Policies, PolicyKind, Refusal};

@@ -85,6 +85,20 @@ impl Pattern {
         Some(tokens)
     }
 
+    /// The text before the first wildcard or variable; `None` if it has neither.
+    pub(super) fn prefix_before_wildcard(&self) -> Option<String> {
+        let mut prefix = String::new();
+        for piece in &self.pieces {
+            match piece {
+                Piece::Token(Token::Written(character) | Token::Plain(character)) => {
+                    prefix.push(*character)
+                }
+                _ => return Some(prefix),
+            }
+        }
+        None
+    }
+
     /// An upper bound of its length with the variables filled in.
     pub(super) fn filled_len(&self, context: &Context) -> usize {
         let lengths = self.pieces.iter().map(|piece| match piece {

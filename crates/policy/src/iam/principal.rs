@@ -56,6 +56,10 @@ impl Principals {
         Ok(())
     }
 
+    pub(super) const fn has_wildcard(&self) -> bool {
+        self.anyone || self.any_service
+    }
+
     /// Whether the caller is one of them.
     pub(super) fn have(&self, caller: &Caller<'_>) -> bool {
         if self.anyone {

@@ -33,6 +33,21 @@ pub(crate) fn permit(
         bucket.tags(),
         bucket.attribute(attribute::POLICY),
     );
+    let account = match actor {
+        BucketActor::Caller(caller) => caller.account,
+        BucketActor::Worker { account, .. } => account,
+    };
+    let is_public = |text| {
+        host.access
+            .policies
+            .parsed(text)
+            .is_some_and(|policy| policy.is_public())
+    };
+    let policy = policy.filter(|text| {
+        account == owner
+            || !is_public(text)
+            || !bucket.public_access_block().restricts_public_buckets
+    });
     match actor {
         BucketActor::Caller(caller) => {
             // A caller without an address is inside the node, such as a stack.

@@ -5,6 +5,7 @@ use levada_types::Region;
 
 use crate::model::lifecycle::Lifecycle;
 use crate::model::notification::Notifications;
+use crate::model::public_access::PublicAccessBlock;
 use crate::protocol::chunked::Decoder;
 use crate::protocol::request::Request;
 use crate::protocol::{range, routes};
@@ -15,6 +16,7 @@ pub fn fuzz_parsers(input: &[u8]) -> bool {
     let lifecycle = Lifecycle::parse(&text).map(|rules| rules.expiration("key", 1, 1).is_some());
     lifecycle.is_ok()
         | Notifications::parse(&text, &Region::us_east_1()).is_ok()
+        | PublicAccessBlock::parse(&text).is_ok()
         | range::parse(&text, 100).is_some()
         | chunked(Bytes::copy_from_slice(input)).is_some()
         | request(&text).is_some()

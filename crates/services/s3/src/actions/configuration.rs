@@ -3,6 +3,7 @@
 use http::StatusCode;
 use levada_policy::iam::Policy;
 use levada_service::web::response::{self, HttpResponse};
+use levada_wire::AwsError;
 use levada_wire::s3::XML;
 use serde::Deserialize;
 
@@ -10,10 +11,13 @@ use super::call::Call;
 use crate::error::{Code, Result, unsupported};
 use crate::limits::{CONFIGURATION_BYTES_MAX, POLICY_BYTES_MAX};
 use crate::model::lifecycle::Lifecycle;
+use crate::model::public_access::PublicAccessBlock;
 use crate::protocol::payload::Payload;
 use crate::protocol::routes::Action;
 use crate::protocol::xml;
-use crate::storage::bucket::attribute;
+use crate::storage::bucket::{Bucket, attribute};
+
+const PUBLIC_POLICY_BLOCKED: &str = "The policy is public, and the bucket's BlockPublicPolicy setting blocks public policies. Restrict the policy to specific principals, or change the setting.";
 
 const DEFAULT_ENCRYPTION: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\
     <SSEAlgorithm>AES256</SSEAlgorithm></ApplyServerSideEncryptionByDefault></Rule></ServerSideEncryptionConfiguration>";
@@ -76,8 +80,9 @@ pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpRes
     let (bucket, action) = (call.bucket().await?, call.request.action);
     let _slot = call.reserve_body(payload.declared_bytes).await?;
     let text = payload.text(CONFIGURATION_BYTES_MAX).await?;
+    let mut is_public = false;
     match action {
-        Action::PutBucketPolicy => check_policy(&text)?,
+        Action::PutBucketPolicy => is_public = parse_policy(&text)?.is_public(),
         Action::PutBucketLifecycleConfiguration => drop(Lifecycle::parse(&text)?),
         Action::PutBucketVersioning => {
             let versioning: Versioning = xml::parse(&text, "VersioningConfiguration")?;
@@ -88,11 +93,15 @@ pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpRes
         Action::PutBucketCors => xml::check(&text, "CORSConfiguration")?,
         Action::PutBucketEncryption => xml::check(&text, "ServerSideEncryptionConfiguration")?,
         Action::PutBucketOwnershipControls => xml::check(&text, "OwnershipControls")?,
-        _ => xml::check(&text, "PublicAccessBlockConfiguration")?,
+        _ => PublicAccessBlock::parse(&text).map(drop)?,
     }
-    bucket
-        .update(attribute_of(action), &|_| Ok(Some(text.clone())))
-        .await?;
+    let value = |current: &Bucket| {
+        if is_public && current.public_access_block().blocks_public_policy {
+            return Err(AwsError::access_denied(PUBLIC_POLICY_BLOCKED).into());
+        }
+        Ok(Some(text.clone()))
+    };
+    bucket.update(attribute_of(action), &value).await?;
     Ok(xml::empty(if action == Action::PutBucketPolicy {
         StatusCode::NO_CONTENT
     } else {
@@ -100,7 +109,7 @@ pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpRes
     }))
 }
 
-fn check_policy(text: &str) -> Result<()> {
+fn parse_policy(text: &str) -> Result<Policy> {
     if text.split_whitespace().map(str::len).sum::<usize>() > POLICY_BYTES_MAX {
         return Err(Code::MalformedPolicy.error(format!("Normalized policy document exceeds the maximum allowed size of {POLICY_BYTES_MAX} bytes")));
     }
@@ -109,7 +118,7 @@ fn check_policy(text: &str) -> Result<()> {
     if !policy.names_resources() {
         return Err(Code::MalformedPolicy.error("Missing required field Resource"));
     }
-    Ok(())
+    Ok(policy)
 }
 
 pub(super) async fn delete(call: &Call<'_>) -> Result<HttpResponse> {

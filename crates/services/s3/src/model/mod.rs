@@ -5,6 +5,7 @@ pub(crate) mod keys;
 pub(crate) mod lifecycle;
 pub(crate) mod notification;
 pub(crate) mod object;
+pub(crate) mod public_access;
 
 use levada_broker::RouteError;
 use serde::Serialize;

@@ -12,6 +12,7 @@ use crate::error::{Error, Result, no_such_bucket};
 use crate::limits::PAGE_MAX;
 use crate::model::notification::Notifications;
 use crate::model::object::Object;
+use crate::model::public_access::PublicAccessBlock;
 use crate::model::{from_json, keys};
 
 /// Precedes a bucket's name in the name of its store.
@@ -25,6 +26,7 @@ pub(crate) mod attribute {
     pub(crate) const TAGS: &str = "tags";
     pub(crate) const NOTIFICATIONS: &str = "notification";
     pub(crate) const LIFECYCLE: &str = "lifecycle";
+    pub(crate) const PUBLIC_ACCESS_BLOCK: &str = "publicAccessBlock";
     /// IAM updates the policies under this name when it deletes or renames a principal.
     pub(crate) const POLICY: &str = "aws:levada:policy";
 }
@@ -117,6 +119,12 @@ impl Bucket {
     pub(crate) fn tags(&self) -> Tags {
         self.attribute(attribute::TAGS)
             .and_then(|json| from_json(json.as_bytes()).ok())
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn public_access_block(&self) -> PublicAccessBlock {
+        self.attribute(attribute::PUBLIC_ACCESS_BLOCK)
+            .map(PublicAccessBlock::from_stored)
             .unwrap_or_default()
     }
 

@@ -7,12 +7,15 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use levada_wire::lambda::package::{ENTRIES_MAX, PATH_BYTES_MAX, entry_path, is_contained_link};
+use levada_wire::lambda::package::{
+    Directories, ENTRIES_MAX, PATH_BYTES_MAX, entry_path, is_contained_link,
+};
 use zip::ZipArchive;
 
 /// Unpacks zip files into an empty directory. Later files replace earlier ones. Returns the bytes written.
 pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u64> {
     let (mut written, mut links) = (0, BTreeMap::new());
+    let too_large = || io::Error::other("the function and its layers exceed 250 MB when unzipped");
     for zip in zips {
         let mut archive = ZipArchive::new(Cursor::new(zip))?;
         if archive.len() > ENTRIES_MAX {
@@ -20,6 +23,7 @@ pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u
                 "the package has more than {ENTRIES_MAX} entries"
             )));
         }
+        let mut directories = Directories::new(archive.len());
         for index in 0..archive.len() {
             let entry = archive.by_index(index)?;
             let name = entry.name()?.into_owned();
@@ -27,6 +31,10 @@ pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u
                 || io::Error::other(format!("the entry {name:?} points outside the package"));
             let parts = entry_path(&name).ok_or_else(escapes)?;
             let path = root.join(parts.iter().collect::<PathBuf>());
+            written += directories.add(&parts, entry.is_dir());
+            if written > bytes_max {
+                return Err(too_large());
+            }
             if entry.is_dir() || parts.is_empty() {
                 fs::create_dir_all(path)?;
                 continue;
@@ -46,9 +54,7 @@ pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u
             file.set_permissions(Permissions::from_mode(0o755))?;
             written += io::copy(&mut entry.take(bytes_max - written + 1), &mut file)?;
             if written > bytes_max {
-                return Err(io::Error::other(
-                    "the function and its layers exceed 250 MB when unzipped",
-                ));
+                return Err(too_large());
             }
         }
     }
@@ -105,7 +111,8 @@ mod tests {
 
     #[test]
     fn escaping_and_oversized_packages_are_rejected() {
-        let cases: [&[(&str, &str)]; 4] = [
+        let cases: [&[(&str, &str)]; 5] = [
+            &[("a/b/c/empty", "")],
             &[("../outside", "x")],
             &[("up", "->.."), ("up/outside", "x")],
             &[("here", "->."), ("here/up", "->..")],

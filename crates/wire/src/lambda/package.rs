@@ -1,5 +1,7 @@
 //! The rules for deployment packages. A node checks them on upload, and a function host again while it unpacks.
 
+use std::collections::HashMap;
+
 /// Bytes of a zip file.
 pub const ZIP_BYTES_MAX: usize = 50 * 1024 * 1024;
 /// Bytes of a function and its layers when unpacked, as on AWS.
@@ -8,6 +10,40 @@ pub const UNZIPPED_BYTES_MAX: u64 = 250 * 1024 * 1024;
 pub const ENTRIES_MAX: usize = 100_000;
 /// Bytes of an entry's name or a link's target: `PATH_MAX` on macOS.
 pub const PATH_BYTES_MAX: usize = 1_024;
+
+/// The disk space of a directory.
+const DIRECTORY_BYTES: u64 = 4_096;
+
+/// Counts the directories of a package, including those that only appear in the paths of other entries.
+///
+/// One directory for each entry is free, so that an ordinary package that fits AWS's limit also fits here.
+#[derive(Debug)]
+pub struct Directories {
+    /// The number of each directory, by its parent's number and its name.
+    numbers: HashMap<(usize, Box<str>), usize>,
+    free: usize,
+}
+
+impl Directories {
+    /// Starts counting for a package with this many entries.
+    pub fn new(entries: usize) -> Self {
+        Self {
+            numbers: HashMap::new(),
+            free: entries,
+        }
+    }
+
+    /// Adds the directories of an entry. Returns the bytes that they add to the package's unzipped size.
+    pub fn add(&mut self, path: &[&str], is_directory: bool) -> u64 {
+        let before = self.numbers.len().max(self.free);
+        let mut parent = 0;
+        for name in &path[..path.len().saturating_sub(usize::from(!is_directory))] {
+            let next = self.numbers.len() + 1;
+            parent = *self.numbers.entry((parent, (*name).into())).or_insert(next);
+        }
+        self.numbers.len().saturating_sub(before) as u64 * DIRECTORY_BYTES
+    }
+}
 
 /// The components of an entry's path, or `None` if the path is invalid or could escape the package's directory.
 /// Backslashes are separators, because some Windows tools write them.

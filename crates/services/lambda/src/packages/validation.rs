@@ -4,7 +4,7 @@ use std::io::{self, Cursor, Read as _};
 
 use levada_service::Failure;
 use levada_wire::lambda::package::{
-    ENTRIES_MAX, PATH_BYTES_MAX, UNZIPPED_BYTES_MAX, entry_path, is_contained_link,
+    Directories, ENTRIES_MAX, PATH_BYTES_MAX, UNZIPPED_BYTES_MAX, entry_path, is_contained_link,
 };
 use zip::ZipArchive;
 
@@ -33,15 +33,9 @@ pub(crate) fn check(zip: &[u8]) -> Result<(), Failure> {
     if archive.len() > ENTRIES_MAX {
         return Err(too_many());
     }
-    let mut bytes = 0_u64;
+    let (mut bytes, mut directories) = (0_u64, Directories::new(archive.len()));
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(malformed)?;
-        bytes = bytes.saturating_add(entry.size());
-        if bytes > UNZIPPED_BYTES_MAX {
-            return Err(invalid(format!(
-                "Unzipped size must be smaller than {UNZIPPED_BYTES_MAX} bytes"
-            )));
-        }
         let name = entry.name().map_err(malformed)?.into_owned();
         let escapes = || {
             invalid(format!(
@@ -49,6 +43,14 @@ pub(crate) fn check(zip: &[u8]) -> Result<(), Failure> {
             ))
         };
         let path = entry_path(&name).ok_or_else(escapes)?;
+        bytes = entry
+            .size()
+            .saturating_add(bytes + directories.add(&path, entry.is_dir()));
+        if bytes > UNZIPPED_BYTES_MAX {
+            return Err(invalid(format!(
+                "Unzipped size must be smaller than {UNZIPPED_BYTES_MAX} bytes"
+            )));
+        }
         if entry.is_symlink() {
             let target =
                 io::read_to_string(entry.take(PATH_BYTES_MAX as u64 + 1)).map_err(malformed)?;

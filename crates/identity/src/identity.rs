@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::cluster_mode::Mode;
 use crate::error::{IdentityError, Kind};
-use crate::limits::{CHANGE_ATTEMPTS_MAX, PRINCIPALS_KEPT_MAX};
+use crate::limits::{CHANGE_ATTEMPTS_MAX, PRINCIPALS_KEPT_BYTES_MAX, PRINCIPALS_KEPT_MAX};
 use crate::mode::{AuthMode, ModeSetting};
 use crate::principal::{Actor, Principal};
 use crate::secrets::Marks;
@@ -74,6 +74,7 @@ pub(crate) struct Kept {
     pub(crate) mode: Option<AuthMode>,
     marks: Option<Arc<Marks>>,
     principals: HashMap<String, Arc<Principal>>,
+    principal_bytes: usize,
 }
 
 struct CatalogValues<'a>(&'a Broker);
@@ -174,9 +175,13 @@ impl Identity {
         });
         let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
         if kept.version == version {
-            if kept.principals.len() >= PRINCIPALS_KEPT_MAX {
+            if kept.principals.len() >= PRINCIPALS_KEPT_MAX
+                || kept.principal_bytes >= PRINCIPALS_KEPT_BYTES_MAX
+            {
                 kept.principals.clear();
+                kept.principal_bytes = 0;
             }
+            kept.principal_bytes += found.memory_bytes();
             kept.principals.insert(access_key.to_owned(), found.clone());
         }
         Some(found)

@@ -27,6 +27,8 @@ pub(crate) const PAGE_MAX: usize = 1_000;
 pub(crate) const CHANGE_ATTEMPTS_MAX: usize = 16;
 /// Principals whose policies stay parsed. Beyond it the node begins anew.
 pub(crate) const PRINCIPALS_KEPT_MAX: usize = 65_536;
+/// The estimated memory of their parsed policies. Each session of a role has its own copy.
+pub(crate) const PRINCIPALS_KEPT_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Actions on resources that a principal is known to be allowed.
 pub(crate) const ALLOWED_KEPT_MAX: usize = 1_024;
 /// Signing keys that a principal keeps: regions and services that it calls on one day.

@@ -142,6 +142,21 @@ impl Principal {
         (&self.access_key, self.token.as_deref())
     }
 
+    /// An estimate of its memory, for the cache of principals.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let policies = self
+            .identity
+            .iter()
+            .chain(&self.boundary)
+            .chain(self.session.iter().flatten());
+        let tags = self.tags.iter().map(|(key, value)| key.len() + value.len());
+        policies
+            .map(|policy| policy.memory_bytes())
+            .chain(tags)
+            .chain(self.token.as_ref().map(String::len))
+            .sum()
+    }
+
     /// Whether it is the root of its account.
     pub fn is_root(&self) -> bool {
         self.actor == Actor::Root

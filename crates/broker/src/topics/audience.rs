@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, RwLock};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::TopicRow;
 use levada_router::CatalogCopy;
+use levada_types::memory;
 
 use super::Topic;
 use crate::Broker;
@@ -16,6 +17,8 @@ const CACHED_MAX: usize = 262_144;
 /// A topic counts as at most this many subscriptions. Otherwise a very large topic and any other would evict each other
 /// on every publish.
 const WEIGHT_MAX: usize = CACHED_MAX / 16;
+/// Attributes, such as filter policies, count as one more subscription for this much memory.
+const BYTES_PER_WEIGHT: u64 = 1_024;
 /// Subscriptions that are read from the catalog under one lock, so that nothing waits long for it.
 const READ_MAX: usize = 4_096;
 /// Attempts to read the subscriptions in pages, each of which fails if the topic changes between two pages. After them
@@ -26,6 +29,7 @@ const PAGED_TRIES_MAX: usize = 4;
 pub struct Subscription {
     /// The catalog's row.
     pub row: Arc<Row>,
+    attribute_weight: usize,
     derived: OnceLock<Box<dyn Any + Send + Sync>>,
 }
 
@@ -37,7 +41,12 @@ impl std::fmt::Debug for Subscription {
 
 impl Subscription {
     fn new(row: Arc<Row>) -> Self {
+        let bytes: u64 = row
+            .attributes()
+            .map(|(_, value)| memory::of_text(value))
+            .sum();
         Self {
+            attribute_weight: (bytes / BYTES_PER_WEIGHT) as usize,
             row,
             derived: OnceLock::new(),
         }
@@ -58,13 +67,14 @@ pub struct Audience {
     pub topic: Arc<Topic>,
     /// Its confirmed subscriptions.
     pub subscriptions: Vec<Arc<Subscription>>,
+    attribute_weight: usize,
     kept: Arc<OnceLock<Box<dyn Any + Send + Sync>>>,
 }
 
 impl Audience {
     /// Its share of [`CACHED_MAX`]. A topic without subscriptions counts too.
     fn weight(&self) -> usize {
-        (self.subscriptions.len() + 1).min(WEIGHT_MAX)
+        (self.subscriptions.len() + self.attribute_weight + 1).min(WEIGHT_MAX)
     }
 
     /// A value that the caller keeps for the topic. It is handed on from version to version as long as the topic stays
@@ -79,6 +89,7 @@ impl Audience {
         Self {
             topic: self.topic.clone(),
             subscriptions,
+            attribute_weight: self.attribute_weight,
             kept: self.kept.clone(),
         }
     }
@@ -96,10 +107,15 @@ impl Audiences {
         by_topic.get(&topic).cloned()
     }
 
-    fn put(&self, audience: Arc<Audience>, exists: impl Fn(u64) -> bool) {
+    fn put(&self, audience: Arc<Audience>, version_of: impl Fn(u64) -> Option<u64>) {
         let mut by_topic = self.by_topic.write().unwrap_or_else(|e| e.into_inner());
-        // A deleted topic must not retain more memory than its weight accounts for.
-        by_topic.retain(|topic, cached| cached.weight() < WEIGHT_MAX || exists(*topic));
+        // Deleted topics and replaced attributes must not retain more memory than their weight accounts for.
+        by_topic.retain(|topic, cached| {
+            cached.weight() < WEIGHT_MAX
+                || version_of(*topic).is_some_and(|version| {
+                    cached.attribute_weight < WEIGHT_MAX || version == cached.topic.row.version
+                })
+        });
         let others = by_topic.values().map(|cached| cached.weight());
         if others.sum::<usize>() + audience.weight() > CACHED_MAX {
             by_topic.clear();
@@ -116,7 +132,9 @@ impl Broker {
     /// The audience of a topic's latest version in this node's copy of the catalog; `None` if it was deleted.
     pub fn audience(&self, topic: u64) -> Option<Arc<Audience>> {
         let (catalog, audiences) = (self.router.catalog(), &self.state.topics.audiences);
-        let version = catalog.read(|catalog| catalog.topic(topic).map(|row| row.version))?;
+        let version_of =
+            |topic| catalog.read(|catalog| catalog.topic(topic).map(|row| row.version));
+        let version = version_of(topic)?;
         let before = audiences.get(topic);
         if let Some(audience) = &before
             && audience.topic.row.version >= version
@@ -124,13 +142,14 @@ impl Broker {
             return Some(audience.clone());
         }
         let (row, rows) = rows_of(catalog, topic)?;
+        let subscriptions = renewed(before.as_deref(), rows);
         let audience = Arc::new(Audience {
-            subscriptions: renewed(before.as_deref(), rows),
+            attribute_weight: subscriptions.iter().map(|one| one.attribute_weight).sum(),
+            subscriptions,
             topic: Arc::new(Topic::from_row(row)?),
             kept: before.map_or_else(Arc::default, |before| before.kept.clone()),
         });
-        let exists = |topic| catalog.read(|catalog| catalog.topic(topic).is_some());
-        audiences.put(audience.clone(), exists);
+        audiences.put(audience.clone(), version_of);
         Some(audience)
     }
 }

@@ -33,10 +33,14 @@ pub use places::{Place, statement_places};
 use principal::Principals;
 pub use request::{Caller, Context, Request};
 
+/// Each character of a pattern is parsed into its own element.
+const MEMORY_PER_TEXT_BYTE: usize = 64;
+
 /// A policy that is attached to a queue or a topic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
     id: Option<String>,
+    text_bytes: usize,
     statements: Vec<Statement>,
 }
 
@@ -103,6 +107,7 @@ impl Policy {
         let nothing = || Listed::AllBut(Vec::new());
         Self {
             id: None,
+            text_bytes: 0,
             statements: vec![Statement {
                 sid: None,
                 denies: true,
@@ -185,6 +190,11 @@ impl Policy {
     /// The condition keys that its decisions may depend on.
     pub fn context_keys(&self) -> impl Iterator<Item = &str> {
         self.statements.iter().flat_map(Statement::context_keys)
+    }
+
+    /// An estimate of its memory, for caches.
+    pub const fn memory_bytes(&self) -> usize {
+        self.text_bytes * MEMORY_PER_TEXT_BYTE
     }
 
     /// How many statements it has.

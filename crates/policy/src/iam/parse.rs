@@ -47,7 +47,11 @@ pub(super) fn parse(text: &str) -> Result<Policy, PolicyError> {
         .zip(&statements)
         .map(|(number, json)| statement(number, json, variables))
         .collect::<Result<_, _>>()?;
-    Ok(Policy { id, statements })
+    Ok(Policy {
+        text_bytes: text.len(),
+        id,
+        statements,
+    })
 }
 
 /// The elements of a statement that were parsed so far.

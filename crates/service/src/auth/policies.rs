@@ -8,24 +8,34 @@ use levada_policy::iam::Policy;
 /// Policies that stay parsed. Beyond it all are parsed anew.
 const KEPT_MAX: usize = 4_096;
 
+/// Their estimated memory.
+const KEPT_BYTES_MAX: usize = 64 * 1024 * 1024;
+
 /// By text. None for what is no policy.
 #[derive(Debug, Default)]
-pub struct Policies(RwLock<HashMap<String, Option<Arc<Policy>>>>);
+pub struct Policies(RwLock<Cache>);
+
+#[derive(Debug, Default)]
+struct Cache {
+    by_text: HashMap<String, Option<Arc<Policy>>>,
+    bytes: usize,
+}
 
 impl Policies {
     /// The policy of a text, unless it cannot be understood.
     pub fn parsed(&self, text: &str) -> Option<Arc<Policy>> {
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some(policy) = kept.get(text) {
+        if let Some(policy) = kept.by_text.get(text) {
             return policy.clone();
         }
         drop(kept);
         let policy = Policy::parse(text).ok().map(Arc::new);
         let mut kept = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if kept.len() >= KEPT_MAX {
-            kept.clear();
+        if kept.by_text.len() >= KEPT_MAX || kept.bytes >= KEPT_BYTES_MAX {
+            *kept = Cache::default();
         }
-        kept.insert(text.to_owned(), policy.clone());
+        kept.bytes += text.len() + policy.as_deref().map_or(0, Policy::memory_bytes);
+        kept.by_text.insert(text.to_owned(), policy.clone());
         policy
     }
 }

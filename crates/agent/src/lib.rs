@@ -10,6 +10,10 @@
 //! - `flow` connects `tailer` and `send`; `checkpoint` stores what was acknowledged.
 //!
 //! The binary's `levada agent` calls [`Config::load`], [`Config::describe`] and [`run`].
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the agent runs only its own user's patterns"
+)]
 
 mod backoff;
 mod batch;

@@ -181,6 +181,7 @@ impl SmsGateway {
                 value.map_err(|_| SmsSettingsError::Url)?,
             );
         }
+        #[expect(clippy::disallowed_methods, reason = "the operator's setting")]
         let success = settings.success.as_deref().map(Regex::new).transpose();
         let gateway = Self {
             url: settings.url.clone(),

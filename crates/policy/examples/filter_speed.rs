@@ -2,12 +2,14 @@
 //!
 //! Uses subscriptions of several kinds, of which ten match each message; then a million simple ones, whose memory it
 //! prints too, as Linux reports it. Nothing is asserted.
+#![expect(clippy::disallowed_methods, reason = "a benchmark runs without a node")]
 
 use std::hint::black_box;
 use std::io::{self, Write};
 use std::time::Instant;
 
 use levada_policy::filter::{FilterAttribute, FilterIndex, FilterPolicy, FilterScope};
+use levada_policy::work::Budget;
 
 const SUBSCRIPTIONS: u32 = 10_000;
 const MATCHING: u32 = 10;
@@ -118,7 +120,7 @@ fn ask(index: &FilterIndex<u64>, group: u32) -> u32 {
     let body = format!(
         r#"{{"order":{{"event":"order","lines":[{{"tenant":"other"}},{{"tenant":"{tenant}","sku":"x"}}]}},"more":[1,2,3]}}"#
     );
-    let found = black_box(index.matching_message(&attributes, &body)).len();
+    let found = black_box(index.matching_message(&attributes, &body, &Budget::unlimited())).len();
     u32::try_from(found).unwrap_or(u32::MAX)
 }
 

@@ -11,5 +11,6 @@ mod cidr;
 pub mod filter;
 pub mod iam;
 pub mod pattern;
+pub mod work;
 
 use levada_types::json;

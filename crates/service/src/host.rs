@@ -14,6 +14,7 @@ use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
 use crate::encryption::{Encryption, KeyProblem, KeyRefusal, KeyUse};
+use crate::expressions::Expressions;
 use crate::failure::Failure;
 use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX};
 use crate::options::Options;
@@ -85,6 +86,8 @@ pub struct Host {
     pub access: Access,
     /// Quotas per account.
     pub quotas: Quotas,
+    /// Runs users' patterns, templates and queries.
+    pub expressions: Expressions,
     /// Other services.
     pub ports: Ports,
     /// Outbound transports.
@@ -125,6 +128,7 @@ impl Host {
             options,
             access: Access::new(broker.clock(), condition_keys),
             quotas: Quotas::new(&broker),
+            expressions: Expressions::new(),
             ports,
             outbound,
             process,

@@ -157,6 +157,9 @@ pub trait Functions: Send + Sync {
     /// The destination that `arn` names, if it is the ARN of a function.
     fn target(&self, host: &Host, arn: &str) -> Option<Target>;
 
+    /// The name of the log group that a function writes to, if the function exists.
+    fn log_group(&self, host: &Host, arn: &str) -> Option<String>;
+
     /// Queues an asynchronous invocation of a function that `account` owns.
     fn invoke_async<'a>(
         &'a self,

@@ -42,6 +42,7 @@ impl Pattern {
     }
 
     fn compiled(&self) -> &Result<(Regex, Option<Regex>), regex::Error> {
+        #[expect(clippy::disallowed_methods, reason = "a pattern of AWS's model")]
         let compile = |source: &str| Regex::new(&format!("^(?s:{source})$"));
         self.compiled
             .get_or_init(|| Ok((compile(self.regex)?, self.except.map(compile).transpose()?)))

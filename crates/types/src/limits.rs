@@ -277,6 +277,8 @@ pub const PATTERN_DEPTH_MAX: u32 = 100;
 pub const PATTERN_ALTERNATIVES_MAX: usize = 256;
 /// Keys with conditions in one alternative of an event pattern. Ours.
 pub const PATTERN_KEYS_MAX: usize = 64;
+/// Total bytes of the distinct field paths of a new event pattern. Each path repeats the names above it. Ours.
+pub const PATTERN_PATHS_BYTES_MAX: usize = 16 * 1_024;
 /// How deep JSON may be nested if it is parsed here: ours, and the limit of the parser that AWS uses.
 pub const JSON_DEPTH_MAX: usize = 1_000;
 /// Bytes of an access policy: the limit of a topic's, the largest of all services. Source: SNS's quotas.

@@ -6,10 +6,7 @@ use levada_admin_model::queues::Message;
 use levada_client::{profile, xml};
 use levada_cloudwatch::Point;
 use levada_cloudwatch::query::{self, DataQuery};
-use levada_events::{JsonPath, Schedule, Template};
-use levada_policy::filter::{FilterAttribute, FilterIndex, FilterPolicy, FilterScope};
 use levada_policy::iam;
-use levada_policy::pattern::Pattern;
 use levada_service::search::Matcher;
 use levada_types::calendar::BasicTime;
 use levada_types::{Number, QueueArn, json, text_of};
@@ -97,71 +94,15 @@ fn identifier(text: &str) -> bool {
         | levada_delivery::Endpoint::parse(text).is_ok()
 }
 
-/// A filter policy, event pattern or IAM policy, then the message or value to evaluate it on.
+/// An IAM policy, then a user name to evaluate it for.
 pub fn policies(data: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(data);
-    let (policy, value) = text.split_once('\0').unwrap_or((&text, ""));
-    let event: Value = serde_json::from_str(value).unwrap_or_default();
-    // Almost any text is a valid list of terms, so only a match counts as acceptance.
-    levada_logs::Pattern::parse(policy).is_ok_and(|pattern| pattern.matches(value))
-        | Pattern::parse(policy)
-            .map(|pattern| pattern.matches(&event))
-            .is_ok()
-        | filter(policy, value, FilterScope::MessageAttributes)
-        | filter(policy, value, FilterScope::MessageBody)
-        | rule_setting(policy, value)
-        | access_policy(policy, value)
-}
-
-fn filter(policy: &str, value: &str, scope: FilterScope) -> bool {
-    let Ok(policy) = FilterPolicy::parse(policy, scope) else {
-        return false;
-    };
-    let attributes =
-        [("a", "String"), ("b", "Number"), ("c", "String.Array")].map(|(name, data_type)| {
-            FilterAttribute {
-                name,
-                data_type,
-                value,
-            }
-        });
-    let matches = policy.matches_message(&attributes, value);
-    let mut index = FilterIndex::new();
-    index.insert(0, policy);
-    assert_eq!(
-        index.matching_message(&attributes, value).len(),
-        usize::from(matches),
-        "the index disagrees with its policy"
-    );
-    index.remove(&0)
-}
-
-/// A schedule expression, an input path or an input template.
-fn rule_setting(text: &str, event: &str) -> bool {
-    const NOW_MS: u64 = 1_735_689_630_000;
-    if let Some(schedule) = Schedule::parse(text) {
-        assert!(
-            schedule
-                .next(0, NOW_MS)
-                .is_none_or(|next_ms| next_ms > NOW_MS)
-        );
-        return true;
-    }
-    if let (Some(path), Ok(event)) = (JsonPath::parse(text), json::compact(event)) {
-        assert!(
-            path.select(&event)
-                .is_none_or(|value| json::compact(&value).is_ok())
-        );
-        return true;
-    }
-    text.contains("<aws.") && Template::parse(text, &BTreeMap::new()).is_ok()
-}
-
-fn access_policy(text: &str, value: &str) -> bool {
+    let input = String::from_utf8_lossy(data);
+    let (text, value) = input.split_once('\0').unwrap_or((&input, ""));
     let Ok(policy) = iam::Policy::parse(text).or_else(|_| iam::Policy::parse_identity(text)) else {
         return false;
     };
     iam::statement_places(text);
+    policy.is_public();
     let mut context = iam::Context::new();
     context.insert("aws:username", value);
     policy.evaluate(&iam::Request {

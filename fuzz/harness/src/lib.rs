@@ -4,17 +4,21 @@
 //! An input with several parts separates them by a NUL byte.
 
 mod documents;
+mod expressions;
 mod http_requests;
 mod private;
 mod records;
 mod stored;
 mod templates;
+mod uploads;
 
 pub use documents::{metric_math, policies, sql, text};
+pub use expressions::{patterns, transformers};
 pub use http_requests::{dynamodb, requests, signatures};
 pub use records::{agent, events, firehose, media};
 pub use stored::{backup_delta, tiered_object};
 pub use templates::templates;
+pub use uploads::{s3, zips};
 
 // The paths under which the included modules import each other.
 use private as dispatch;

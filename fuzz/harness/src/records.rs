@@ -89,7 +89,6 @@ pub fn events(data: &[u8]) -> bool {
             BatchResult::PartialFailure(_)
         )
         | levada_s3::normalize(data, "us-east-1", data.len().is_multiple_of(2), 0).is_ok()
-        | levada_s3::fuzz_parsers(data)
 }
 
 /// The name of one of Firehose's parsers, then its input. Returns whether the name is known.

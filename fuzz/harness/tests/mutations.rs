@@ -101,5 +101,9 @@ targets!(
     signatures,
     sql,
     text,
-    tiered_object
+    tiered_object,
+    patterns,
+    s3,
+    transformers,
+    zips
 );

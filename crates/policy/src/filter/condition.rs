@@ -6,6 +6,13 @@ use super::scalar::{Scalar, Value};
 use super::wildcard::Wildcard;
 use crate::cidr::Cidr;
 
+/// The work of comparing two values, without their bytes.
+const COMPARISON_COST: usize = 8;
+/// Bytes that are compared in one unit of work.
+const COMPARED_BYTES: usize = 32;
+/// The work of converting a byte to lower case, or of parsing it as an address.
+pub(super) const CONVERSION_COST: usize = 16;
+
 /// What a value must be.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Condition {
@@ -41,6 +48,24 @@ pub(super) enum Excluded {
 }
 
 impl Condition {
+    /// The work of [`Self::holds`].
+    pub(super) fn cost(&self, value: &Value<'_>) -> usize {
+        let text = value.text().unwrap_or_default();
+        COMPARISON_COST
+            + match self {
+                Self::Equals(Scalar::Text(own) | Scalar::OutOfRange(own))
+                | Self::Prefix(own)
+                | Self::Suffix(own) => own.len() / COMPARED_BYTES,
+                Self::IgnoreCase(_)
+                | Self::PrefixIgnoringCase(_)
+                | Self::SuffixIgnoringCase(_)
+                | Self::Cidr(_) => text.len() * CONVERSION_COST,
+                Self::Wildcard(wildcard) => wildcard.cost(text),
+                Self::AnythingBut(excluded) => excluded.cost(value),
+                Self::Equals(_) | Self::Range(..) | Self::Exists | Self::Absent => 0,
+            }
+    }
+
     /// Whether a value of the key meets it.
     pub(super) fn holds(&self, value: &Value<'_>) -> bool {
         match self {
@@ -71,6 +96,20 @@ impl Condition {
 }
 
 impl Excluded {
+    /// The work of [`Self::excludes`].
+    pub(super) fn cost(&self, value: &Value<'_>) -> usize {
+        let text = value.text().unwrap_or_default();
+        let each = COMPARISON_COST + text.len() / COMPARED_BYTES;
+        match self {
+            Self::Values(values) => values.len() * each,
+            Self::Prefixes(parts) | Self::Suffixes(parts) => parts.len() * each,
+            Self::IgnoringCase(texts) => texts.len() * each + text.len() * CONVERSION_COST,
+            Self::Wildcards(wildcards) => {
+                wildcards.iter().map(|wildcard| wildcard.cost(text)).sum()
+            }
+        }
+    }
+
     pub(super) fn excludes(&self, value: &Value<'_>) -> bool {
         match self {
             Self::Values(values) => values.iter().any(|scalar| scalar.equals(value)),

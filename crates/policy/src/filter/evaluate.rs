@@ -1,4 +1,4 @@
-//! Whether an alternative matches a message.
+//! Whether a policy or pattern matches a message.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use levada_types::limits::{FILTER_TERMS_MAX, PATTERN_KEYS_MAX};
 
 use super::condition::Condition;
 use super::message::{ArrayTree, Found, Message, ROOT};
-use super::{Alternative, Term};
+use super::tree::{Key, Node, is_satisfied, multiplied};
+use crate::work::Budget;
 
 /// Which terms hold, a bit each.
 type Mask = u64;
@@ -22,22 +23,36 @@ const _: () = assert!(PATTERN_KEYS_MAX <= Mask::BITS as usize);
 /// some of those terms are met outside of the array.
 const MASKS_MAX: usize = 70;
 
+/// The work of looking up a key or a node.
+const LOOKUP_COST: usize = 64;
+
+pub(crate) fn matches(nodes: &[Node], message: &Message<'_>) -> bool {
+    if !is_satisfied(nodes, &|key| holds(key, message)) {
+        return false;
+    }
+    if message.is_flat() {
+        return true;
+    }
+    // The parser has limited their number.
+    let alternatives = multiplied(nodes, usize::MAX).unwrap_or_default();
+    let keys: usize = alternatives.iter().map(Vec::len).sum();
+    message.budget.spend(keys * LOOKUP_COST)
+        && alternatives
+            .iter()
+            .any(|keys| matches_together(keys, message))
+}
+
 /// Whether every term holds for a value, and these values can be used together: no two of them are in different
 /// elements of one array.
-pub(crate) fn matches(alternative: &Alternative, message: &Message<'_>) -> bool {
-    if message.is_flat() {
-        return alternative
-            .terms
-            .iter()
-            .all(|term| holds(term, message.get(&term.path)));
-    }
+fn matches_together(terms: &[&Key], message: &Message<'_>) -> bool {
+    let budget = message.budget;
     let mut holding: BTreeMap<u32, Masks> = BTreeMap::new();
     let mut full: Mask = 0;
-    for (number, term) in alternative.terms.iter().enumerate() {
+    for (number, term) in terms.iter().enumerate() {
         let bit = 1 << number;
         full |= bit;
         let Some(found) = message.get(&term.path) else {
-            if !accepts_absence(term) {
+            if !accepts_absence(term, budget) {
                 return false;
             }
             holding
@@ -47,7 +62,8 @@ pub(crate) fn matches(alternative: &Alternative, message: &Message<'_>) -> bool 
             continue;
         };
         let mut any = false;
-        for one in found.iter().filter(|one| accepts(term, one)) {
+        for one in accepted(term, found, budget) {
+            budget.spend(LOOKUP_COST);
             any = true;
             holding
                 .entry(one.node)
@@ -58,34 +74,55 @@ pub(crate) fn matches(alternative: &Alternative, message: &Message<'_>) -> bool 
             return false;
         }
     }
-    together(holding, full, message.tree())
+    together(holding, full, message.tree(), budget)
 }
 
-fn holds(term: &Term, found: Option<&[Found<'_>]>) -> bool {
-    match found {
-        Some(found) => found.iter().any(|one| accepts(term, one)),
-        None => accepts_absence(term),
-    }
+fn holds(term: &Key, message: &Message<'_>) -> bool {
+    let budget = message.budget;
+    budget.spend(LOOKUP_COST + term.path.len())
+        && match message.get(&term.path) {
+            Some(found) => accepted(term, found, budget).next().is_some(),
+            None => accepts_absence(term, budget),
+        }
 }
 
-fn accepts(term: &Term, found: &Found<'_>) -> bool {
-    term.conditions
+/// The values that meet a condition of the term.
+fn accepted<'a>(
+    term: &'a Key,
+    found: &'a [Found<'a>],
+    budget: &'a Budget,
+) -> impl Iterator<Item = &'a Found<'a>> {
+    found
         .iter()
-        .any(|condition| condition.holds(&found.value))
+        .take_while(|_| !budget.is_exhausted())
+        .filter(|Found { value, .. }| {
+            term.conditions
+                .iter()
+                .any(|condition| budget.spend(condition.cost(value)) && condition.holds(value))
+        })
 }
 
-fn accepts_absence(term: &Term) -> bool {
-    term.conditions.contains(&Condition::Absent)
+fn accepts_absence(term: &Key, budget: &Budget) -> bool {
+    budget.spend(term.conditions.len()) && term.conditions.contains(&Condition::Absent)
 }
 
 /// Combines the masks from the innermost nodes outwards: the terms that hold in an object hold together, of an array's
 /// elements only one is used.
-fn together(mut holding: BTreeMap<u32, Masks>, full: Mask, tree: &ArrayTree) -> bool {
+fn together(
+    mut holding: BTreeMap<u32, Masks>,
+    full: Mask,
+    tree: &ArrayTree,
+    budget: &Budget,
+) -> bool {
     while let Some((node, masks)) = holding.pop_last() {
         if node == ROOT {
             return masks.0.contains(&full);
         }
         let (parent, array) = tree.parent(node);
+        let pairs = masks.0.len() * holding.get(&parent).map_or(1, |masks| masks.0.len());
+        if !budget.spend(LOOKUP_COST + pairs * MASKS_MAX) {
+            return false;
+        }
         if array {
             holding
                 .entry(parent)

@@ -13,6 +13,12 @@ use serde_json::Value as Event;
 use super::attribute::{FilterAttribute, Shape};
 use super::scalar::{Numbers, Value};
 use crate::json::{JsonError, Reader, Token};
+use crate::work::Budget;
+
+/// The work of reading one value and looking up its path.
+const VALUE_COST: usize = 64;
+/// The work for each byte of an attribute, which can be an array.
+const ATTRIBUTE_BYTE_COST: usize = 16;
 
 /// Finds the shared copy of a path, if a policy has a condition on the path.
 pub(crate) type Known<'k> = dyn Fn(&str) -> Option<Arc<str>> + 'k;
@@ -25,6 +31,7 @@ pub(crate) struct Message<'a> {
     /// No value is in an array of objects.
     flat: bool,
     tree: ArrayTree,
+    pub(super) budget: &'a Budget,
 }
 
 /// A value, and the node of the [`ArrayTree`] that it is in.
@@ -36,11 +43,16 @@ pub(super) struct Found<'a> {
 
 impl<'a> Message<'a> {
     /// The attributes that a policy has conditions on.
-    pub(super) fn of_attributes(attributes: &[FilterAttribute<'a>], known: &Known<'_>) -> Self {
+    pub(super) fn of_attributes(
+        attributes: &[FilterAttribute<'a>],
+        known: &Known<'_>,
+        budget: &'a Budget,
+    ) -> Self {
         let mut found = Vec::new();
         for attribute in attributes {
             let shape = attribute.shape();
-            if shape == Shape::Ignored {
+            if shape == Shape::Ignored || !budget.spend(attribute.value.len() * ATTRIBUTE_BYTE_COST)
+            {
                 continue;
             }
             let Some(path) = known(attribute.name) else {
@@ -61,27 +73,38 @@ impl<'a> Message<'a> {
             entries: grouped(found),
             flat: true,
             tree: ArrayTree::default(),
+            budget,
         }
     }
 
     /// The leaves of a body that a policy has conditions on; `None` if the body is not one JSON object.
-    pub(super) fn of_body(body: &'a str, known: &Known<'_>) -> Option<Self> {
-        Self::of_json(body, Numbers::OF_POLICIES, known)
+    pub(super) fn of_body(body: &'a str, known: &Known<'_>, budget: &'a Budget) -> Option<Self> {
+        Self::of_json(body, Numbers::OF_POLICIES, known, budget)
     }
 
     /// The same for the JSON text of an event.
-    pub(super) fn of_event_text(event: &'a str, known: &Known<'_>) -> Option<Self> {
-        Self::of_json(event, Numbers::OF_PATTERNS, known)
+    pub(super) fn of_event_text(
+        event: &'a str,
+        known: &Known<'_>,
+        budget: &'a Budget,
+    ) -> Option<Self> {
+        Self::of_json(event, Numbers::OF_PATTERNS, known, budget)
     }
 
-    fn of_json(body: &'a str, numbers: Numbers, known: &Known<'_>) -> Option<Self> {
-        let mut walk = Walk::new(known);
+    fn of_json(
+        body: &'a str,
+        numbers: Numbers,
+        known: &Known<'_>,
+        budget: &'a Budget,
+    ) -> Option<Self> {
+        let mut walk = Walk::new(known, budget);
+        budget.spend(body.len());
         let mut reader = Reader::new(body);
         if reader.next().ok()? != Token::ObjectStart {
             return None;
         }
         walk.begin_object();
-        loop {
+        while !budget.is_exhausted() {
             match reader.next().ok()? {
                 Token::End => break,
                 token => walk.take(token, numbers),
@@ -91,8 +114,12 @@ impl<'a> Message<'a> {
     }
 
     /// The leaves of an event that a pattern has conditions on; `None` if the event is no object.
-    pub(crate) fn of_event(event: &'a Event, known: &Known<'_>) -> Option<Self> {
-        let mut walk = Walk::new(known);
+    pub(crate) fn of_event(
+        event: &'a Event,
+        known: &Known<'_>,
+        budget: &'a Budget,
+    ) -> Option<Self> {
+        let mut walk = Walk::new(known, budget);
         event.is_object().then(|| {
             walk.take_event(event);
             walk.finish()
@@ -216,6 +243,7 @@ struct Frame {
 
 struct Walk<'w, 'a> {
     known: &'w Known<'w>,
+    budget: &'a Budget,
     path: String,
     tree: ArrayTree,
     found: Vec<(Arc<str>, Found<'a>)>,
@@ -223,9 +251,10 @@ struct Walk<'w, 'a> {
 }
 
 impl<'w, 'a> Walk<'w, 'a> {
-    fn new(known: &'w Known<'w>) -> Self {
+    fn new(known: &'w Known<'w>, budget: &'a Budget) -> Self {
         Self {
             known,
+            budget,
             path: String::new(),
             tree: ArrayTree::default(),
             found: Vec::new(),
@@ -238,6 +267,7 @@ impl<'w, 'a> Walk<'w, 'a> {
             flat: self.found.iter().all(|(_, one)| one.node == ROOT),
             entries: grouped(self.found),
             tree: self.tree,
+            budget: self.budget,
         }
     }
 
@@ -319,7 +349,8 @@ impl<'w, 'a> Walk<'w, 'a> {
 
     /// Adds the value here, if a policy has a condition on the path.
     fn put(&mut self, value: impl FnOnce() -> Option<Value<'a>>) {
-        if let Some(path) = (self.known)(&self.path)
+        if self.budget.spend(VALUE_COST + self.path.len())
+            && let Some(path) = (self.known)(&self.path)
             && let Some(value) = value()
         {
             let node = self.frames.last().map_or(ROOT, |frame| frame.owner);

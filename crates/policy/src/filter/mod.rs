@@ -4,7 +4,6 @@
 //! AWS's. A policy decides on one message; a [`FilterIndex`] has the policies of all subscriptions, and finds those
 //! that match without evaluating each. docs/services/sns/filters.md is the page for users, and its tables are run as tests.
 //!
-//! A policy is kept as alternatives (`$or` multiplied out), each of them conditions on keys that must all hold.
 //! Sources: "Amazon SNS subscription filter policies" and its pages in the developer guide; answers of AWS that others
 //! recorded, where the guide is silent; both are named where they are used.
 
@@ -17,16 +16,21 @@ mod language;
 pub(crate) mod message;
 pub(crate) mod parse;
 mod scalar;
+pub(crate) mod tree;
 mod wildcard;
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::sync::Arc;
 
 pub use attribute::FilterAttribute;
-use condition::Condition;
+
 pub use error::{FilterError, FilterScopeError};
 pub use index::FilterIndex;
 use message::Message;
+use tree::{Node, each_key};
+
+use crate::work::Budget;
 
 /// What of a message a policy looks at.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -64,29 +68,8 @@ impl FromStr for FilterScope {
 #[derive(Clone, Debug, PartialEq)]
 pub struct FilterPolicy {
     scope: FilterScope,
-    /// One of them must match. A policy without conditions has one alternative without terms.
-    alternatives: Box<[Alternative]>,
-}
-
-/// Terms that must all hold, at most [`levada_types::limits::FILTER_TERMS_MAX`].
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Alternative {
-    terms: Box<[Term]>,
-}
-
-impl Alternative {
-    /// The paths of the values that it looks at.
-    pub(crate) fn paths(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.terms.iter().map(|term| &term.path)
-    }
-}
-
-/// Conditions on one key, of which one must hold.
-#[derive(Clone, Debug, PartialEq)]
-struct Term {
-    /// Names from the top, with points between them.
-    path: Arc<str>,
-    conditions: Arc<[Condition]>,
+    /// All must match.
+    nodes: Arc<[Node]>,
 }
 
 impl FilterPolicy {
@@ -100,12 +83,9 @@ impl FilterPolicy {
 
     /// The policy that lets everything pass.
     pub fn unfiltered(scope: FilterScope) -> Self {
-        let everything = Alternative {
-            terms: Box::default(),
-        };
         Self {
             scope,
-            alternatives: Box::new([everything]),
+            nodes: Arc::default(),
         }
     }
 
@@ -116,45 +96,46 @@ impl FilterPolicy {
 
     /// Whether it lets everything pass.
     pub fn is_unfiltered(&self) -> bool {
-        self.alternatives.iter().any(|one| one.terms.is_empty())
+        self.nodes.is_empty()
     }
 
     /// Whether a message with these attributes passes, whatever the policy's scope is.
-    pub fn matches_attributes(&self, attributes: &[FilterAttribute<'_>]) -> bool {
+    pub fn matches_attributes(&self, attributes: &[FilterAttribute<'_>], budget: &Budget) -> bool {
         self.is_unfiltered()
-            || self.matches(&Message::of_attributes(attributes, &|path| {
-                self.known(path)
-            }))
+            || self.matches(&Message::of_attributes(attributes, &self.known(), budget))
     }
 
     /// Whether a message with this body passes, whatever the policy's scope is. A body that is not a JSON object passes
     /// no policy with conditions.
-    pub fn matches_body(&self, body: &str) -> bool {
+    pub fn matches_body(&self, body: &str, budget: &Budget) -> bool {
         self.is_unfiltered()
-            || Message::of_body(body, &|path| self.known(path))
+            || Message::of_body(body, &self.known(), budget)
                 .is_some_and(|message| self.matches(&message))
     }
 
     /// Whether a message passes, by the policy's scope.
-    pub fn matches_message(&self, attributes: &[FilterAttribute<'_>], body: &str) -> bool {
+    pub fn matches_message(
+        &self,
+        attributes: &[FilterAttribute<'_>],
+        body: &str,
+        budget: &Budget,
+    ) -> bool {
         match self.scope {
-            FilterScope::MessageAttributes => self.matches_attributes(attributes),
-            FilterScope::MessageBody => self.matches_body(body),
+            FilterScope::MessageAttributes => self.matches_attributes(attributes, budget),
+            FilterScope::MessageBody => self.matches_body(body, budget),
         }
     }
 
     fn matches(&self, message: &Message<'_>) -> bool {
-        self.alternatives
-            .iter()
-            .any(|alternative| evaluate::matches(alternative, message))
+        evaluate::matches(&self.nodes, message)
     }
 
-    /// The path, if the policy has a condition on it.
-    fn known(&self, path: &str) -> Option<Arc<str>> {
-        self.alternatives
-            .iter()
-            .flat_map(|alternative| &alternative.terms)
-            .find(|term| &*term.path == path)
-            .map(|term| Arc::clone(&term.path))
+    /// Returns a function that finds the shared copy of a path, if the policy has a condition on it.
+    fn known(&self) -> impl Fn(&str) -> Option<Arc<str>> {
+        let mut paths = BTreeSet::new();
+        each_key(&self.nodes, &mut |key| {
+            paths.insert(Arc::clone(&key.path));
+        });
+        move |path| paths.get(path).cloned()
     }
 }

@@ -3,6 +3,9 @@
 //! `\*` and `\\` are the characters themselves. Source: "Wildcard matching" of the string page of the guide, and of
 //! EventBridge's, whose language it is.
 
+/// The work of starting the search for a piece.
+const PIECE_COST: usize = 16;
+
 /// A pattern, cut at its wildcards.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Wildcard {
@@ -49,6 +52,11 @@ impl Wildcard {
     /// The text before the first wildcard, with which every match begins.
     pub(super) fn beginning(&self) -> &str {
         self.pieces.first().map_or("", |piece| piece)
+    }
+
+    /// The work of [`Self::matches`].
+    pub(super) fn cost(&self, text: &str) -> usize {
+        PIECE_COST * self.pieces.len() + text.len()
     }
 
     /// Whether it matches the whole text. It costs about the length of the text for each piece.

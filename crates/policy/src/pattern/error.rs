@@ -1,6 +1,8 @@
 //! Why an event pattern is refused.
 
-use levada_types::limits::{PATTERN_ALTERNATIVES_MAX, PATTERN_CHARS_MAX, PATTERN_KEYS_MAX};
+use levada_types::limits::{
+    PATTERN_ALTERNATIVES_MAX, PATTERN_CHARS_MAX, PATTERN_KEYS_MAX, PATTERN_PATHS_BYTES_MAX,
+};
 use thiserror::Error;
 
 use crate::filter::FilterError;
@@ -19,6 +21,11 @@ pub enum PatternError {
     /// More characters than are allowed.
     #[error("The pattern is longer than {PATTERN_CHARS_MAX} characters")]
     TooLong,
+    /// The compiled pattern would be far larger than its text.
+    #[error(
+        "The full paths of the pattern's fields exceed the limit of {PATTERN_PATHS_BYTES_MAX} bytes"
+    )]
+    PathsTooLong,
     /// Too many combinations.
     #[error(
         "The pattern is too complex: more than {PATTERN_ALTERNATIVES_MAX} combinations of $or, or \

@@ -2,6 +2,7 @@
 
 use crate::support::{borrowed, generated, plain};
 use levada_policy::filter::{FilterIndex, FilterPolicy, FilterScope};
+use levada_policy::work::Budget;
 use proptest::prelude::*;
 use serde_json::Value;
 
@@ -54,12 +55,12 @@ proptest! {
             let mut wanted = Vec::new();
             for (number, text, policy) in &policies {
                 let passes = plain::attributes_pass(text, values);
-                prop_assert_eq!(policy.matches_attributes(&attributes), passes, "{}", text);
+                prop_assert_eq!(policy.matches_attributes(&attributes, &Budget::unlimited()), passes, "{}", text);
                 if passes && left.contains(number) {
                     wanted.push(*number);
                 }
             }
-            let found: Vec<u32> = index.matching_attributes(&attributes).into_iter().copied().collect();
+            let found: Vec<u32> = index.matching_attributes(&attributes, &Budget::unlimited()).into_iter().copied().collect();
             prop_assert_eq!(found, wanted);
         }
     }
@@ -76,12 +77,12 @@ proptest! {
             let mut wanted = Vec::new();
             for (number, policy_text, policy) in &policies {
                 let passes = plain::body_passes(policy_text, body);
-                prop_assert_eq!(policy.matches_body(&text), passes, "{} {}", policy_text, text);
+                prop_assert_eq!(policy.matches_body(&text, &Budget::unlimited()), passes, "{} {}", policy_text, text);
                 if passes && left.contains(number) {
                     wanted.push(*number);
                 }
             }
-            let found: Vec<u32> = index.matching_body(&text).into_iter().copied().collect();
+            let found: Vec<u32> = index.matching_body(&text, &Budget::unlimited()).into_iter().copied().collect();
             prop_assert_eq!(found, wanted);
         }
     }
@@ -101,18 +102,24 @@ fn scopes_and_unfiltered_ones_are_kept_apart() {
     assert_eq!(index.len(), 4);
     let attributes = crate::support::attributes(r#"{"a": {"Type": "String", "Value": "x"}}"#);
     let attributes = borrowed(&attributes);
-    assert_eq!(index.matching_attributes(&attributes), [&"attribute"]);
-    assert_eq!(index.matching_body(r#"{"a":"x"}"#), [&"body"]);
+    assert_eq!(
+        index.matching_attributes(&attributes, &Budget::unlimited()),
+        [&"attribute"]
+    );
+    assert_eq!(
+        index.matching_body(r#"{"a":"x"}"#, &Budget::unlimited()),
+        [&"body"]
+    );
     assert_eq!(
         index.unfiltered().collect::<Vec<_>>(),
         [&"empty", &"nothing"]
     );
     assert_eq!(
-        index.matching_message(&attributes, r#"{"a":"x"}"#),
+        index.matching_message(&attributes, r#"{"a":"x"}"#, &Budget::unlimited()),
         [&"attribute", &"body", &"empty", &"nothing"]
     );
     assert_eq!(
-        index.matching_message(&[], "no JSON"),
+        index.matching_message(&[], "no JSON", &Budget::unlimited()),
         [&"empty", &"nothing"]
     );
 
@@ -126,11 +133,11 @@ fn scopes_and_unfiltered_ones_are_kept_apart() {
     );
     assert_eq!(index.len(), 4);
     assert_eq!(
-        index.matching_message(&attributes, "{}"),
+        index.matching_message(&attributes, "{}", &Budget::unlimited()),
         [&"attribute", &"body", &"nothing"]
     );
     assert_eq!(
-        index.matching_message(&[], "{}"),
+        index.matching_message(&[], "{}", &Budget::unlimited()),
         [&"body", &"empty", &"nothing"]
     );
     for id in ["nothing", "empty", "attribute", "body"] {
@@ -138,7 +145,7 @@ fn scopes_and_unfiltered_ones_are_kept_apart() {
     }
     assert!(index.is_empty() && !index.remove(&"body"));
     assert_eq!(
-        index.matching_message(&attributes, "{}"),
+        index.matching_message(&attributes, "{}", &Budget::unlimited()),
         Vec::<&&str>::new()
     );
 }

@@ -3,6 +3,7 @@
 use crate::support::generated;
 use levada_policy::filter::{FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope};
 use levada_policy::pattern::Pattern;
+use levada_policy::work::Budget;
 use proptest::prelude::*;
 
 const SCOPES: [FilterScope; 2] = [FilterScope::MessageAttributes, FilterScope::MessageBody];
@@ -11,7 +12,7 @@ const SCOPES: [FilterScope; 2] = [FilterScope::MessageAttributes, FilterScope::M
 fn ask(text: &str) {
     let pattern = Pattern::parse(text);
     if let Ok(event) = serde_json::from_str(text) {
-        let _ = pattern.map(|pattern| pattern.matches(&event));
+        let _ = pattern.map(|pattern| pattern.matches(&event, &Budget::unlimited()));
     }
     let attributes = [
         "String",
@@ -34,12 +35,12 @@ fn ask(text: &str) {
             .enumerate()
         {
             if let Ok(policy) = FilterPolicy::parse(policy, scope) {
-                let _ = policy.matches_attributes(&attributes);
-                let _ = policy.matches_body(text);
+                let _ = policy.matches_attributes(&attributes, &Budget::unlimited());
+                let _ = policy.matches_body(text, &Budget::unlimited());
                 index.insert(number, policy);
             }
         }
-        let _ = index.matching_message(&attributes, text);
+        let _ = index.matching_message(&attributes, text, &Budget::unlimited());
     }
 }
 
@@ -154,9 +155,9 @@ fn of_long_ones() {
     let elements = r#"{"x":"1"},{"y":"1"},{"x":"1","z":"1"},"#.repeat(20_000);
     assert!(
         index
-            .matching_body(&format!("{{\"a\":[{elements}{{}}]}}"))
+            .matching_body(&format!("{{\"a\":[{elements}{{}}]}}"), &Budget::unlimited())
             .is_empty()
     );
     let body = format!(r#"{{"a":[{elements}{{"x":"1","y":"1","z":"1"}}]}}"#);
-    assert_eq!(index.matching_body(&body), [&1]);
+    assert_eq!(index.matching_body(&body, &Budget::unlimited()), [&1]);
 }

@@ -4,6 +4,7 @@
 //! arrays the rules library aws/event-ruler.
 
 use levada_policy::pattern::{Pattern, PatternError};
+use levada_policy::work::Budget;
 use levada_types::limits::{
     PATTERN_ALTERNATIVES_MAX, PATTERN_CHARS_MAX, PATTERN_DEPTH_MAX, PATTERN_KEYS_MAX,
 };
@@ -29,13 +30,13 @@ fn check(cases: &[(Value, &[Value], &[Value])]) {
         let pattern = parsed(&json!({ "a": conditions }).to_string());
         for value in *passing {
             assert!(
-                pattern.matches(&json!({ "a": value })),
+                pattern.matches(&json!({ "a": value }), &Budget::unlimited()),
                 "{conditions} takes {value}"
             );
         }
         for value in *others {
             assert!(
-                !pattern.matches(&json!({ "a": value })),
+                !pattern.matches(&json!({ "a": value }), &Budget::unlimited()),
                 "{conditions} leaves {value}"
             );
         }
@@ -124,8 +125,8 @@ fn each_operator() {
             &[json!(null)],
         ),
     ]);
-    assert!(parsed(r#"{"a": [{"exists": false}]}"#).matches(&json!({})));
-    assert!(!parsed(r#"{"a": [{"exists": false}]}"#).matches(&json!([])));
+    assert!(parsed(r#"{"a": [{"exists": false}]}"#).matches(&json!({}), &Budget::unlimited()));
+    assert!(!parsed(r#"{"a": [{"exists": false}]}"#).matches(&json!([]), &Budget::unlimited()));
 }
 
 /// Records as Lambda filters them.
@@ -157,11 +158,15 @@ fn records() {
         (r#"{"body": ["BBBB"]}"#, false),
     ];
     for (text, wanted) in cases {
-        assert_eq!(parsed(text).matches(&record), wanted, "{text}");
+        assert_eq!(
+            parsed(text).matches(&record, &Budget::unlimited()),
+            wanted,
+            "{text}"
+        );
     }
     let text_body = json!({"body": "BBBB"});
-    assert!(!parsed(cases[0].0).matches(&text_body));
-    assert!(parsed(r#"{"body": ["BBBB"]}"#).matches(&text_body));
+    assert!(!parsed(cases[0].0).matches(&text_body, &Budget::unlimited()));
+    assert!(parsed(r#"{"body": ["BBBB"]}"#).matches(&text_body, &Budget::unlimited()));
 }
 
 #[test]
@@ -262,9 +267,15 @@ fn an_event_of_many_halves() {
     let halves = (0..1_u32 << 16).filter(|chosen| chosen.count_ones() == 8);
     let mut elements: Vec<Value> = halves.map(element).collect();
     assert_eq!(elements.len(), 12_870);
-    assert!(!pattern.matches(&json!({"all": [{"in": elements}, {"in": elements}]})));
+    assert!(!pattern.matches(
+        &json!({"all": [{"in": elements}, {"in": elements}]}),
+        &Budget::unlimited()
+    ));
     elements.insert(7_000, element((1 << 16) - 1));
-    assert!(pattern.matches(&json!({"all": [{"in": [1]}, {"in": elements}]})));
+    assert!(pattern.matches(
+        &json!({"all": [{"in": [1]}, {"in": elements}]}),
+        &Budget::unlimited()
+    ));
 }
 
 proptest! {
@@ -278,7 +289,7 @@ proptest! {
         if let Ok(parsed) = Pattern::parse(&pattern.to_string()) {
             for event in &events {
                 let wanted = plain::body_passes(&pattern, event);
-                prop_assert_eq!(parsed.matches(event), wanted, "{} {}", pattern, event);
+                prop_assert_eq!(parsed.matches(event, &Budget::unlimited()), wanted, "{} {}", pattern, event);
             }
         }
     }

@@ -34,6 +34,7 @@ impl Matcher {
             ));
         }
         let pattern: String = text.chars().map(spellings).collect();
+        #[expect(clippy::disallowed_methods, reason = "a short, escaped literal")]
         let regex = RegexBuilder::new(&pattern).case_insensitive(true).build();
         Ok(Self {
             text: regex.map_err(|error| format!("invalid search text: {error}"))?,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
+use levada_service::fair::FairSemaphore;
 use levada_service::prometheus::Page;
 use levada_service::stacks::Provider;
 use levada_service::tags::Taggable;
@@ -51,7 +52,7 @@ impl CloudFormation {
         Self(Arc::new(State {
             registry: Registry::new(providers),
             operation_started: tokio::sync::Notify::new(),
-            template_permits: tokio::sync::Semaphore::new(crate::limits::TEMPLATE_REQUESTS_MAX),
+            template_permits: FairSemaphore::new(crate::limits::TEMPLATE_REQUESTS_MAX),
             metrics: Metrics::default(),
         }))
     }

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::AtomicU64;
 
-use tokio::sync::{Notify, Semaphore};
+use levada_service::fair::FairSemaphore;
+use tokio::sync::Notify;
 
 use crate::registry::Registry;
 
@@ -11,7 +12,7 @@ pub(crate) struct State {
     /// Wakes the supervisor when a request has started an operation.
     pub(crate) operation_started: Notify,
     /// Limits the requests that hold a parsed template.
-    pub(crate) template_permits: Semaphore,
+    pub(crate) template_permits: FairSemaphore,
     pub(crate) metrics: Metrics,
 }
 

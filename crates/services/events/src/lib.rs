@@ -6,6 +6,7 @@
 mod actions;
 mod delivery;
 mod event;
+mod fuzzing;
 mod limits;
 mod metrics;
 mod model;
@@ -17,6 +18,7 @@ mod shapes;
 mod topology;
 mod workers;
 
+pub use fuzzing::fuzz_rule_setting;
 pub use resource_types::RESOURCE_TYPES;
 pub use rules::path::JsonPath;
 pub use rules::schedule::Schedule;

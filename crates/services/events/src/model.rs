@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_broker::{Broker, Document};
+use levada_broker::{Broker, Document, decode_row};
 use levada_service::auth::cross_account::Requester;
 use levada_service::auth::resource::Arn;
 use levada_service::tags::Tags;
@@ -197,11 +197,21 @@ impl Document for RuleRow {
 }
 
 impl RuleRow {
-    /// The rules whose row names start with `prefix`, in order.
-    pub(crate) fn all(broker: &Broker, prefix: &str) -> Vec<(RuleKey, Self)> {
-        let rows = broker.documents(prefix).into_iter();
-        rows.filter_map(|(name, row)| Some((RuleKey::from_row_name(&name)?, row)))
-            .collect()
+    /// The rules whose row names start with `prefix` and follow `after`, in order. They are decoded one at a time.
+    pub(crate) fn all(
+        broker: &Broker,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (RuleKey, Self)> + use<> {
+        let rows = broker
+            .values(Self::KIND, prefix, after, usize::MAX)
+            .into_iter();
+        rows.filter_map(|(name, stored)| {
+            Some((
+                RuleKey::from_row_name(&name)?,
+                decode_row(Self::KIND, &name, &stored).ok()?,
+            ))
+        })
     }
 
     pub(crate) fn is_enabled(&self) -> bool {

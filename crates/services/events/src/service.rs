@@ -151,9 +151,8 @@ impl Taggable for EventBridge {
         let buses = BusRow::all(host.broker(), &prefix)
             .into_iter()
             .map(|(key, bus)| (key.arn(), bus.tags));
-        let rules = RuleRow::all(host.broker(), &prefix)
-            .into_iter()
-            .map(|(key, rule)| (key.arn(), rule.tags));
+        let rules =
+            RuleRow::all(host.broker(), &prefix, None).map(|(key, rule)| (key.arn(), rule.tags));
         let mut resources: Vec<_> = buses
             .chain(rules)
             .filter(|(arn, _)| Some(arn.as_str()) > after)

@@ -13,12 +13,19 @@ const ERROR_VISIBLE_MS: u64 = 60_000;
 
 pub(crate) async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let prefix = format!("{account}:");
-    let mut rules = RuleRow::all(broker, &prefix);
-    rules.truncate(NODES_MAX);
+    let mut rules = Vec::new();
+    for (key, mut rule) in RuleRow::all(broker, &prefix, None).take(NODES_MAX) {
+        // The inputs can be large, and the graph does not show them.
+        for target in rule.targets.values_mut() {
+            (target.settings.input, target.settings.input_transformer) = (None, None);
+        }
+        rules.push((key, rule));
+        tokio::task::coop::consume_budget().await;
+    }
     let queues: Vec<_> = rules
         .iter()
         .flat_map(|(_, rule)| rule.targets.values())
-        .filter_map(|target| retry_queue::find(broker, account, target))
+        .filter_map(|target| retry_queue::find(broker, account, &target.uuid))
         .collect();
     let parts = broker.look_at_queues(&queues).await;
     let mut buses: Vec<_> = BusRow::all(broker, &prefix)
@@ -43,7 +50,7 @@ pub(crate) async fn graph(broker: &Broker, account: AccountId) -> Graph {
                 is_disabled,
                 ..Edge::new(&arn, target.settings.arn.trim_end_matches(":*"))
             };
-            if let Some(queue) = retry_queue::find(broker, account, target) {
+            if let Some(queue) = retry_queue::find(broker, account, &target.uuid) {
                 add_backlog(&mut edge, &queue, &parts, broker.now_ms());
             }
             graph.edges.push(edge);

@@ -8,7 +8,6 @@ use futures::future::join_all;
 use levada_admin_model::common::LastError;
 use levada_admin_model::firehose as model;
 use levada_broker::Broker;
-use levada_pipeline::compute;
 use levada_service::Host;
 use levada_service::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Scope, ViewError};
 use serde_json::{Value, json};
@@ -47,9 +46,10 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
                 request.record.unwrap_or_default().into(),
                 scope.broker.now_ms(),
             );
-            let result = compute(move || preview(&row, record)).await;
-            result
-                .unwrap_or_else(|error| Err(error.to_string()))
+            call.host
+                .expressions
+                .run(scope.account, || preview(&row, record))
+                .await
                 .map_err(ViewError::Malformed)
         }
         _ => Err(call.unknown()),

@@ -31,5 +31,6 @@ mod shapes;
 mod workers;
 
 pub use api::API;
+pub use packages::validation::check as check_package;
 pub use resource_types::RESOURCE_TYPES;
 pub use service::Lambda;

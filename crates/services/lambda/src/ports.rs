@@ -75,6 +75,15 @@ impl ports::Functions for Dispatcher {
         Arc::new(self.clone())
     }
 
+    fn log_group(&self, host: &Host, arn: &str) -> Option<String> {
+        let function = Resolved::find(
+            host.broker(),
+            &FunctionRef::from_arn(arn)?,
+            Routing::Primary,
+        );
+        Some(function?.snapshot().log_group())
+    }
+
     fn target(&self, host: &Host, arn: &str) -> Option<Target> {
         let target = FunctionRef::from_arn(arn)?;
         let function = Function::find(host.broker(), &target.key).unwrap_or_default();

@@ -1,7 +1,5 @@
 //! Limits of CloudWatch Logs. Unless noted, they come from AWS's API reference.
 
-use std::time::Duration;
-
 pub(crate) const HOUR_MS: u64 = 3_600_000;
 pub(crate) const DAY_MS: u64 = 24 * HOUR_MS;
 
@@ -36,7 +34,7 @@ pub(crate) const STREAMS_MAX: usize = 50_000;
 pub(crate) const STREAM_NAME_BYTES_MAX: usize = 1_000;
 /// After reading this many bytes, a search returns a token as soon as the order of events allows it. Levada's limit.
 pub(crate) const SCAN_BYTES_MAX: usize = 64 << 20;
-/// Concurrent searches on a node. Levada's limit: each search can occupy a thread.
+/// Concurrent searches on a node. Levada's limit: each search holds a segment and a page in memory.
 pub(crate) const SEARCHES_MAX: usize = 8;
-/// How long a further search waits before it is throttled.
-pub(crate) const SEARCH_WAIT_MAX: Duration = Duration::from_secs(10);
+/// This much matching work counts as one byte toward [`SCAN_BYTES_MAX`].
+pub(crate) const WORK_PER_SCANNED_BYTE: u64 = 32;

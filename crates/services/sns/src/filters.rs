@@ -9,19 +9,26 @@ use std::sync::Arc;
 
 use levada_broker::{Audience, RouteError};
 use levada_engine::Subscription as Row;
+use levada_engine::proto::Record;
 use levada_policy::filter::{FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope};
+use levada_service::expressions::{Budget, Expressions, WorkLimitExceeded};
+use levada_types::AccountId;
 use levada_wire::sns::{
     FilterPolicyScope, MessageAttributeMap, Messages, SubscriptionAttributes, SubscriptionProtocol,
 };
+use levada_wire::sqs::StoredMessage;
 use serde_json::Value;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
 
-/// Up to so many subscriptions' policies are parsed on the threads that answer requests, which takes some milliseconds;
-/// more of them are parsed on a blocking thread.
-const READ_AT_ONCE_MAX: usize = 1_024;
+/// The work of comparing a subscription with its previous version, as bytes of a policy.
+const SUBSCRIPTION_BYTES: usize = 16;
 
 /// Checks the filter policy among a subscription's attributes, if there is one, as AWS does.
-pub(crate) fn check(attributes: &SubscriptionAttributes) -> Result<(), FilterError> {
+pub(crate) async fn check(
+    expressions: &Expressions,
+    account: AccountId,
+    attributes: &SubscriptionAttributes,
+) -> Result<(), FilterError> {
     let Some(policy) = &attributes.filter_policy else {
         return Ok(());
     };
@@ -29,30 +36,40 @@ pub(crate) fn check(attributes: &SubscriptionAttributes) -> Result<(), FilterErr
         FilterPolicyScope::MessageAttributes => FilterScope::MessageAttributes,
         FilterPolicyScope::MessageBody => FilterScope::MessageBody,
     };
-    FilterPolicy::parse(policy, scope).map(drop)
+    expressions
+        .run_sized(account, policy.len(), || {
+            FilterPolicy::parse(policy, scope).map(drop)
+        })
+        .await
 }
 
 /// A topic's audience without the subscriptions that filter this message out.
 pub(crate) async fn narrowed(
+    expressions: &Expressions,
     audience: &Arc<Audience>,
     attributes: &MessageAttributeMap,
     texts: &Messages<'_>,
-) -> Result<Arc<Audience>, RouteError> {
-    let policies = policies_of(audience).await?;
+) -> Result<Result<Arc<Audience>, WorkLimitExceeded>, RouteError> {
+    let policies = policies_of(expressions, audience).await?;
     if policies.index.is_unfiltered() {
-        return Ok(audience.clone());
+        return Ok(Ok(audience.clone()));
     }
-    let matching = policies.matching(attributes, texts);
-    let subscriptions = &audience.subscriptions;
-    let found = matching.into_iter().filter_map(|number| {
-        let place = subscriptions.binary_search_by_key(&number, |one| one.row.number);
-        subscriptions.get(place.ok()?).cloned()
+    let matching = expressions.evaluate(audience.topic.account, |budget| {
+        policies.matching(attributes, texts, budget)
     });
-    Ok(Arc::new(audience.with_only(found.collect())))
+    let subscriptions = &audience.subscriptions;
+    Ok(matching.await?.map(|numbers| {
+        let found = numbers.into_iter().filter_map(|number| {
+            let place = subscriptions.binary_search_by_key(&number, |one| one.row.number);
+            subscriptions.get(place.ok()?).cloned()
+        });
+        Arc::new(audience.with_only(found.collect()))
+    }))
 }
 
 /// The policies of exactly this version of the topic, for reading.
 async fn policies_of(
+    expressions: &Expressions,
     audience: &Arc<Audience>,
 ) -> Result<OwnedRwLockReadGuard<Policies>, RouteError> {
     let kept = audience
@@ -65,16 +82,16 @@ async fn policies_of(
     drop(policies);
     let mut policies = kept.write_owned().await;
     if !policies.are_of(audience) {
-        if audience.subscriptions.len() <= READ_AT_ONCE_MAX {
-            policies.read(audience);
-        } else {
-            let audience = audience.clone();
-            let reading = levada_pipeline::compute(move || {
-                policies.read(&audience);
-                policies
-            });
-            policies = reading.await.map_err(|_| RouteError::Unavailable)?;
-        }
+        let texts = audience
+            .subscriptions
+            .iter()
+            .map(|one| one.row.attribute("FilterPolicy"));
+        let bytes = texts
+            .map(|text| SUBSCRIPTION_BYTES + text.map_or(0, str::len))
+            .sum();
+        expressions
+            .run_sized(audience.topic.account, bytes, || policies.read(audience))
+            .await;
     }
     Ok(policies.downgrade())
 }
@@ -118,14 +135,19 @@ impl Policies {
 
     /// The numbers of the subscriptions that get a message. A policy on the body is matched against the text that its
     /// subscription gets.
-    fn matching(&self, attributes: &MessageAttributeMap, texts: &Messages<'_>) -> Vec<u64> {
+    fn matching(
+        &self,
+        attributes: &MessageAttributeMap,
+        texts: &Messages<'_>,
+        budget: &Budget,
+    ) -> Vec<u64> {
         let attributes = filter_attributes(attributes);
         let mut numbers: Vec<u64> = self.index.unfiltered().copied().collect();
-        numbers.extend(self.index.matching_attributes(&attributes));
+        numbers.extend(self.index.matching_attributes(&attributes, budget));
         let text_of = |protocol: &SubscriptionProtocol| texts.for_protocol(*protocol);
         let bodies: BTreeSet<&str> = SubscriptionProtocol::ALL.iter().map(text_of).collect();
         for body in bodies {
-            let matching = self.index.matching_body(body).into_iter().copied();
+            let matching = self.index.matching_body(body, budget).into_iter().copied();
             numbers.extend(matching.filter(|number| self.gets_text(*number, body, texts)));
         }
         numbers.sort_unstable();
@@ -139,9 +161,30 @@ impl Policies {
     }
 }
 
-/// Whether a replayed message passes a subscription's policy.
-pub(crate) fn passes(policy: &FilterPolicy, attributes: &MessageAttributeMap, text: &str) -> bool {
-    policy.is_unfiltered() || policy.matches_message(&filter_attributes(attributes), text)
+/// Whether each archived message passes a subscription's policy.
+pub(crate) async fn passing(
+    expressions: &Expressions,
+    row: &Row,
+    account: AccountId,
+    records: &[Record],
+) -> Vec<bool> {
+    let bytes = row.attribute("FilterPolicy").map_or(0, str::len);
+    let policy = expressions
+        .run_sized(account, bytes, || policy_of(row))
+        .await;
+    expressions
+        .filter(account, records, |record, budget| {
+            passes(&policy, record, budget)
+        })
+        .await
+}
+
+pub(crate) fn passes(policy: &FilterPolicy, record: &Record, budget: &Budget) -> bool {
+    policy.is_unfiltered()
+        || StoredMessage::from_payload(record.payload.clone()).is_ok_and(|stored| {
+            let text = std::str::from_utf8(&stored.body).unwrap_or_default();
+            policy.matches_message(&filter_attributes(&stored.attribute_map()), text, budget)
+        })
 }
 
 /// A message that nobody publishes: who would get it is asked.
@@ -168,27 +211,33 @@ impl<'a> Sample<'a> {
     }
 
     /// Whether a subscription's policy lets it pass.
-    pub(crate) fn is_for(&self, row: &Row) -> bool {
-        self.matches(&policy_of(row))
+    pub(crate) fn is_for(&self, row: &Row, budget: &Budget) -> bool {
+        self.matches(&policy_of(row), budget)
     }
 
     /// Whether this policy does. `looks_at` is a `FilterPolicyScope`; empty for the attributes.
     ///
     /// # Errors
     /// AWS would not take the policy.
-    pub(crate) fn passes(&self, policy: &str, looks_at: &str) -> Result<bool, FilterError> {
+    pub(crate) fn passes(
+        &self,
+        policy: &str,
+        looks_at: &str,
+        budget: &Budget,
+    ) -> Result<bool, FilterError> {
         let policy = FilterPolicy::parse(policy, looks_at.parse().unwrap_or_default())?;
-        Ok(self.matches(&policy))
+        Ok(self.matches(&policy, budget))
     }
 
-    fn matches(&self, policy: &FilterPolicy) -> bool {
+    fn matches(&self, policy: &FilterPolicy, budget: &Budget) -> bool {
         let attributes = self.attributes.iter();
         let attributes = attributes.map(|(name, data_type, value)| FilterAttribute {
             name,
             data_type,
             value,
         });
-        policy.is_unfiltered() || policy.matches_message(&attributes.collect::<Vec<_>>(), self.text)
+        policy.is_unfiltered()
+            || policy.matches_message(&attributes.collect::<Vec<_>>(), self.text, budget)
     }
 }
 
@@ -206,7 +255,7 @@ fn filter_attributes(attributes: &MessageAttributeMap) -> Vec<FilterAttribute<'_
 
 /// A subscription's policy. It was validated when it was set. One that only a newer version understands lets everything
 /// pass, as a message too many is better than a lost one.
-pub(crate) fn policy_of(row: &Row) -> FilterPolicy {
+fn policy_of(row: &Row) -> FilterPolicy {
     let scope = row.attribute("FilterPolicyScope").unwrap_or_default();
     let scope: FilterScope = scope.parse().unwrap_or_default();
     let policy = row.attribute("FilterPolicy").unwrap_or_default();

@@ -10,8 +10,10 @@ use levada_broker::{
     Audience, Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Topic,
 };
 use levada_engine::proto::Published;
+use levada_service::expressions::Expressions;
 use levada_service::quotas::{QuotaExceeded, Quotas};
 use levada_types::boxed;
+use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 use levada_wire::message::{StoredMessage, StoredNotification, Uuid};
 use levada_wire::sns::{self, Messages, SnsError, TopicAttributes, TopicFacts};
@@ -85,6 +87,7 @@ struct Tally {
 pub(crate) struct Publisher<'a> {
     /// Finds queues and topics, and publishes.
     pub(crate) broker: &'a Broker,
+    pub(crate) expressions: &'a Expressions,
     /// The base of all links in messages.
     pub(crate) base_url: &'a str,
     /// The trace header of messages that have none themselves; empty if there is none.
@@ -130,7 +133,7 @@ impl Publisher<'_> {
         &self,
         topic: u64,
         messages: &[Message<'_>],
-    ) -> Result<Result<Vec<Published>, QuotaExceeded>, PublishError> {
+    ) -> Result<Result<Vec<Published>, AwsError>, PublishError> {
         for _ in 0..PUBLISH_ATTEMPTS_MAX {
             let audience = self.broker.audience(topic).ok_or(RouteError::NoSuchTopic)?;
             let of_topic = attributes_for_publishing(&audience.topic.row);
@@ -138,7 +141,21 @@ impl Publisher<'_> {
             let mut tally = Tally::default();
             for message in messages {
                 let attributes = message.outgoing.attributes;
-                let wanted = filters::narrowed(&audience, attributes, &message.texts).await?;
+                let wanted = match filters::narrowed(
+                    self.expressions,
+                    &audience,
+                    attributes,
+                    &message.texts,
+                )
+                .await?
+                {
+                    Ok(wanted) => wanted,
+                    Err(exceeded) => {
+                        return Ok(Err(
+                            SnsError::invalid_because("FilterPolicy", exceeded).into()
+                        ));
+                    }
+                };
                 tally.filtered_out += audience.subscriptions.len() - wanted.subscriptions.len();
                 let addressed = self.addressed(&wanted, &of_topic, message, &mut tally);
                 outgoing.push(addressed.await?);
@@ -146,7 +163,7 @@ impl Publisher<'_> {
             if let Some(quotas) = self.quotas
                 && let Err(exceeded) = admit(quotas, &audience.topic, &outgoing).await
             {
-                return Ok(Err(exceeded));
+                return Ok(Err(exceeded.error("sns", "Publish")));
             }
             let published = match (messages, &outgoing[..]) {
                 ([message], [one]) if message.is_once => {

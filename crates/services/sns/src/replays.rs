@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use levada_broker::{Audience, Broker, Destination, RouteError, ShardRead, Subscription};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::{Record, Replay, ReplayOutcome, ReplayStatus, ReplayedMessage};
-use levada_policy::filter::FilterPolicy;
+use levada_service::expressions::Expressions;
 use levada_types::Timestamp;
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_wire::sns::{Messages, ReplayPolicy, SubscriptionAttributes};
@@ -28,7 +28,7 @@ use crate::limits::{
 use crate::recipients;
 
 /// Carries out the replays of the topics whose parts this node leads. Runs until it is dropped.
-pub(crate) async fn carry_out_replays(broker: Broker) {
+pub(crate) async fn carry_out_replays(broker: Broker, expressions: Expressions) {
     let mut watch = broker.watch_replays();
     let mut tasks = JoinSet::new();
     let mut running = HashMap::new();
@@ -44,6 +44,7 @@ pub(crate) async fn carry_out_replays(broker: Broker) {
             }
             let replaying = Replaying {
                 broker: broker.clone(),
+                expressions: expressions.clone(),
                 topic: row.topic,
                 subscription: row.number,
                 replay: row.replay,
@@ -94,6 +95,7 @@ enum Step {
 
 struct Replaying {
     broker: Broker,
+    expressions: Expressions,
     topic: u64,
     subscription: u64,
     replay: u64,
@@ -217,12 +219,13 @@ impl Replaying {
         if read.next <= known.next {
             return Ok(None);
         }
-        let chosen = chosen(
-            &read,
-            policy,
-            &known,
-            &filters::policy_of(&subscription.row),
+        let passing = filters::passing(
+            &self.expressions,
+            &subscription.row,
+            only.topic.account,
+            &read.records,
         );
+        let chosen = chosen(&read, policy, &known, &passing.await);
         let mut destinations = DestinationCache::default();
         let mut messages = Vec::with_capacity(chosen.messages.len());
         for message in &chosen.messages {
@@ -273,10 +276,10 @@ fn chosen<'a>(
     read: &'a ShardRead,
     policy: Option<ReplayPolicy>,
     known: &ReplayOutcome,
-    filter: &FilterPolicy,
+    passing: &[bool],
 ) -> Chosen<'a> {
     let mut messages = Vec::new();
-    for record in &read.records {
+    for (record, passes) in read.records.iter().zip(passing) {
         let is_replayed = record.position < known.live_from;
         if is_replayed && policy.is_none_or(|policy| ends_before(policy, record)) {
             // The rest of the archive is not wanted: the replay goes on with what was published since it began.
@@ -294,13 +297,11 @@ fn chosen<'a>(
         if is_replayed && !policy.is_some_and(is_wanted) {
             continue;
         }
-        let attributes = stored.attribute_map();
-        let text = std::str::from_utf8(&stored.body).unwrap_or_default();
-        if filters::passes(filter, &attributes, text) {
+        if *passes {
             messages.push(Message {
                 position: record.position,
                 group: &record.group,
-                attributes: attributes.len(),
+                attributes: stored.attribute_map().len(),
                 is_replayed,
             });
         }
@@ -345,7 +346,10 @@ impl DestinationCache {
 
 #[cfg(test)]
 mod tests {
-    use levada_policy::filter::FilterScope;
+    #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
+
+    use levada_policy::filter::{FilterPolicy, FilterScope};
+    use levada_policy::work::Budget;
     use levada_wire::sns::StoredNotification;
     use levada_wire::sns::{MessageAttributeMap, MessageAttributeValue, Outgoing};
 
@@ -410,7 +414,9 @@ mod tests {
         };
         let filter = FilterPolicy::parse(filter, FilterScope::MessageAttributes).unwrap();
         let read = read(3..9);
-        let chosen = chosen(&read, policy, &known, &filter);
+        let passes = |record| filters::passes(&filter, record, &Budget::unlimited());
+        let passing: Vec<_> = read.records.iter().map(passes).collect();
+        let chosen = chosen(&read, policy, &known, &passing);
         for message in &chosen.messages {
             assert_eq!(message.is_replayed, message.position < live_from);
         }
@@ -454,7 +460,7 @@ mod tests {
             next: 102,
             ..ShardRead::default()
         };
-        let everything = FilterPolicy::unfiltered(FilterScope::MessageAttributes);
+        let everything = [true; 2];
         let none = chosen(&late, Some(long_over), &known, &everything);
         assert_eq!((none.messages.len(), none.through), (0, 699));
         let stopped = chosen(&late, None, &known, &everything);

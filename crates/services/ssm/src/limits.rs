@@ -12,5 +12,3 @@ pub(crate) const ADVANCED_VALUE_BYTES_MAX: usize = 8_192;
 pub(crate) const NAME_LEVELS_MAX: usize = 15;
 /// Tags of a parameter.
 pub(crate) const TAGS_MAX: usize = 50;
-/// The memory of a compiled `AllowedPattern`. AWS documents no such limit.
-pub(crate) const PATTERN_MEMORY_BYTES_MAX: usize = 1 << 20;

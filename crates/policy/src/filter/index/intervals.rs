@@ -8,7 +8,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::super::scalar::Numbers;
-use super::postings::{Candidates, Posting, Postings, add_posting, remove_posting};
+use super::postings::{Candidates, LOOKUP_COST, Posting, Postings, add_posting, remove_posting};
 
 /// Levels of the tree: numbers have 48 bits, counted from the lowest.
 const LEVELS: usize = 49;
@@ -90,13 +90,16 @@ impl Intervals {
         let Some((leaf, _)) = leaves(number, number) else {
             return;
         };
+        let budget = found.budget;
         let mut take = |low: u64, high: u64| {
-            if let Some(postings) = self.postings.get(&(low, high)) {
+            if budget.spend(4 * LOOKUP_COST)
+                && let Some(postings) = self.postings.get(&(low, high))
+            {
                 postings.collect(found);
             }
         };
         for (level, count) in (0_u8..).zip(&self.levels) {
-            if *count == 0 {
+            if *count == 0 || !budget.spend(LOOKUP_COST) {
                 continue;
             }
             let Some(node) = self.nodes.get(&(level, leaf >> level)) else {
@@ -139,6 +142,8 @@ fn middle(level: u8, index: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
+
     use proptest::prelude::*;
 
     use super::*;
@@ -156,7 +161,7 @@ mod tests {
             let mut kept = Vec::new();
             let far = far.into_iter().map(|(low, high)| (low % UNITS_MAX, high % UNITS_MAX, true));
             for (number, (low, high, stays)) in ranges.into_iter().chain(far).enumerate() {
-                let posting = Posting::new(number as u32, 0);
+                let posting = Posting(number as u32);
                 intervals.insert(low, high, posting);
                 if stays {
                     kept.push((low, high, posting));
@@ -165,7 +170,8 @@ mod tests {
                 }
             }
             for number in (-42..42).chain([-UNITS_MAX, UNITS_MAX]) {
-                let mut found = Candidates::default();
+                let budget = crate::work::Budget::unlimited();
+                let mut found = Candidates::new(&budget);
                 intervals.collect(number, &mut found);
                 let mut found = found.postings;
                 found.sort_unstable();

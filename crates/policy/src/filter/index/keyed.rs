@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use super::super::condition::{Condition, Excluded, folded};
+use super::super::condition::{CONVERSION_COST, Condition, Excluded, folded};
 use super::super::message::Found;
 use super::super::scalar::{Scalar, Value};
 use super::super::wildcard::Wildcard;
 use super::intervals::Intervals;
 use super::lengths::ByLength;
-use super::postings::{Candidates, Posting, Postings, add_posting, remove_posting};
+use super::postings::{Candidates, LOOKUP_COST, Posting, Postings, add_posting, remove_posting};
 use crate::cidr::Cidr;
 
-/// Estimates how many messages meet a condition, to choose the term under which an alternative is indexed. What is
+/// Estimates how many messages meet a condition, to choose the term under which a policy is indexed. What is
 /// indexed under the condition already is added.
 const COST_PART: usize = 16;
 const COST_RANGE: usize = 256;
 const COST_ANY: usize = 1 << 20;
 
-/// The alternatives that are indexed under a key, by the values with which they may match.
+/// The policies that are indexed under a key, by the values with which they may match.
 #[derive(Debug, Default)]
 pub(super) struct Keyed {
     texts: HashMap<Arc<str>, Postings>,
     numbers: HashMap<i64, Postings>,
     out_of_range: HashMap<Arc<str>, Postings>,
     literals: [Postings; 3],
-    /// Of conditions that many values meet. Whether one does is seen when the alternative is evaluated.
+    /// Of conditions that many values meet. Whether one does is seen when the policy is evaluated.
     exists: Postings,
     absent: Postings,
     prefixes: ByLength<Postings>,
@@ -124,6 +124,10 @@ impl Keyed {
     }
 
     fn remove_cidr(&mut self, range: &Cidr, posting: Posting) {
+        // A policy can list a range twice.
+        if !self.cidrs.contains_key(range) {
+            return;
+        }
         remove_posting!(self.cidrs, range, posting);
         let key = range.prefix_len();
         if !self.cidrs.contains_key(range)
@@ -136,7 +140,7 @@ impl Keyed {
         }
     }
 
-    /// The cost of indexing one more alternative under a condition.
+    /// The cost of indexing one more policy under a condition.
     pub(super) fn cost(&self, condition: &Condition) -> usize {
         let count = |postings: Option<&Postings>| postings.map_or(0, Postings::len);
         match condition {
@@ -173,13 +177,20 @@ impl Keyed {
 
     /// Collects what may match if the key has these values.
     pub(super) fn collect(&self, values: &[Found<'_>], found: &mut Candidates) {
+        let budget = found.budget;
         self.exists.collect(found);
         for (excluded, postings) in &self.excluded {
-            if values.iter().any(|one| !excluded.excludes(&one.value)) {
+            if !budget.spend(LOOKUP_COST) {
+                return;
+            }
+            let mut affordable = values
+                .iter()
+                .take_while(|one| budget.spend(excluded.cost(&one.value)));
+            if affordable.any(|one| !excluded.excludes(&one.value)) {
                 postings.collect(found);
             }
         }
-        for one in values {
+        for one in values.iter().take_while(|_| budget.spend(LOOKUP_COST)) {
             match &one.value {
                 Value::Text(text) => self.collect_text(text, found),
                 Value::Number(number) => {
@@ -195,18 +206,22 @@ impl Keyed {
     }
 
     fn collect_text(&self, text: &str, found: &mut Candidates) {
+        let budget = found.budget;
         collect_from(self.texts.get(text), found);
-        for postings in self.prefixes.beginnings(text) {
+        for postings in self.prefixes.beginnings(text, budget) {
             postings.collect(found);
         }
-        for postings in self.suffixes.endings(text) {
+        for postings in self.suffixes.endings(text, budget) {
             postings.collect(found);
         }
-        if !self.ignoring_case.is_empty() {
+        if !self.ignoring_case.is_empty() && budget.spend(text.len() * CONVERSION_COST) {
             collect_from(self.ignoring_case.get(&*folded(text)), found);
         }
-        for wildcards in self.wildcards.beginnings(text) {
+        for wildcards in self.wildcards.beginnings(text, budget) {
             for (wildcard, postings) in wildcards {
+                if !budget.spend(wildcard.cost(text)) {
+                    return;
+                }
                 if wildcard.matches(text) {
                     postings.collect(found);
                 }
@@ -214,6 +229,7 @@ impl Keyed {
         }
         if !self.cidrs.is_empty()
             && let Ok(ip) = text.parse()
+            && budget.spend(self.cidr_bits.len() * 2 * LOOKUP_COST)
         {
             for range in self
                 .cidr_bits

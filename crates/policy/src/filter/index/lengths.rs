@@ -4,6 +4,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use super::postings::LOOKUP_COST;
+use crate::work::Budget;
+
 /// Prefixes or suffixes, each with a value.
 #[derive(Debug)]
 pub(super) struct ByLength<T> {
@@ -51,22 +54,34 @@ impl<T: Default> ByLength<T> {
     }
 
     /// The values of the parts that the text begins with.
-    pub(super) fn beginnings<'s>(&'s self, text: &'s str) -> impl Iterator<Item = &'s T> {
+    pub(super) fn beginnings<'s>(
+        &'s self,
+        text: &'s str,
+        budget: &'s Budget,
+    ) -> impl Iterator<Item = &'s T> {
         self.lengths
             .range(..=text.len())
+            .take_while(|(length, _)| budget.spend(LOOKUP_COST + **length))
             .filter_map(|(length, _)| self.parts.get(text.get(..*length)?))
     }
 
     /// The values of the parts that the text ends with.
-    pub(super) fn endings<'s>(&'s self, text: &'s str) -> impl Iterator<Item = &'s T> {
+    pub(super) fn endings<'s>(
+        &'s self,
+        text: &'s str,
+        budget: &'s Budget,
+    ) -> impl Iterator<Item = &'s T> {
         self.lengths
             .range(..=text.len())
+            .take_while(|(length, _)| budget.spend(LOOKUP_COST + **length))
             .filter_map(|(length, _)| self.parts.get(text.get(text.len() - length..)?))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
+
     use super::*;
 
     #[test]
@@ -75,8 +90,18 @@ mod tests {
         for (number, part) in ["", "a", "ab", "b", "é", "abc"].into_iter().enumerate() {
             *parts.entry(&part.into()) = number as u32;
         }
-        let begins = |text| parts.beginnings(text).copied().collect::<Vec<_>>();
-        let ends = |text| parts.endings(text).copied().collect::<Vec<_>>();
+        let begins = |text| {
+            parts
+                .beginnings(text, &Budget::unlimited())
+                .copied()
+                .collect::<Vec<_>>()
+        };
+        let ends = |text| {
+            parts
+                .endings(text, &Budget::unlimited())
+                .copied()
+                .collect::<Vec<_>>()
+        };
         assert_eq!(begins("abd"), [0, 1, 2]);
         assert_eq!(begins("éa"), [0, 4]);
         assert_eq!(begins(""), [0]);
@@ -84,7 +109,13 @@ mod tests {
         assert_eq!(ends("aé"), [0, 4]);
         parts.change("ab", |_| true);
         parts.change("a", |_| false);
-        assert_eq!(parts.beginnings("abd").copied().collect::<Vec<_>>(), [0, 1]);
+        assert_eq!(
+            parts
+                .beginnings("abd", &Budget::unlimited())
+                .copied()
+                .collect::<Vec<_>>(),
+            [0, 1]
+        );
         assert!(!parts.lengths.contains_key(&3) || parts.get("abc").is_some());
     }
 }

@@ -1,8 +1,8 @@
 //! The policies of many subscriptions, evaluated together.
 //!
-//! Each alternative of a policy is indexed under one of its terms: the one that the fewest messages should meet, as
-//! estimated when the policy is inserted. It is entered under each condition of that term, in the map for its operator.
-//! The values of a message are looked up in those maps, and only the alternatives that are found there are evaluated.
+//! A policy is indexed under the term that the fewest messages should meet, as estimated when the policy is inserted,
+//! or under one term of each branch of an `$or`. It is entered under each condition of a term, in the map for its operator.
+//! The values of a message are looked up in those maps, and only the policies that are found there are evaluated.
 //! So the cost of a message depends on its values and on what is found, and not on the number of subscriptions.
 //!
 //! Results are in the order of the ids. Memory: that of the policies, and about as much again for the index.
@@ -14,9 +14,12 @@ mod postings;
 mod scope;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::message::Message;
-use super::{Alternative, FilterAttribute, FilterPolicy, FilterScope, evaluate};
+use super::tree::{Key, Node};
+use super::{FilterAttribute, FilterPolicy, FilterScope, evaluate};
+use crate::work::Budget;
 use postings::Posting;
 use scope::ScopeIndex;
 
@@ -37,8 +40,8 @@ pub struct FilterIndex<Id> {
 struct Slot<Id> {
     id: Id,
     policy: FilterPolicy,
-    /// For each alternative, the number of the term under which it is indexed.
-    indexed_by: Box<[u8]>,
+    /// The terms under which it is indexed.
+    indexed_by: Box<[Key]>,
 }
 
 impl<Id> Default for FilterIndex<Id> {
@@ -76,7 +79,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
     }
 
     /// Inserts a subscription, or replaces its policy.
-    pub fn insert(&mut self, id: Id, mut policy: FilterPolicy) {
+    pub fn insert(&mut self, id: Id, policy: FilterPolicy) {
         self.remove(&id);
         if policy.is_unfiltered() {
             self.unfiltered.insert(id);
@@ -87,7 +90,7 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
             u32::try_from(self.slots.len() - 1).unwrap_or(u32::MAX)
         });
         let scope = self.scope_mut(policy.scope);
-        let indexed_by = scope.insert(number, &mut policy);
+        let indexed_by = scope.insert(Posting(number), &policy.nodes);
         self.numbers.insert(id.clone(), number);
         if let Some(slot) = self.slots.get_mut(number as usize) {
             *slot = Some(Slot {
@@ -107,8 +110,11 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
             return false;
         };
         if let Some(slot) = self.slots.get_mut(number as usize).and_then(Option::take) {
-            self.scope_mut(slot.policy.scope)
-                .remove(number, &slot.policy, &slot.indexed_by);
+            self.scope_mut(slot.policy.scope).remove(
+                Posting(number),
+                &slot.policy.nodes,
+                &slot.indexed_by,
+            );
             self.free.push(number);
         }
         true
@@ -127,47 +133,51 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
     }
 
     /// Those subscriptions with a policy on attributes that these attributes match, in order.
-    pub fn matching_attributes(&self, attributes: &[FilterAttribute<'_>]) -> Vec<&Id> {
+    pub fn matching_attributes(
+        &self,
+        attributes: &[FilterAttribute<'_>],
+        budget: &Budget,
+    ) -> Vec<&Id> {
         if self.attributes.is_empty() {
             return Vec::new();
         }
-        let message = Message::of_attributes(attributes, &|path| self.attributes.known(path));
+        let message =
+            Message::of_attributes(attributes, &|path| self.attributes.known(path), budget);
         self.matching(&self.attributes, &message)
     }
 
     /// Those subscriptions with a policy on bodies that this body matches, in order.
-    pub fn matching_body(&self, body: &str) -> Vec<&Id> {
+    pub fn matching_body(&self, body: &str, budget: &Budget) -> Vec<&Id> {
         if self.body.is_empty() {
             return Vec::new();
         }
-        match Message::of_body(body, &|path| self.body.known(path)) {
+        match Message::of_body(body, &|path| self.body.known(path), budget) {
             Some(message) => self.matching(&self.body, &message),
             None => Vec::new(),
         }
     }
 
-    /// Inserts the alternatives of an event pattern.
-    pub(crate) fn insert_pattern(&mut self, id: Id, alternatives: Box<[Alternative]>) {
+    /// Inserts an event pattern.
+    pub(crate) fn insert_pattern(&mut self, id: Id, nodes: Arc<[Node]>) {
         let scope = FilterScope::MessageBody;
-        self.insert(
-            id,
-            FilterPolicy {
-                scope,
-                alternatives,
-            },
-        );
+        self.insert(id, FilterPolicy { scope, nodes });
     }
 
     /// The patterns that the JSON text of an event matches, in order.
-    pub(crate) fn matching_event(&self, event: &str) -> Vec<&Id> {
-        let message = Message::of_event_text(event, &|path| self.body.known(path));
+    pub(crate) fn matching_event(&self, event: &str, budget: &Budget) -> Vec<&Id> {
+        let message = Message::of_event_text(event, &|path| self.body.known(path), budget);
         message.map_or_else(Vec::new, |message| self.matching(&self.body, &message))
     }
 
     /// All subscriptions that get this message, in order.
-    pub fn matching_message(&self, attributes: &[FilterAttribute<'_>], body: &str) -> Vec<&Id> {
-        let mut ids = self.matching_attributes(attributes);
-        ids.extend(self.matching_body(body));
+    pub fn matching_message(
+        &self,
+        attributes: &[FilterAttribute<'_>],
+        body: &str,
+        budget: &Budget,
+    ) -> Vec<&Id> {
+        let mut ids = self.matching_attributes(attributes, budget);
+        ids.extend(self.matching_body(body, budget));
         ids.extend(&self.unfiltered);
         ids.sort_unstable();
         ids
@@ -177,24 +187,14 @@ impl<Id: Ord + Clone> FilterIndex<Id> {
         let mut found = scope.found(message);
         found.sort_unstable();
         found.dedup();
-        let mut ids: Vec<&Id> = Vec::new();
-        let mut matched = None;
-        for posting in found {
-            if matched != Some(posting.number())
-                && let Some(id) = self.evaluated(posting, message)
-            {
-                matched = Some(posting.number());
-                ids.push(id);
-            }
-        }
+        let slots = found
+            .into_iter()
+            .filter_map(|Posting(number)| self.slots.get(number as usize)?.as_ref());
+        let matching = slots
+            .take_while(|_| !message.budget.is_exhausted())
+            .filter(|slot| evaluate::matches(&slot.policy.nodes, message));
+        let mut ids: Vec<&Id> = matching.map(|slot| &slot.id).collect();
         ids.sort_unstable();
         ids
-    }
-
-    /// The subscription, if the alternative that was found matches.
-    fn evaluated(&self, posting: Posting, message: &Message<'_>) -> Option<&Id> {
-        let slot = self.slots.get(posting.number() as usize)?.as_ref()?;
-        let alternative = slot.policy.alternatives.get(posting.alternative())?;
-        evaluate::matches(alternative, message).then_some(&slot.id)
     }
 }

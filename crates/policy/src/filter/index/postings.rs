@@ -1,37 +1,36 @@
-//! Posting lists: the alternatives that are indexed under one value.
+//! Posting lists: the policies that are indexed under one value.
 
 use std::collections::BTreeSet;
 
+use crate::work::Budget;
+
+/// The work of one lookup in a map, or of collecting one posting.
+pub(super) const LOOKUP_COST: usize = 32;
 /// Above this many candidates, a lookup collects each posting list only once.
 const REPEATED_CANDIDATES_MAX: usize = 4_096;
 
 /// The result of a lookup. Its size is bounded by that of the index, however many values of a message reach the same list.
-#[derive(Default)]
-pub(super) struct Candidates {
+pub(super) struct Candidates<'a> {
+    pub(super) budget: &'a Budget,
     /// May contain duplicates.
     pub(super) postings: Vec<Posting>,
     /// The addresses of the lists collected since [`REPEATED_CANDIDATES_MAX`] was reached.
     collected: BTreeSet<usize>,
 }
 
-/// A reference to an alternative: the number of its policy's slot, then its own within the policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Posting(u64);
-
-impl Posting {
-    /// A policy has at most 150 alternatives, so a byte is enough.
-    pub(super) fn new(number: u32, alternative: usize) -> Self {
-        Self((u64::from(number) << 8) | (alternative as u64 & 0xff))
-    }
-
-    pub(super) fn number(self) -> u32 {
-        (self.0 >> 8) as u32
-    }
-
-    pub(super) fn alternative(self) -> usize {
-        (self.0 & 0xff) as usize
+impl<'a> Candidates<'a> {
+    pub(super) const fn new(budget: &'a Budget) -> Self {
+        Self {
+            budget,
+            postings: Vec::new(),
+            collected: BTreeSet::new(),
+        }
     }
 }
+
+/// The number of a policy's slot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Posting(pub(super) u32);
 
 /// None, one or many: most values of most keys have one.
 #[derive(Debug, Default)]
@@ -86,6 +85,9 @@ impl Postings {
     pub(super) fn collect(&self, found: &mut Candidates) {
         let address = std::ptr::from_ref(self).addr();
         if found.postings.len() >= REPEATED_CANDIDATES_MAX && !found.collected.insert(address) {
+            return;
+        }
+        if !found.budget.spend(self.len() * LOOKUP_COST) {
             return;
         }
         match self {

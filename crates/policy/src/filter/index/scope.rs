@@ -4,9 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::super::message::Message;
-use super::super::{Alternative, FilterPolicy, Term};
+use super::super::tree::{self, Node, each_key};
 use super::keyed::Keyed;
-use super::postings::{Candidates, Posting};
+use super::postings::{Candidates, LOOKUP_COST, Posting};
 
 /// The keys that policies have conditions on.
 #[derive(Debug, Default)]
@@ -42,25 +42,11 @@ impl ScopeIndex {
             .map(|(path, _)| Arc::clone(path))
     }
 
-    /// Indexes a policy's alternatives. Returns the number of the chosen term for each. The policy's paths are replaced
-    /// by shared copies.
-    pub(super) fn insert(&mut self, number: u32, policy: &mut FilterPolicy) -> Box<[u8]> {
-        for term in policy
-            .alternatives
-            .iter_mut()
-            .flat_map(|alternative| &mut alternative.terms)
-        {
-            self.hold(term);
-        }
-        let indexed_by: Box<[u8]> = policy
-            .alternatives
-            .iter()
-            .map(|alternative| self.choose(alternative))
-            .collect();
-        for (alternative, posting, term) in postings_of(number, policy, &indexed_by) {
-            let Some(term) = alternative.terms.get(term) else {
-                continue;
-            };
+    /// Indexes a policy. Returns the terms under which it is indexed.
+    pub(super) fn insert(&mut self, posting: Posting, nodes: &[Node]) -> Box<[tree::Key]> {
+        each_key(nodes, &mut |term| self.hold(term));
+        let (_, indexed_by) = self.choose(nodes);
+        for term in &indexed_by {
             let Some(key) = self.keys.get_mut(&term.path) else {
                 continue;
             };
@@ -72,14 +58,11 @@ impl ScopeIndex {
                 self.absent.insert(Arc::clone(&term.path));
             }
         }
-        indexed_by
+        indexed_by.into_iter().cloned().collect()
     }
 
-    pub(super) fn remove(&mut self, number: u32, policy: &FilterPolicy, indexed_by: &[u8]) {
-        for (alternative, posting, term) in postings_of(number, policy, indexed_by) {
-            let Some(term) = alternative.terms.get(term) else {
-                continue;
-            };
+    pub(super) fn remove(&mut self, posting: Posting, nodes: &[Node], indexed_by: &[tree::Key]) {
+        for term in indexed_by {
             let Some(keyed) = self
                 .keys
                 .get_mut(&term.path)
@@ -94,24 +77,15 @@ impl ScopeIndex {
                 self.absent.remove(&term.path);
             }
         }
-        for term in policy
-            .alternatives
-            .iter()
-            .flat_map(|alternative| &alternative.terms)
-        {
-            self.release(term);
-        }
+        each_key(nodes, &mut |term| self.release(term));
     }
 
-    fn hold(&mut self, term: &mut Term) {
+    fn hold(&mut self, term: &tree::Key) {
         self.key_len_max = self.key_len_max.max(term.path.len());
-        if let Some(path) = self.known(&term.path) {
-            term.path = path;
-        }
         self.keys.entry(Arc::clone(&term.path)).or_default().terms += 1;
     }
 
-    fn release(&mut self, term: &Term) {
+    fn release(&mut self, term: &tree::Key) {
         if let Some(key) = self.keys.get_mut(&term.path) {
             key.terms -= 1;
             if key.terms == 0 {
@@ -120,35 +94,43 @@ impl ScopeIndex {
         }
     }
 
-    /// The term that fewest messages should meet.
-    fn choose(&self, alternative: &Alternative) -> u8 {
-        let empty = Keyed::default();
-        let cost = |term: &Term| -> usize {
-            let keyed = self
-                .keys
-                .get(&term.path)
-                .and_then(|key| key.index.as_deref());
-            let keyed = keyed.unwrap_or(&empty);
-            term.conditions
-                .iter()
-                .map(|condition| keyed.cost(condition))
-                .sum()
-        };
-        let least = (0_u8..)
-            .zip(&alternative.terms)
-            .min_by_key(|(_, term)| cost(term));
-        least.map_or(0, |(number, _)| number)
+    /// The terms of which every matching message meets one, chosen so that few other messages do, and their cost.
+    fn choose<'n>(&self, nodes: &'n [Node]) -> (usize, Vec<&'n tree::Key>) {
+        let options = nodes.iter().map(|node| match node {
+            Node::Key(term) => {
+                let keyed = match self.keyed(&term.path) {
+                    Some(keyed) => keyed,
+                    None => &Keyed::default(),
+                };
+                (
+                    term.conditions
+                        .iter()
+                        .map(|condition| keyed.cost(condition))
+                        .sum(),
+                    vec![term],
+                )
+            }
+            Node::Or(branches) => {
+                let (costs, terms): (Vec<_>, Vec<_>) =
+                    branches.iter().map(|branch| self.choose(branch)).unzip();
+                (costs.iter().sum(), terms.concat())
+            }
+        });
+        options.min_by_key(|(cost, _)| *cost).unwrap_or_default()
     }
 
-    /// The alternatives that may match; some may be there twice.
+    /// The policies that may match; some may be there twice.
     pub(super) fn found(&self, message: &Message<'_>) -> Vec<Posting> {
-        let mut found = Candidates::default();
+        let mut found = Candidates::new(message.budget);
         for (path, values) in message.entries() {
             if let Some(keyed) = self.keyed(path) {
                 keyed.collect(values, &mut found);
             }
         }
         for path in &self.absent {
+            if !message.budget.spend(LOOKUP_COST + path.len()) {
+                break;
+            }
             if message.get(path).is_none()
                 && let Some(keyed) = self.keyed(path)
             {
@@ -161,17 +143,4 @@ impl ScopeIndex {
     fn keyed(&self, path: &str) -> Option<&Keyed> {
         self.keys.get(path)?.index.as_deref()
     }
-}
-
-/// Each alternative, its posting, and the number of the term under which it is indexed.
-fn postings_of<'p>(
-    number: u32,
-    policy: &'p FilterPolicy,
-    indexed_by: &'p [u8],
-) -> impl Iterator<Item = (&'p Alternative, Posting, usize)> {
-    policy.alternatives.iter().zip(indexed_by).enumerate().map(
-        move |(index, (alternative, term))| {
-            (alternative, Posting::new(number, index), usize::from(*term))
-        },
-    )
 }

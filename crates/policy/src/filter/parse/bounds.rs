@@ -1,5 +1,4 @@
-//! Checks a policy's limits, and multiplies out its alternatives, of which there are never more than the limit on
-//! combinations.
+//! Checks the limits of filter policies and event patterns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +8,9 @@ use levada_types::limits::{
 };
 
 use super::super::condition::{Condition, Excluded};
+use super::super::error::FilterError;
+use super::super::tree::{Node, each_key, multiplied};
 use super::super::wildcard::Wildcard;
-use super::{FilterError, Key, Node};
 
 /// Whether a key with conditions lies in another.
 pub(super) fn is_nested(nodes: &[Node]) -> bool {
@@ -19,20 +19,7 @@ pub(super) fn is_nested(nodes: &[Node]) -> bool {
     nested
 }
 
-fn each_key<'n>(nodes: &'n [Node], take: &mut dyn FnMut(&'n Key)) {
-    for node in nodes {
-        match node {
-            Node::Key(key) => take(key),
-            Node::Or(alternatives) => {
-                for alternative in alternatives {
-                    each_key(alternative, take);
-                }
-            }
-        }
-    }
-}
-
-/// Checks the limits on keys and wildcards; [`alternatives`] checks the others.
+/// Checks the limits on keys and wildcards; [`check_combinations`] checks the others.
 pub(super) fn check(nodes: &[Node]) -> Result<(), FilterError> {
     let mut paths = BTreeSet::new();
     each_key(nodes, &mut |key| {
@@ -83,12 +70,12 @@ fn wildcards(condition: &Condition) -> &[Wildcard] {
     }
 }
 
-/// The policy with `$or` multiplied out, if that is not too much.
+/// Checks the limit on combinations.
 ///
 /// The combinations are those of "Filter policy constraints": of each alternative the product of its keys, a key being
 /// its values times its level; and of all alternatives the sum. AWS was recorded to take 150 and to refuse 152 and 160
 /// so counted.
-pub(super) fn alternatives(nodes: &[Node]) -> Result<Vec<Vec<&Key>>, FilterError> {
+pub(super) fn check_combinations(nodes: &[Node]) -> Result<(), FilterError> {
     let alternatives = multiplied(nodes, FILTER_COMBINATIONS_MAX as usize)?;
     let mut sum = 0_u64;
     for keys in &alternatives {
@@ -105,11 +92,11 @@ pub(super) fn alternatives(nodes: &[Node]) -> Result<Vec<Vec<&Key>>, FilterError
     if sum > FILTER_COMBINATIONS_MAX {
         return Err(FilterError::TooComplex);
     }
-    Ok(alternatives)
+    Ok(())
 }
 
-/// An event pattern with `$or` multiplied out, if that is not too much. The values of a key multiply nothing here.
-pub(super) fn pattern_alternatives(nodes: &[Node]) -> Result<Vec<Vec<&Key>>, FilterError> {
+/// Checks an event pattern's alternatives. The values of a key multiply nothing here.
+pub(super) fn check_pattern(nodes: &[Node]) -> Result<(), FilterError> {
     let alternatives = multiplied(nodes, PATTERN_ALTERNATIVES_MAX)?;
     if alternatives
         .iter()
@@ -117,34 +104,5 @@ pub(super) fn pattern_alternatives(nodes: &[Node]) -> Result<Vec<Vec<&Key>>, Fil
     {
         return Err(FilterError::TooComplex);
     }
-    Ok(alternatives)
-}
-
-fn multiplied(nodes: &[Node], most: usize) -> Result<Vec<Vec<&Key>>, FilterError> {
-    let mut all = vec![Vec::new()];
-    for node in nodes {
-        match node {
-            Node::Key(key) => {
-                for keys in &mut all {
-                    keys.push(key);
-                }
-            }
-            Node::Or(alternatives) => {
-                let mut longer = Vec::new();
-                for alternative in alternatives {
-                    let more = multiplied(alternative, most)?;
-                    if longer.len() + more.len() * all.len() > most {
-                        return Err(FilterError::TooComplex);
-                    }
-                    for more in more {
-                        for keys in &all {
-                            longer.push(keys.iter().copied().chain(more.iter().copied()).collect());
-                        }
-                    }
-                }
-                all = longer;
-            }
-        }
-    }
-    Ok(all)
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! Parses the text of a policy, or of an event pattern, into alternatives.
+//! Parses the text of a policy, or of an event pattern.
 //!
 //! Checked in this order, as far as AWS's answers show it: JSON, the rules of the language, nesting, keys, complexity.
 
@@ -7,7 +7,7 @@ mod expression;
 mod numeric;
 mod or;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use levada_types::limits::{FILTER_COMBINATIONS_MAX, FILTER_POLICY_BYTES_MAX, PATTERN_DEPTH_MAX};
@@ -15,7 +15,8 @@ use levada_types::limits::{FILTER_COMBINATIONS_MAX, FILTER_POLICY_BYTES_MAX, PAT
 use super::condition::Condition;
 use super::language::Language;
 use super::scalar::Scalar;
-use super::{Alternative, FilterError, FilterPolicy, FilterScope, Term};
+use super::tree::{Key, Node};
+use super::{FilterError, FilterPolicy, FilterScope};
 use crate::json::{JsonError, Reader, Token, compact, located};
 
 /// Levels of nested objects that are parsed of a policy. A policy of more levels has too many combinations in any case, as the
@@ -29,62 +30,39 @@ pub(super) fn parse(text: &str, scope: FilterScope) -> Result<FilterPolicy, Filt
         return Err(FilterError::TooLarge);
     }
     if text.trim().is_empty() {
-        return Ok(policy(scope, vec![Vec::new()]));
+        return Ok(FilterPolicy::unfiltered(scope));
     }
     let text = compact(text).map_err(|error| not_json(&error, text))?;
     if text == "{}" {
-        return Ok(policy(scope, vec![Vec::new()]));
+        return Ok(FilterPolicy::unfiltered(scope));
     }
     let nodes = Parser::new(&text, Language::Policies).object_of_text()?;
     if scope == FilterScope::MessageAttributes && bounds::is_nested(&nodes) {
         return Err(FilterError::Nested);
     }
     bounds::check(&nodes)?;
-    Ok(policy(scope, bounds::alternatives(&nodes)?))
+    bounds::check_combinations(&nodes)?;
+    Ok(FilterPolicy {
+        scope,
+        nodes: nodes.into(),
+    })
 }
 
 /// Parses an event pattern. Only the errors [`FilterError::Json`], [`FilterError::Rule`] and
 /// [`FilterError::TooComplex`] come of it.
-pub(crate) fn pattern(text: &str) -> Result<Box<[Alternative]>, FilterError> {
+pub(crate) fn pattern(text: &str) -> Result<Arc<[Node]>, FilterError> {
     // AWS stops reading at the end of the object, and its published samples contain a surplus closing brace.
     let trimmed = text.trim_end().strip_suffix('}');
     let text = trimmed.filter(|text| compact(text).is_ok()).unwrap_or(text);
     compact(text).map_err(|error| not_json(&error, text))?;
     let nodes = Parser::new(text, Language::Patterns).object_of_text()?;
-    Ok(compiled(bounds::pattern_alternatives(&nodes)?))
-}
-
-fn policy(scope: FilterScope, alternatives: Vec<Vec<&Key>>) -> FilterPolicy {
-    FilterPolicy {
-        scope,
-        alternatives: compiled(alternatives),
-    }
-}
-
-fn compiled(alternatives: Vec<Vec<&Key>>) -> Box<[Alternative]> {
-    let term = |key: &Key| Term {
-        path: Arc::clone(&key.path),
-        conditions: Arc::clone(&key.conditions),
-    };
-    alternatives
-        .iter()
-        .map(|keys| Alternative {
-            terms: keys.iter().map(|key| term(key)).collect(),
-        })
-        .collect()
+    bounds::check_pattern(&nodes)?;
+    Ok(nodes.into())
 }
 
 /// AWS's message for invalid JSON, which ends with the words of its parser. Only some of those were found recorded.
 fn not_json(error: &JsonError, text: &str) -> FilterError {
     FilterError::Json(error.described(text))
-}
-
-/// A policy as it is written.
-#[derive(Debug)]
-enum Node {
-    Key(Key),
-    /// `$or`: one of the alternatives must match, with all its nodes.
-    Or(Vec<Vec<Node>>),
 }
 
 /// Nodes that must all match.
@@ -97,8 +75,7 @@ struct All {
 
 impl All {
     /// Adds a key. Of one that is written twice the last conditions count, as in AWS's parser.
-    fn put(&mut self, path: &str, level: u32, conditions: Vec<Condition>) {
-        let path: Arc<str> = path.into();
+    fn put(&mut self, path: Arc<str>, level: u32, conditions: Vec<Condition>) {
         let key = Node::Key(Key {
             path: Arc::clone(&path),
             level,
@@ -113,21 +90,14 @@ impl All {
     }
 }
 
-/// A key with conditions.
-#[derive(Debug)]
-struct Key {
-    path: Arc<str>,
-    /// 1 at the top.
-    level: u32,
-    conditions: Arc<[Condition]>,
-}
-
 struct Parser<'a> {
     language: Language,
     text: &'a str,
     reader: Reader<'a>,
     path: String,
     paths_bytes: usize,
+    /// Keys with the same path share it.
+    paths: BTreeSet<Arc<str>>,
     /// How many objects and alternatives the parser is in.
     depth: u32,
 }
@@ -140,6 +110,7 @@ impl<'a> Parser<'a> {
             reader: Reader::new(text),
             path: String::new(),
             paths_bytes: 0,
+            paths: BTreeSet::new(),
             depth: 0,
         }
     }
@@ -197,7 +168,12 @@ impl<'a> Parser<'a> {
                     if self.paths_bytes > PATHS_BYTES_MAX {
                         return Err(FilterError::TooComplex);
                     }
-                    all.put(&self.path, level, conditions);
+                    let path = self
+                        .paths
+                        .take(&*self.path)
+                        .unwrap_or_else(|| self.path.as_str().into());
+                    self.paths.insert(Arc::clone(&path));
+                    all.put(path, level, conditions);
                 }
                 _ => return Err(self.broken(&format!("\"{name}\" must be an object or an array"))),
             }

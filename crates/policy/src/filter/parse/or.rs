@@ -70,13 +70,13 @@ fn looks_like_one(mut reader: Reader<'_>) -> Result<bool, JsonError> {
 
 impl Parser<'_> {
     /// Parses the operator's array, with its first bracket.
-    pub(super) fn alternatives(&mut self, level: u32) -> Result<Vec<Vec<Node>>, FilterError> {
+    pub(super) fn alternatives(&mut self, level: u32) -> Result<Vec<Box<[Node]>>, FilterError> {
         let mut alternatives = Vec::new();
         self.next()?;
         while self.next()? == Token::ObjectStart {
             let mut all = All::default();
             self.object(&mut all, level)?;
-            alternatives.push(all.nodes);
+            alternatives.push(all.nodes.into());
         }
         Ok(alternatives)
     }

@@ -4,6 +4,7 @@ pub(crate) mod generated;
 pub(crate) mod plain;
 
 use levada_policy::filter::{FilterAttribute, FilterPolicy, FilterScope};
+use levada_policy::work::Budget;
 
 /// An attribute that a test owns.
 #[derive(Clone, Debug)]
@@ -56,8 +57,8 @@ pub(crate) fn passes(policy: &str, scope: FilterScope, message: &str) -> bool {
     match scope {
         FilterScope::MessageAttributes => {
             let attributes = attributes(message);
-            parsed.matches_attributes(&borrowed(&attributes))
+            parsed.matches_attributes(&borrowed(&attributes), &Budget::unlimited())
         }
-        FilterScope::MessageBody => parsed.matches_body(message),
+        FilterScope::MessageBody => parsed.matches_body(message, &Budget::unlimited()),
     }
 }

@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use levada_broker::RouteError;
 use levada_service::auth::access::AccessRequest;
+use levada_service::expressions::Budget;
 use levada_service::stacks::invalid;
 use levada_service::{Caller, Failure, Host};
 use levada_types::boxed;
+use levada_wire::AwsError;
 
 use crate::limits::STACK_NAME_LEN_MAX;
 use crate::model::{Event, Operation, Requester, Stack, StackId, new_uuid};
@@ -48,6 +50,22 @@ impl<'a> Call<'a> {
             store: Store::of(host),
             action,
         }
+    }
+
+    /// Runs a step that parses or evaluates a template.
+    pub(super) async fn evaluate<T: Send>(
+        &self,
+        step: impl FnOnce(&Budget) -> Result<T, Failure> + Send,
+    ) -> Result<T, Failure> {
+        let result = self
+            .host
+            .expressions
+            .run_metered(self.caller.account, step)
+            .await;
+        // `RouteError::Overloaded` would be retried as a conflict.
+        result
+            .map_err(|_| AwsError::throttling())?
+            .map_err(|error| invalid(format!("AllowedPattern: {error}")))?
     }
 
     /// Authorizes an action that concerns no single stack.

@@ -8,7 +8,6 @@ pub(crate) mod operations;
 mod submission;
 mod templates;
 
-use levada_broker::RouteError;
 use levada_service::Failure;
 use levada_service::limits::CHANGE_ATTEMPTS_MAX;
 
@@ -24,9 +23,8 @@ pub(crate) async fn execute(call: &Call<'_>, request: &Request) -> Result<Respon
         | Action::ValidateTemplate => Some(
             call.state
                 .template_permits
-                .acquire()
-                .await
-                .map_err(|_| RouteError::Unavailable)?,
+                .admit(call.caller.account)
+                .await?,
         ),
         _ => None,
     };

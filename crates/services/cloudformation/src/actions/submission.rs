@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use levada_service::auth::on_behalf::Writer;
+use levada_service::expressions::Budget;
 use levada_service::stacks::{Findings, UNRESOLVED, invalid};
 use levada_service::{Failure, tags};
 use levada_types::boxed;
 use levada_wire::sns::TopicArn;
+use serde_json::Value;
 
 use super::call::{Call, role_key};
 use super::location;
@@ -101,12 +103,16 @@ impl Submission<'_> {
     #[boxed]
     pub(super) async fn prepare(&self, call: &Call<'_>, old: &Stack) -> Result<Prepared, Failure> {
         let text = self.template(call, old).await?;
-        let mut root = syntax::parse(&text).map_err(format_error)?;
-        let original = Template::read(root.clone()).map_err(format_error)?;
+        let mut findings = Findings::default();
+        let (root, original) = call
+            .evaluate(|budget| parse(&text, budget, &mut findings))
+            .await?;
         let mut stack = old.clone();
         let requester = call.use_role(&mut stack, self.role_arn).await?;
         let mut deployment = self.settings(call, old).await?;
-        deployment.parameters = self.parameters(&original, &old.deployment)?;
+        deployment.parameters = call
+            .evaluate(|budget| self.parameters(&original, &old.deployment, budget))
+            .await?;
         let session = StackSession::new(call.host, &old.id, &requester);
         for (name, parameter) in &mut deployment.parameters {
             if original.parameters[name].is_ssm_value() {
@@ -114,26 +120,9 @@ impl Submission<'_> {
             }
         }
 
-        let values = deployment
-            .parameters
-            .iter()
-            .map(|(name, parameter)| (name.clone(), parameter.effective().to_owned()))
-            .collect();
-        let mut findings = Findings::default();
-        transform::apply(&mut root, &original.transforms, &values, &mut findings);
-        let processed = (!original.transforms.is_empty()).then(|| root.to_string());
-        if processed
-            .as_ref()
-            .is_some_and(|text| text.len() > TEMPLATE_BYTES_MAX)
-        {
-            return Err(format_error(format!(
-                "The transformed template exceeds {TEMPLATE_BYTES_MAX} bytes."
-            )));
-        }
-        let scope = Template::read(root)
-            .and_then(|template| definition::scope(template, &old.id, &deployment));
-        let mut scope =
-            scope.map_err(|error| list_errors([&findings.errors[..], &[error]].concat()))?;
+        let (mut scope, processed) = call
+            .evaluate(|_| expand(root, &original, old, &deployment, &mut findings))
+            .await?;
         let plan = plan(call, old, &mut scope, &deployment, &mut findings).await?;
         self.check_acknowledged(call, &scope.template, processed.is_some())?;
 
@@ -164,9 +153,9 @@ impl Submission<'_> {
             deployment: &deployment,
             scope: &scope,
         };
-        let changes = comparison
-            .changes(&plan.graph, &instances)
-            .map_err(invalid)?;
+        let changes = call
+            .evaluate(|_| comparison.changes(&plan.graph, &instances).map_err(invalid))
+            .await?;
         let changes = changes.or_else(|| (stack.role_arn != old.role_arn).then(Vec::new));
         Ok(Prepared {
             deployment,
@@ -239,6 +228,7 @@ impl Submission<'_> {
         &self,
         template: &Template,
         old: &Deployment,
+        budget: &Budget,
     ) -> Result<BTreeMap<String, Parameter>, Failure> {
         let mut specified = BTreeMap::new();
         for parameter in self.parameters {
@@ -280,7 +270,7 @@ impl Submission<'_> {
                 missing.push(name.as_str());
                 continue;
             };
-            declaration.check(name, &value).map_err(invalid)?;
+            declaration.check(name, &value, budget).map_err(invalid)?;
             parameters.insert(
                 name.clone(),
                 Parameter {
@@ -348,6 +338,46 @@ impl Submission<'_> {
     }
 }
 
+fn parse(
+    text: &str,
+    budget: &Budget,
+    findings: &mut Findings,
+) -> Result<(Value, Template), Failure> {
+    let root = syntax::parse(text).map_err(format_error)?;
+    let template = Template::read(root.clone()).map_err(format_error)?;
+    template.report_patterns(budget, findings);
+    Ok((root, template))
+}
+
+/// Applies the transforms and evaluates the conditions. Also returns the transformed text, if there is a transform.
+fn expand(
+    mut root: Value,
+    original: &Template,
+    stack: &Stack,
+    deployment: &Deployment,
+    findings: &mut Findings,
+) -> Result<(Scope, Option<String>), Failure> {
+    let values = deployment
+        .parameters
+        .iter()
+        .map(|(name, parameter)| (name.clone(), parameter.effective().to_owned()))
+        .collect();
+    transform::apply(&mut root, &original.transforms, &values, findings);
+    let processed = (!original.transforms.is_empty()).then(|| root.to_string());
+    if processed
+        .as_ref()
+        .is_some_and(|text| text.len() > TEMPLATE_BYTES_MAX)
+    {
+        return Err(format_error(format!(
+            "The transformed template exceeds {TEMPLATE_BYTES_MAX} bytes."
+        )));
+    }
+    let scope = Template::read(root)
+        .and_then(|template| definition::scope(template, &stack.id, deployment));
+    let scope = scope.map_err(|error| list_errors([&findings.errors[..], &[error]].concat()))?;
+    Ok((scope, processed))
+}
+
 /// Resolves the imports and validates the template. Fails if there are any errors, including those already in `findings`.
 async fn plan(
     call: &Call<'_>,
@@ -356,7 +386,9 @@ async fn plan(
     deployment: &Deployment,
     findings: &mut Findings,
 ) -> Result<Plan, Failure> {
-    let mut plan = validate(scope, &call.state.registry, &deployment.tags);
+    let mut plan = call
+        .evaluate(|_| Ok(validate(scope, &call.state.registry, &deployment.tags)))
+        .await?;
     if plan.imports.len() > SECTION_ENTRIES_MAX {
         return Err(format_error(format!(
             "A template can import at most {SECTION_ENTRIES_MAX} values."
@@ -380,7 +412,9 @@ async fn plan(
         }
     }
     if !scope.imports.is_empty() {
-        plan = validate(scope, &call.state.registry, &deployment.tags);
+        plan = call
+            .evaluate(|_| Ok(validate(scope, &call.state.registry, &deployment.tags)))
+            .await?;
     }
     findings.errors.append(&mut plan.findings.errors);
     findings.ignored.append(&mut plan.findings.ignored);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_service::Failure;
+use levada_service::expressions::Budget;
 use levada_service::stacks::invalid;
 use levada_types::boxed;
 
@@ -11,6 +12,7 @@ use super::describe::{MASK, non_empty};
 use super::submission::format_error;
 use super::{change_sets, location};
 use crate::plan::capabilities;
+use crate::plan::check::check_with;
 use crate::shapes::{
     GetTemplateInput, GetTemplateOutput, GetTemplateSummaryInput, GetTemplateSummaryOutput,
     ParameterConstraints, ParameterDeclaration, ResourceIdentifierSummary, StackStatus,
@@ -60,14 +62,13 @@ pub(super) async fn summary(
 ) -> Result<GetTemplateSummaryOutput, Failure> {
     let Some(name) = &input.stack_name else {
         call.permit_account()?;
-        return summarize(
-            &location::read(
-                call,
-                input.template_body.as_deref(),
-                input.template_url.as_deref(),
-            )
-            .await?,
-        );
+        let text = location::read(
+            call,
+            input.template_body.as_deref(),
+            input.template_url.as_deref(),
+        )
+        .await?;
+        return call.evaluate(|_| summarize(&text)).await;
     };
     let stack = call.require(name, &[]).await?.stack;
     if stack.status == StackStatus::ReviewInProgress {
@@ -75,12 +76,11 @@ pub(super) async fn summary(
             "GetTemplateSummary cannot be called on REVIEW_IN_PROGRESS stacks.",
         ));
     }
-    summarize(
-        &call
-            .store
-            .text(&stack.id, &stack.deployment.template)
-            .await?,
-    )
+    let text = call
+        .store
+        .text(&stack.id, &stack.deployment.template)
+        .await?;
+    call.evaluate(|_| summarize(&text)).await
 }
 
 #[boxed]
@@ -95,9 +95,13 @@ pub(super) async fn validate(
         input.template_url.as_deref(),
     )
     .await?;
-    let summary = summarize(&text)?;
-    let errors =
-        crate::plan::check::check_with(&text, &BTreeMap::new(), &call.state.registry).errors;
+    let check = |budget: &Budget| {
+        Ok((
+            summarize(&text)?,
+            check_with(&text, &BTreeMap::new(), &call.state.registry, budget).errors,
+        ))
+    };
+    let (summary, errors) = call.evaluate(check).await?;
     if !errors.is_empty() {
         return Err(super::submission::list_errors(errors));
     }

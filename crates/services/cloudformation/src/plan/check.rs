@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use levada_service::expressions::{Budget, evaluate_offline};
 use levada_service::stacks::{Findings, Provider};
 use levada_types::{AccountId, Region};
 
@@ -9,25 +10,32 @@ use super::definition::scope;
 use super::validate::validate;
 use crate::model::{Deployment, Parameter, StackId};
 use crate::registry::Registry;
+use crate::template::parameters::check_size;
 use crate::template::sections::Template;
 use crate::template::{syntax, transform};
 
 /// Lists the unsupported and ignored parts of a template. A parameter without a value or default can have any value.
+#[expect(clippy::disallowed_methods, reason = "for the CLI")]
 pub fn check_template(
     text: &str,
     parameters: &BTreeMap<String, String>,
     providers: &[Provider],
 ) -> Findings {
-    check_with(text, parameters, &Registry::new(providers))
+    evaluate_offline(|budget| check_with(text, parameters, &Registry::new(providers), budget))
+        .unwrap_or_else(|error| Findings {
+            errors: vec![error.to_string()],
+            ..Findings::default()
+        })
 }
 
 pub(crate) fn check_with(
     text: &str,
     parameters: &BTreeMap<String, String>,
     registry: &Registry,
+    budget: &Budget,
 ) -> Findings {
     let mut findings = Findings::default();
-    if let Err(error) = check(text, parameters, registry, &mut findings) {
+    if let Err(error) = check(text, parameters, registry, budget, &mut findings) {
         findings.errors.push(error);
     }
     findings
@@ -37,10 +45,12 @@ fn check(
     text: &str,
     specified: &BTreeMap<String, String>,
     registry: &Registry,
+    budget: &Budget,
     findings: &mut Findings,
 ) -> Result<(), String> {
     let mut root = syntax::parse(text)?;
     let original = Template::read(root.clone())?;
+    original.report_patterns(budget, findings);
     for (name, value) in specified {
         let declaration = original
             .parameters
@@ -48,7 +58,7 @@ fn check(
             .ok_or_else(|| format!("Parameters: [{name}] do not exist in the template"));
         findings.errors.extend(
             declaration
-                .and_then(|declaration| declaration.check(name, value))
+                .and_then(|declaration| declaration.check(name, value, budget))
                 .err(),
         );
     }
@@ -62,6 +72,7 @@ fn check(
             .get(name)
             .cloned()
             .or_else(|| declaration.default_value());
+        check_size(name, value.as_deref().unwrap_or_default())?;
         values.extend(value.map(|value| (name.clone(), value)));
     }
     transform::apply(&mut root, &original.transforms, &values, findings);

@@ -52,13 +52,6 @@ pub(crate) fn validate(scope: &Scope, registry: &Registry, tags: &Tags) -> Plan 
                 )),
             );
         }
-        if parameter.has_unsupported_pattern() {
-            validator
-                .plan
-                .findings
-                .ignored
-                .push(format!("{name}: AllowedPattern"));
-        }
     }
     for (name, rule) in &template.rules {
         let result = validator.check_rule(rule);

@@ -2,15 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use levada_service::stacks::UNRESOLVED;
-use regex::bytes::{Regex, RegexBuilder};
+use levada_service::expressions::{Budget, Regex, RegexError};
+use levada_service::stacks::{Findings, UNRESOLVED};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::tree;
 use crate::limits::PARAMETER_BYTES_MAX;
 
-const PATTERN_BYTES_MAX: usize = 256 * 1024;
+/// Checks the size of a value before it is split or copied.
+pub(crate) fn check_size(name: &str, value: &str) -> Result<(), String> {
+    if value.len() > PARAMETER_BYTES_MAX {
+        return Err(format!(
+            "Parameter '{name}' must contain at most {PARAMETER_BYTES_MAX} bytes"
+        ));
+    }
+    Ok(())
+}
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
@@ -59,25 +67,26 @@ impl Declaration {
             || self.type_name.starts_with("AWS::")
     }
 
-    /// Whether the pattern uses Java syntax that `regex` lacks, such as lookahead.
-    pub(crate) fn has_unsupported_pattern(&self) -> bool {
-        self.allowed_pattern.is_some() && self.pattern().is_none()
+    /// Reports a pattern that is too long, or that is valid in Java but cannot be compiled here, such as a lookahead.
+    pub(crate) fn report_pattern(&self, name: &str, budget: &Budget, findings: &mut Findings) {
+        match self.pattern(budget) {
+            Some(Err(error @ RegexError::TooLong)) => findings
+                .errors
+                .push(format!("{name}: AllowedPattern: {error}")),
+            Some(Err(_)) => findings.ignored.push(format!("{name}: AllowedPattern")),
+            _ => {}
+        }
     }
 
     fn is_list(&self) -> bool {
         self.type_name.contains("List<") || self.type_name.contains("CommaDelimitedList")
     }
 
-    fn pattern(&self) -> Option<Regex> {
-        let pattern = format!("^(?:{})$", self.allowed_pattern.as_ref()?);
-        let build = |unicode| {
-            RegexBuilder::new(&pattern)
-                .unicode(unicode)
-                .size_limit(PATTERN_BYTES_MAX)
-                .build()
-                .ok()
-        };
-        build(false).or_else(|| build(true))
+    fn pattern(&self, budget: &Budget) -> Option<Result<Regex, RegexError>> {
+        let pattern = self.allowed_pattern.as_ref()?;
+        // Without Unicode, a long repetition such as `.{1,4096}` fits the size limit.
+        let ascii = Regex::anchored(&format!("(?-u){pattern}"), budget);
+        Some(ascii.or_else(|_| Regex::anchored(pattern, budget)))
     }
 
     /// The value that `Ref` returns.
@@ -90,15 +99,11 @@ impl Declaration {
     }
 
     /// Checks the constraints. The error never quotes the value.
-    pub(crate) fn check(&self, name: &str, value: &str) -> Result<(), String> {
-        if value.len() > PARAMETER_BYTES_MAX {
-            return Err(format!(
-                "Parameter '{name}' must contain at most {PARAMETER_BYTES_MAX} bytes"
-            ));
-        }
+    pub(crate) fn check(&self, name: &str, value: &str, budget: &Budget) -> Result<(), String> {
+        check_size(name, value)?;
         let (typed, pattern, allowed) = (
             self.typed(value),
-            self.pattern(),
+            self.pattern(budget).and_then(Result::ok),
             self.allowed_values().map(BTreeSet::from_iter),
         );
         let mut items = tree::list(Some(&typed)).iter().filter_map(Value::as_str);
@@ -111,7 +116,7 @@ impl Declaration {
             }
             if pattern
                 .as_ref()
-                .is_some_and(|pattern| !pattern.is_match(item.as_bytes()))
+                .is_some_and(|pattern| !pattern.is_match(item, budget))
             {
                 return Some(format!("match pattern {}", self.allowed_pattern.as_ref()?));
             }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use levada_service::expressions::Budget;
+use levada_service::stacks::Findings;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -121,6 +123,13 @@ impl Template {
         }
         template.check_names()?;
         Ok(template)
+    }
+
+    /// Reports the parameters whose `AllowedPattern` is rejected or ignored.
+    pub(crate) fn report_patterns(&self, budget: &Budget, findings: &mut Findings) {
+        for (name, declaration) in &self.parameters {
+            declaration.report_pattern(name, budget, findings);
+        }
     }
 
     fn check_names(&self) -> Result<(), String> {

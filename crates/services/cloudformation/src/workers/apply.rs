@@ -42,7 +42,12 @@ pub(super) async fn run(
     deployment: &Deployment,
 ) -> Result<Vec<Output>, Failure> {
     let scope = phase.scope(deployment).await?;
-    let graph = validate(&scope, phase.registry, &deployment.tags).graph;
+    let plan = || validate(&scope, phase.registry, &deployment.tags).graph;
+    let graph = phase
+        .host
+        .expressions
+        .run(phase.stack.id.account, plan)
+        .await;
     let mut stored: BTreeMap<String, Vec<Instance>> = BTreeMap::new();
     for instance in phase.store.instances(&phase.stack.id).await? {
         stored

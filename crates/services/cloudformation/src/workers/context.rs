@@ -48,10 +48,18 @@ impl Phase<'_> {
             .store
             .text(&self.stack.id, deployment.processed_template())
             .await?;
-        let template = syntax::parse(&text)
-            .and_then(Template::read)
-            .map_err(invalid)?;
-        scope(template, &self.stack.id, deployment).map_err(invalid)
+        let parse = || {
+            scope(
+                Template::read(syntax::parse(&text)?)?,
+                &self.stack.id,
+                deployment,
+            )
+        };
+        self.host
+            .expressions
+            .run(self.stack.id.account, parse)
+            .await
+            .map_err(invalid)
     }
 
     pub(super) fn lease_key(&self) -> String {

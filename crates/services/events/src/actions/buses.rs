@@ -78,8 +78,8 @@ pub(super) async fn delete(
             .error("Cannot delete event bus default.")
             .into());
     }
-    let rules = || RuleRow::all(call.broker(), &key.rules_prefix());
-    if key.find(call.broker()).is_some() && !rules().is_empty() {
+    let rules = || RuleRow::all(call.broker(), &key.rules_prefix(), None);
+    if key.find(call.broker()).is_some() && rules().next().is_some() {
         return Err(ErrorKind::Validation
             .error(format!(
                 "Cannot delete event bus {} because it has rules. Delete them first.",

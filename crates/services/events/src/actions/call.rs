@@ -9,7 +9,7 @@ use levada_wire::AwsError;
 use crate::model::{BusKey, BusRow, DEFAULT_BUS, RuleKey, RuleRow};
 use crate::shapes::{Action, ErrorKind};
 
-const PAGE_ITEMS_DEFAULT: u32 = 100;
+pub(super) const PAGE_ITEMS_DEFAULT: u32 = 100;
 
 /// Modifies a value. It runs again after a concurrent update.
 pub(super) type Edit<'a, T> = &'a (dyn Fn(&mut T) -> Result<(), AwsError> + Sync);
@@ -106,17 +106,23 @@ impl<'a> Call<'a> {
         Ok(key)
     }
 
-    /// Authorizes a listing, and returns the bus's rules whose names start with `prefix`.
+    /// Authorizes a listing, and returns the bus's rules whose names start with `prefix` and follow `after`.
     pub(super) fn rules(
         self,
         bus: Option<&str>,
         prefix: &str,
-    ) -> Result<Vec<(RuleKey, RuleRow)>, AwsError> {
+        after: Option<&str>,
+    ) -> Result<impl Iterator<Item = (RuleKey, RuleRow)> + use<>, AwsError> {
         let bus = self.any_bus(bus);
         self.check_owner(&bus)?;
         self.authorize_account()?;
         self.read_bus(&bus)?;
-        Ok(RuleRow::all(self.broker(), &bus.rule(prefix).row_name()))
+        let after = after.map(|name| bus.rule(name).row_name());
+        Ok(RuleRow::all(
+            self.broker(),
+            &bus.rule(prefix).row_name(),
+            after.as_deref(),
+        ))
     }
 
     pub(super) fn read_bus(self, key: &BusKey) -> Result<BusRow, AwsError> {

@@ -11,11 +11,11 @@ use levada_wire::AwsError;
 
 use super::call::Call;
 use crate::delivery::authorization::PUT_EVENTS;
-use crate::delivery::dispatcher::Dispatcher;
+use crate::delivery::dispatcher::{Dispatcher, matching};
 use crate::event::{Event, NewEvent};
 use crate::limits::{ENTRIES_BYTES_MAX, EVENT_BYTES_MAX};
 use crate::model::{BusKey, SERVICE};
-use crate::rules::cache::CompiledBus;
+use crate::rules::compiled::CompiledBus;
 use crate::shapes::{
     ErrorKind, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse, PutEventsResultEntry,
 };
@@ -40,13 +40,13 @@ pub(super) async fn put(
     let mut puts = Vec::with_capacity(input.entries.len());
     for entry in &input.entries {
         let key = call.any_bus(entry.event_bus_name.as_deref());
-        let bus = dispatcher.rules.bus(call.broker(), &key);
+        let bus = dispatcher.rules.bus(call.host, &key).await;
         authorize(call, &key, bus.as_deref(), entry)?;
         call.host
             .quotas
             .admit_write(SERVICE, call.caller, key.account, size(entry))
             .await?;
-        puts.push(put_entry(call, dispatcher, bus, entry));
+        puts.push(put_entry(call, dispatcher, key, bus, entry));
     }
     let results = join_all(puts).await;
     let failed = results.iter().filter(|result| result.is_err()).count();
@@ -111,6 +111,7 @@ fn authorize(
 async fn put_entry(
     call: Call<'_>,
     dispatcher: &Dispatcher,
+    key: BusKey,
     bus: Option<Arc<CompiledBus>>,
     entry: &PutEventsRequestEntry,
 ) -> Result<String, EntryError> {
@@ -124,10 +125,12 @@ async fn put_entry(
             .count_dropped(SERVICE, &key.arn(), DropReason::Rejected, 1);
         return Ok(id);
     };
-    match dispatcher
-        .trigger(call.host, &bus.matching(&event), event)
-        .await
-    {
+    let result = match matching(call.host, &key, bus, &event).await {
+        Ok(Ok(rules)) => dispatcher.trigger(call.host, &rules, event).await,
+        Ok(Err(exceeded)) => return Err(("InvalidArgument", exceeded.to_string())),
+        Err(error) => Err(error),
+    };
+    match result {
         Ok(()) => Ok(id),
         Err(RouteError::Overloaded) => Err(("ThrottlingException", "Rate exceeded.".to_owned())),
         Err(error) => Err((

@@ -3,11 +3,11 @@
 use levada_broker::Document as _;
 use levada_policy::pattern::{Pattern, PatternIndex};
 use levada_service::Failure;
+use levada_service::expressions::Budget;
 use levada_types::json::compact;
 use levada_wire::AwsError;
-use serde_json::Value;
 
-use super::call::{Call, paginate};
+use super::call::{Call, PAGE_ITEMS_DEFAULT, paginate};
 use super::tags;
 use crate::limits::RULES_MAX;
 use crate::model::{PRINCIPAL, RuleKey, RuleRow};
@@ -15,6 +15,14 @@ use crate::rules::path::JsonPath;
 use crate::rules::schedule::Schedule;
 use crate::shapes::{self, ErrorKind, RuleState};
 
+/// Condition keys with the values that a rule's pattern lists for the field of the same name.
+const PATTERN_KEYS: [&str; 5] = [
+    "events:detail-type",
+    "events:detail.eventTypeCode",
+    "events:detail.service",
+    "events:detail.userIdentity.principalId",
+    "events:source",
+];
 /// The fields that the event of `TestEventPattern` must have.
 const REQUIRED_EVENT_FIELDS: [&str; 6] = [
     "$.id",
@@ -31,18 +39,14 @@ pub(super) async fn put(
 ) -> Result<shapes::PutRuleResponse, Failure> {
     let [pattern, schedule] = [&input.event_pattern, &input.schedule_expression]
         .map(|text| text.clone().filter(|text| !text.is_empty()));
-    let pattern_tree: Value =
-        serde_json::from_str(pattern.as_deref().unwrap_or_default()).unwrap_or_default();
-    let key = call.rule(
-        input.event_bus_name.as_deref(),
-        &input.name,
-        &condition_keys(&pattern_tree),
-    )?;
+    let parsed = pattern.as_deref().map(parse_pattern).transpose();
+    let keys: Vec<_> = parsed.iter().flatten().flat_map(condition_keys).collect();
+    let key = call.rule(input.event_bus_name.as_deref(), &input.name, &keys)?;
     call.authorize_tags(&key.arn())?;
     call.host
         .on_behalf_of(call.caller)
         .pass_role(input.role_arn.as_deref().unwrap_or_default(), PRINCIPAL)?;
-    validate(&key, pattern.as_deref(), schedule.as_deref())?;
+    validate(&key, parsed?.is_some(), schedule.as_deref())?;
     let now_ms = call.host.now_ms();
     call.change::<RuleRow>(key.row_name(), &|row| {
         let is_new = row.is_none();
@@ -73,27 +77,19 @@ pub(super) async fn put(
     })
 }
 
-/// The sources and detail types that a pattern lists. An operator counts as `*`, so that it cannot bypass a condition.
-fn condition_keys(pattern: &Value) -> Vec<(&str, &str)> {
+/// The values that a pattern lists for the [`PATTERN_KEYS`]. An operator counts as `*`, so that it cannot bypass a condition.
+fn condition_keys(pattern: &Pattern) -> Vec<(&str, &str)> {
     let mut keys = Vec::new();
-    for (key, field) in [
-        ("events:source", "source"),
-        ("events:detail-type", "detail-type"),
-    ] {
-        let values = pattern
-            .get(field)
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten();
-        keys.extend(values.map(|value| (key, value.as_str().unwrap_or("*"))));
+    for key in PATTERN_KEYS {
+        let values = pattern.accepted_strings(key.trim_start_matches("events:"));
+        keys.extend(values.into_iter().map(|value| (key, value.unwrap_or("*"))));
     }
     keys
 }
 
-fn validate(key: &RuleKey, pattern: Option<&str>, schedule: Option<&str>) -> Result<(), AwsError> {
-    pattern.map(parse_pattern).transpose()?;
+fn validate(key: &RuleKey, has_pattern: bool, schedule: Option<&str>) -> Result<(), AwsError> {
     Err(ErrorKind::Validation.error(match schedule {
-        None if pattern.is_none() => {
+        None if !has_pattern => {
             "Parameter(s) EventPattern or ScheduleExpression must be specified."
         }
         Some(_) if !key.bus.is_default() => {
@@ -187,10 +183,14 @@ pub(super) async fn list(
     call: Call<'_>,
     input: &shapes::ListRulesRequest,
 ) -> Result<shapes::ListRulesResponse, Failure> {
-    let mut rules = call.rules(
+    let rules = call.rules(
         input.event_bus_name.as_deref(),
         input.name_prefix.as_deref().unwrap_or_default(),
+        input.next_token.as_deref(),
     )?;
+    let mut rules = rules
+        .take(input.limit.unwrap_or(PAGE_ITEMS_DEFAULT) as usize + 1)
+        .collect();
     let next_token = paginate(
         &mut rules,
         |(key, _)| &key.name,
@@ -218,6 +218,19 @@ pub(super) async fn test_pattern(
     input: &shapes::TestEventPatternRequest,
 ) -> Result<shapes::TestEventPatternResponse, Failure> {
     call.authorize_account()?;
+    let test = call
+        .host
+        .expressions
+        .run_metered(call.caller.account, |budget| matches(input, budget));
+    let result = test
+        .await?
+        .map_err(|error| ErrorKind::Validation.error(error.to_string()))?;
+    Ok(shapes::TestEventPatternResponse {
+        result: Some(result?),
+    })
+}
+
+fn matches(input: &shapes::TestEventPatternRequest, budget: &Budget) -> Result<bool, Failure> {
     let mut index = PatternIndex::default();
     index.insert(0, &parse_pattern(&input.event_pattern)?);
     let event = compact(&input.event).unwrap_or_default();
@@ -226,7 +239,5 @@ pub(super) async fn test_pattern(
         let message = "Parameter Event is not valid. It must be a JSON object with id, account, source, time, region and detail-type.";
         return Err(ErrorKind::Validation.error(message).into());
     }
-    Ok(shapes::TestEventPatternResponse {
-        result: Some(!index.matching(&event).is_empty()),
-    })
+    Ok(!index.matching(&event, budget).is_empty())
 }

@@ -6,7 +6,7 @@ use levada_service::{Failure, random};
 use super::call::{Call, limit_exceeded, paginate};
 use crate::delivery::{authorization, retry_queue};
 use crate::limits::TARGETS_MAX;
-use crate::model::TargetRow;
+use crate::model::{RuleRow, TargetRow};
 use crate::rules::target::CompiledTarget;
 use crate::shapes::{self, ErrorKind};
 
@@ -63,7 +63,7 @@ pub(super) async fn remove(
     })
     .await?;
     for target in previous.targets.values() {
-        if let Some(queue) = retry_queue::find(call.broker(), key.bus.account, target) {
+        if let Some(queue) = retry_queue::find(call.broker(), key.bus.account, &target.uuid) {
             // After an error, the periodic cleanup deletes the queue.
             let _ = retry_queue::delete_if_orphaned(call.broker(), &queue).await;
         }
@@ -101,21 +101,28 @@ pub(super) async fn list_rule_names(
     call: Call<'_>,
     input: &shapes::ListRuleNamesByTargetRequest,
 ) -> Result<shapes::ListRuleNamesByTargetResponse, Failure> {
-    let mut rules = call.rules(input.event_bus_name.as_deref(), "")?;
-    rules.retain(|(_, rule)| {
+    let rules = call.rules(
+        input.event_bus_name.as_deref(),
+        "",
+        input.next_token.as_deref(),
+    )?;
+    let has_target = |rule: &RuleRow| {
         rule.targets
             .values()
             .any(|target| target.settings.arn == input.target_arn)
-    });
+    };
+    let mut names: Vec<_> = rules
+        .filter(|(_, rule)| has_target(rule))
+        .map(|(key, _)| key.name)
+        .collect();
     let next_token = paginate(
-        &mut rules,
-        |(key, _)| &key.name,
+        &mut names,
+        |name| name,
         input.next_token.as_ref(),
         input.limit,
     );
-    let names = rules.into_iter().map(|(key, _)| key.name);
     Ok(shapes::ListRuleNamesByTargetResponse {
-        rule_names: Some(names.collect()),
+        rule_names: Some(names),
         next_token,
     })
 }

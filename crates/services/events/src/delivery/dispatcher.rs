@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
-use levada_service::Host;
+use levada_service::expressions::WorkLimitExceeded;
+use levada_service::{Failure, Host};
 use levada_wire::sns::PublishRequest;
 use tokio::time::timeout;
 
@@ -17,8 +18,10 @@ use crate::delivery::{authorization, retry_queue};
 use crate::event::Event;
 use crate::metrics::{Counter, Counters};
 use crate::model::BusKey;
-use crate::rules::cache::{CompiledRule, RuleCache};
+use crate::rules::cache::RuleCache;
+use crate::rules::compiled::{CompiledBus, CompiledRule};
 use crate::rules::target::{CompiledTarget, Destination};
+use crate::shapes::ErrorKind;
 
 /// How long a producer waits for a target. It exceeds an election, because an abandoned write can cause a duplicate.
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,8 +30,6 @@ const SUSPENSION_MS: u64 = 30_000;
 /// Concurrent deliveries of one event, and the total size of their copies of it.
 const IN_FLIGHT_MAX: usize = 64;
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
-/// Larger events are transformed on a blocking thread.
-const INLINE_TRANSFORM_BYTES_MAX: usize = 16 << 10;
 
 /// The state that requests and workers share on one node.
 #[derive(Default)]
@@ -42,15 +43,17 @@ impl Dispatcher {
     pub(crate) fn put<'a>(
         &'a self,
         host: &'a Host,
-        bus: &'a BusKey,
+        key: &'a BusKey,
         event: Event,
-    ) -> BoxFuture<'a, Result<bool, RouteError>> {
+    ) -> BoxFuture<'a, Result<bool, Failure>> {
         Box::pin(async move {
             self.rules.confirm(host.broker()).await?;
-            let Some(bus) = self.rules.bus(host.broker(), bus) else {
+            let Some(bus) = self.rules.bus(host, key).await else {
                 return Ok(false);
             };
-            self.trigger(host, &bus.matching(&event), event).await?;
+            let rules = matching(host, key, bus, &event).await?;
+            let rules = rules.map_err(|error| ErrorKind::Validation.error(error.to_string()))?;
+            self.trigger(host, &rules, event).await?;
             Ok(true)
         })
     }
@@ -59,7 +62,7 @@ impl Dispatcher {
     pub(crate) async fn trigger(
         &self,
         host: &Host,
-        rules: &[&CompiledRule],
+        rules: &[Arc<CompiledRule>],
         event: Event,
     ) -> Result<(), RouteError> {
         let in_flight_max = (IN_FLIGHT_BYTES_MAX / event.json.len()).clamp(1, IN_FLIGHT_MAX);
@@ -115,7 +118,13 @@ impl Dispatcher {
         target: &Arc<CompiledTarget>,
         event: &Arc<Event>,
     ) -> Result<(), DeliveryError> {
-        let payload = payload(target, event).await?;
+        let (account, bytes) = (target.rule.bus.account, target.scanned_bytes(event));
+        let payload = host
+            .expressions
+            .run_sized(account, bytes, || target.payload(event));
+        let payload = payload
+            .await
+            .map_err(|message| ErrorCode::InvalidJson.error(message))?;
         authorization::check_target(host, target, event, payload.len()).await?;
         let (ports, owner, arn) = (&host.ports, &target.owner, &target.row.settings.arn);
         match &target.destination {
@@ -177,17 +186,14 @@ impl Dispatcher {
     }
 }
 
-async fn payload(
-    target: &Arc<CompiledTarget>,
-    event: &Arc<Event>,
-) -> Result<String, DeliveryError> {
-    let payload = if target.has_template() && event.json.len() > INLINE_TRANSFORM_BYTES_MAX {
-        let (target, event) = (Arc::clone(target), Arc::clone(event));
-        levada_pipeline::compute(move || target.payload(&event))
-            .await
-            .map_err(|_| RouteError::Unavailable)?
-    } else {
-        target.payload(event)
-    };
-    payload.map_err(|message| ErrorCode::InvalidJson.error(message))
+/// The rules that an event matches. It releases the bus, so that slow deliveries do not retain an outdated index.
+pub(crate) async fn matching(
+    host: &Host,
+    key: &BusKey,
+    bus: Arc<CompiledBus>,
+    event: &Event,
+) -> Result<Result<Vec<Arc<CompiledRule>>, WorkLimitExceeded>, RouteError> {
+    host.expressions
+        .evaluate(key.account, |budget| bus.matching(event, budget))
+        .await
 }

@@ -14,7 +14,7 @@ use prost::Message;
 
 use crate::delivery::error::DeliveryError;
 use crate::event::Event;
-use crate::model::{RuleKey, SERVICE, TargetRow};
+use crate::model::{RuleKey, SERVICE};
 use crate::rules::target::CompiledTarget;
 
 /// A message of a retry queue.
@@ -28,17 +28,17 @@ pub(crate) struct FailedDelivery {
 }
 
 /// The target's queue in the local catalog.
-pub(crate) fn find(broker: &Broker, account: AccountId, target: &TargetRow) -> Option<Arc<Queue>> {
+pub(crate) fn find(broker: &Broker, account: AccountId, target_uuid: &str) -> Option<Arc<Queue>> {
     broker.known_queue(&(
         account,
         EVENT_RETRIES_REGION.parse().ok()?,
-        target.uuid.parse().ok()?,
+        target_uuid.parse().ok()?,
     ))
 }
 
 async fn open(broker: &Broker, target: &CompiledTarget) -> Result<Arc<Queue>, RouteError> {
     let account = target.rule.bus.account;
-    if let Some(queue) = find(broker, account, &target.row) {
+    if let Some(queue) = find(broker, account, &target.row.uuid) {
         return Ok(queue);
     }
     let broker = &broker.with_admission(Admission::Reserve);
@@ -62,7 +62,7 @@ async fn open(broker: &Broker, target: &CompiledTarget) -> Result<Arc<Queue>, Ro
     }
     // Another request created the queue first.
     broker.catch_up_catalog().await?;
-    find(broker, account, &target.row).ok_or(RouteError::Unavailable)
+    find(broker, account, &target.row.uuid).ok_or(RouteError::Unavailable)
 }
 
 /// Stores an event durably.

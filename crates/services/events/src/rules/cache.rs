@@ -1,124 +1,59 @@
-//! The compiled rules of each event bus. A bus is compiled again only when its own rows change.
+//! Caches compiled rules and event buses. A node compiles a bus when it receives an event for it, and again when its rows change.
 
-use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Broker, Document as _, RouteError};
-use levada_policy::pattern::{Pattern, PatternIndex};
+use levada_service::Host;
 use tokio::time::Instant;
 use tracing::error;
 
-use crate::event::Event;
 use crate::model::{BusKey, BusRow, RuleKey, RuleRow};
-use crate::rules::schedule::Schedule;
-use crate::rules::target::CompiledTarget;
+use crate::rules::compiled::{CompiledBus, CompiledRule, is_same};
 
-/// The cache is cleared when it has this many buses.
+/// The buses are evicted when there are this many, or when their indexes take this much memory.
 const CACHED_BUSES_MAX: usize = 4_096;
+const INDEX_BYTES_MAX: u64 = 512 << 20;
+/// How often the entries of changed and deleted rows are removed. Metadata quotas bound the other rules.
+const PRUNE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long rules are used after the catalog's leader has confirmed them. A rule change waits longer than this for a node that
 /// does not respond, so even a partitioned node cannot miss a rule whose creation has been acknowledged.
 const LEASE: Duration = Duration::from_millis(250);
 
-pub(crate) struct CompiledRule {
-    pub(crate) key: RuleKey,
-    pub(crate) arn: Arc<str>,
-    /// The pattern and the schedule are `None` while the rule is disabled.
-    pattern: Option<Pattern>,
-    pub(crate) schedule: Option<Schedule>,
-    pub(crate) schedule_start_ms: u64,
-    pub(crate) targets: Vec<Arc<CompiledTarget>>,
-    stored: Bytes,
+/// A bus and its rules in the local catalog.
+struct Rows {
+    bus: BusRow,
+    rules: Vec<(String, Bytes)>,
 }
 
-impl CompiledRule {
-    fn new(key: RuleKey, stored: Bytes) -> Result<Self, String> {
-        let mut row: RuleRow =
-            serde_json::from_slice(&stored).map_err(|error| error.to_string())?;
-        if !row.is_enabled() {
-            (row.pattern, row.schedule) = (None, None);
-        }
-        let pattern = row.pattern.as_deref().map(Pattern::parse).transpose();
-        let targets = row.targets.into_values().map(|mut target| {
-            target.settings.role_arn = target.settings.role_arn.or_else(|| row.role_arn.clone());
-            CompiledTarget::new(&key, target).map(Arc::new)
-        });
-        Ok(Self {
-            arn: key.arn().into(),
-            pattern: pattern.map_err(|error| error.to_string())?,
-            schedule: row.schedule.as_deref().and_then(Schedule::parse),
-            schedule_start_ms: row.schedule_start_ms,
-            targets: targets.collect::<Result<_, _>>()?,
-            key,
-            stored,
+impl Rows {
+    fn read(broker: &Broker, key: &BusKey) -> Option<Self> {
+        Some(Self {
+            bus: key.find(broker)?,
+            rules: broker.values(RuleRow::KIND, &key.rules_prefix(), None, usize::MAX),
         })
     }
+
+    fn are_source_of(&self, bus: &CompiledBus) -> bool {
+        self.bus == bus.row
+            && self.rules.len() == bus.rules.len()
+            && self
+                .rules
+                .iter()
+                .zip(&bus.rules)
+                .all(|((name, stored), rule)| {
+                    name.rsplit(':').next() == Some(&rule.key.name) && is_same(stored, &rule.stored)
+                })
+    }
 }
 
-pub(crate) struct CompiledBus {
-    pub(crate) arn: String,
-    pub(crate) row: BusRow,
-    /// In the order of their names.
-    pub(crate) rules: Vec<Arc<CompiledRule>>,
-    index: PatternIndex,
+#[derive(Clone)]
+struct CachedBus {
+    bus: Arc<CompiledBus>,
     /// The catalog generation in which the rows were last compared.
-    generation: AtomicU64,
-}
-
-impl CompiledBus {
-    pub(crate) fn matching(&self, event: &Event) -> Vec<&CompiledRule> {
-        let numbers = self.index.matching(&event.json).into_iter();
-        numbers.map(|number| &*self.rules[number]).collect()
-    }
-
-    pub(crate) fn rule(&self, name: &str) -> Option<&Arc<CompiledRule>> {
-        let position = self
-            .rules
-            .binary_search_by(|rule| rule.key.name.as_str().cmp(name));
-        self.rules.get(position.ok()?)
-    }
-
-    /// Reads a bus from the local catalog, and reuses the unchanged parts of `previous`.
-    fn load(broker: &Broker, key: &BusKey, previous: Option<Arc<Self>>) -> Option<Arc<Self>> {
-        let (row, prefix) = (key.find(broker)?, key.rules_prefix());
-        let mut rules = Vec::new();
-        for (row_name, stored) in broker.values(RuleRow::KIND, &prefix, None, usize::MAX) {
-            let name = &row_name[prefix.len()..];
-            match previous.as_ref().and_then(|bus| bus.rule(name)) {
-                Some(rule) if rule.stored == stored => rules.push(Arc::clone(rule)),
-                _ => match CompiledRule::new(key.rule(name), stored) {
-                    Ok(rule) => rules.push(Arc::new(rule)),
-                    Err(error) => error!(rule = row_name, error, "failed to compile a stored rule"),
-                },
-            }
-        }
-        let is_unchanged = |bus: &Arc<Self>| {
-            bus.row == row
-                && bus
-                    .rules
-                    .iter()
-                    .map(Arc::as_ptr)
-                    .eq(rules.iter().map(Arc::as_ptr))
-        };
-        if let Some(bus) = previous.filter(is_unchanged) {
-            return Some(bus);
-        }
-        let mut index = PatternIndex::default();
-        for (number, rule) in rules.iter().enumerate() {
-            if let Some(pattern) = &rule.pattern {
-                index.insert(number, pattern);
-            }
-        }
-        Some(Arc::new(Self {
-            arn: key.arn(),
-            row,
-            rules,
-            index,
-            generation: AtomicU64::default(),
-        }))
-    }
+    generation: u64,
 }
 
 #[derive(Default)]
@@ -126,8 +61,11 @@ pub(crate) struct RuleCache(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    buses: HashMap<BusKey, Arc<CompiledBus>>,
+    buses: HashMap<BusKey, CachedBus>,
+    /// By row name.
+    rules: HashMap<String, Arc<CompiledRule>>,
     confirmed_at: Option<Instant>,
+    pruned_at: Option<Instant>,
 }
 
 impl RuleCache {
@@ -146,44 +84,128 @@ impl RuleCache {
     }
 
     /// A bus in the local catalog.
-    pub(crate) fn bus(&self, broker: &Broker, key: &BusKey) -> Option<Arc<CompiledBus>> {
+    pub(crate) async fn bus(&self, host: &Host, key: &BusKey) -> Option<Arc<CompiledBus>> {
         // Read before the rows, so that a concurrent change causes another comparison.
-        let generation = broker.catalog_generation();
-        let cached = self.lock().buses.get(key).cloned();
-        if cached
-            .as_ref()
-            .is_some_and(|bus| bus.generation.load(Ordering::Relaxed) == generation)
+        let generation = host.broker().catalog_generation();
+        if let Some(cached) = self
+            .cached(key)
+            .filter(|cached| cached.generation == generation)
         {
-            return cached;
+            return Some(cached.bus);
         }
-        let Some(bus) = CompiledBus::load(broker, key, cached) else {
-            self.lock().buses.remove(key);
-            return None;
+        let rows = Rows::read(host.broker(), key)?;
+        if let Some(bus) = self.reuse(key, &rows, generation) {
+            return Some(bus);
+        }
+        self.prune(host.broker());
+        let bytes = rows.rules.iter().map(|(_, stored)| stored.len()).sum();
+        // Another request may compile the bus while this one waits for its turn.
+        let compile = || {
+            self.reuse(key, &rows, generation)
+                .unwrap_or_else(|| self.compile_bus(key, rows, generation))
         };
-        bus.generation.store(generation, Ordering::Relaxed);
-        let mut state = self.lock();
-        if state.buses.len() >= CACHED_BUSES_MAX {
-            state.buses.clear();
-        }
-        state.buses.insert(key.clone(), Arc::clone(&bus));
-        Some(bus)
+        Some(
+            host.expressions
+                .run_sized(key.account, bytes, compile)
+                .await,
+        )
     }
 
     /// A rule in the local catalog.
     pub(crate) fn rule(&self, broker: &Broker, key: &RuleKey) -> Option<Arc<CompiledRule>> {
-        self.bus(broker, &key.bus)?.rule(&key.name).cloned()
+        let name = key.row_name();
+        let (stored, _) = broker.value(RuleRow::KIND, &name)?;
+        self.compile_rule(name, stored)
     }
 
-    /// The rules of all accounts.
-    pub(crate) fn all_rules(&self, broker: &Broker) -> Vec<Arc<CompiledRule>> {
-        let rows = broker.values(RuleRow::KIND, "", None, usize::MAX);
-        let names: BTreeSet<_> = rows
-            .iter()
-            .filter_map(|(name, _)| Some(name.rsplit_once(':')?.0))
-            .collect();
-        let buses = names
+    fn cached(&self, key: &BusKey) -> Option<CachedBus> {
+        self.lock().buses.get(key).cloned()
+    }
+
+    /// The cached bus, if it is at least as new as `rows`.
+    fn reuse(&self, key: &BusKey, rows: &Rows, generation: u64) -> Option<Arc<CompiledBus>> {
+        let cached = self
+            .cached(key)
+            .filter(|cached| cached.generation >= generation || rows.are_source_of(&cached.bus))?;
+        if let Some(entry) = self.lock().buses.get_mut(key)
+            && Arc::ptr_eq(&entry.bus, &cached.bus)
+        {
+            entry.generation = entry.generation.max(generation);
+        }
+        Some(cached.bus)
+    }
+
+    fn compile_bus(&self, key: &BusKey, rows: Rows, generation: u64) -> Arc<CompiledBus> {
+        // Freeing a large index takes long, so it must happen outside the lock.
+        let outdated = self.lock().buses.remove(key);
+        drop(outdated);
+        let rules = rows
+            .rules
             .into_iter()
-            .filter_map(|name| self.bus(broker, &BusKey::from_row_name(name)?));
-        buses.flat_map(|bus| bus.rules.clone()).collect()
+            .filter_map(|(name, stored)| self.compile_rule(name, stored));
+        let bus = Arc::new(CompiledBus::new(key, rows.bus, rules.collect()));
+        let mut state = self.lock();
+        let bytes: u64 = state
+            .buses
+            .values()
+            .map(|cached| cached.bus.index_bytes)
+            .sum();
+        let is_full =
+            state.buses.len() >= CACHED_BUSES_MAX || bytes + bus.index_bytes > INDEX_BYTES_MAX;
+        let _evicted = is_full.then(|| std::mem::take(&mut state.buses));
+        let _replaced = state.buses.insert(
+            key.clone(),
+            CachedBus {
+                bus: Arc::clone(&bus),
+                generation,
+            },
+        );
+        drop(state);
+        bus
+    }
+
+    fn compile_rule(&self, name: String, stored: Bytes) -> Option<Arc<CompiledRule>> {
+        let cached = self.lock().rules.get(&name).cloned();
+        if let Some(rule) = cached.filter(|rule| is_same(&rule.stored, &stored)) {
+            return Some(rule);
+        }
+        let rule = CompiledRule::new(RuleKey::from_row_name(&name)?, stored)
+            .inspect_err(|error| error!(rule = name, error, "failed to compile a stored rule"))
+            .map(Arc::new)
+            .ok()?;
+        self.lock().rules.insert(name, Arc::clone(&rule));
+        Some(rule)
+    }
+
+    /// Removes the changed and deleted rules with their buses, at most once in a [`PRUNE_INTERVAL`].
+    pub(crate) fn prune(&self, broker: &Broker) {
+        let mut state = self.lock();
+        if state
+            .pruned_at
+            .is_some_and(|at| at.elapsed() < PRUNE_INTERVAL)
+        {
+            return;
+        }
+        state.pruned_at = Some(Instant::now());
+        let buses: Vec<_> = state
+            .buses
+            .iter()
+            .map(|(key, cached)| (key.clone(), Arc::clone(&cached.bus)))
+            .collect();
+        let rules: Vec<_> = state.rules.values().cloned().collect();
+        drop(state);
+        let is_outdated = |rule: &Arc<CompiledRule>| {
+            broker
+                .value(RuleRow::KIND, &rule.key.row_name())
+                .is_none_or(|(stored, _)| !is_same(&stored, &rule.stored))
+        };
+        for rule in rules.into_iter().filter(is_outdated) {
+            self.lock().rules.remove(&rule.key.row_name());
+        }
+        for (key, bus) in buses {
+            if bus.rules.iter().any(is_outdated) {
+                self.lock().buses.remove(&key);
+            }
+        }
     }
 }

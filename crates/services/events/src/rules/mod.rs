@@ -1,6 +1,7 @@
 //! Compiles stored rules into the form that matches and transforms events.
 
 pub(crate) mod cache;
+pub(crate) mod compiled;
 pub(crate) mod path;
 pub(crate) mod schedule;
 pub(crate) mod target;

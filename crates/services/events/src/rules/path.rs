@@ -7,14 +7,13 @@ use std::borrow::Cow;
 /// Limits the recursion of a selection. The API's 256 characters cannot express more steps.
 const STEPS_MAX: usize = 128;
 
-/// A path such as `$.detail.items[0].id`.
+/// A path such as `$.detail.items[0].id`. It is stored as text, which is far smaller than its steps.
 #[derive(Clone, Debug)]
-pub struct JsonPath(Vec<Step>);
+pub struct JsonPath(Box<str>);
 
 #[derive(Clone, Debug, PartialEq)]
-enum Step {
-    /// A field name in quotes.
-    Field(String),
+enum Step<'a> {
+    Field(&'a str),
     Index(usize),
     Wildcard,
 }
@@ -22,6 +21,10 @@ enum Step {
 impl JsonPath {
     /// Parses a path in dot notation.
     pub fn parse(text: &str) -> Option<Self> {
+        Self::steps(text).map(|_| Self(text.into()))
+    }
+
+    fn steps(text: &str) -> Option<Vec<Step<'_>>> {
         let mut rest = text.trim().strip_prefix('$')?;
         let mut steps = Vec::new();
         while !rest.is_empty() {
@@ -38,10 +41,10 @@ impl JsonPath {
                 "*" => Step::Wildcard,
                 _ if is_index => Step::Index(token.parse().ok()?),
                 _ if token.is_empty() || token.contains(['"', '\\', '(', ']']) => return None,
-                _ => Step::Field(format!("\"{token}\"")),
+                _ => Step::Field(token),
             });
         }
-        (steps.len() <= STEPS_MAX).then_some(Self(steps))
+        (steps.len() <= STEPS_MAX).then_some(steps)
     }
 
     /// The selected value of `json`, which must be valid and have no whitespace. A path with a wildcard selects an array.
@@ -51,8 +54,9 @@ impl JsonPath {
             position: 0,
             selected: Vec::new(),
         };
-        scanner.visit(&self.0);
-        if self.0.contains(&Step::Wildcard) {
+        let steps = Self::steps(&self.0)?;
+        scanner.visit(&steps);
+        if steps.contains(&Step::Wildcard) {
             return Some(format!("[{}]", scanner.selected.join(",")).into());
         }
         scanner.selected.pop().map(Cow::Borrowed)
@@ -96,7 +100,9 @@ impl<'a> Scanner<'a> {
             let key = (bracket == b'{').then(|| self.skip());
             self.position += usize::from(key.is_some());
             let is_selected = match step {
-                Step::Field(name) => key == Some(name.as_str()),
+                Step::Field(name) => {
+                    key.and_then(|key| key.strip_prefix('"')?.strip_suffix('"')) == Some(name)
+                }
                 Step::Index(wanted) => key.is_none() && index == *wanted,
                 Step::Wildcard => true,
             };

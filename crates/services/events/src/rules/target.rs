@@ -68,7 +68,7 @@ pub(crate) enum MessageGroup {
 #[derive(Debug)]
 enum Input {
     Event,
-    Constant(String),
+    Constant,
     Path(JsonPath),
     Template(Template),
 }
@@ -94,7 +94,7 @@ impl CompiledTarget {
             (Destination::Bus(_), Input::Template(_))
             | (
                 Destination::Bus(_) | Destination::LogGroup { .. },
-                Input::Constant(_) | Input::Path(_),
+                Input::Constant | Input::Path(_),
             ) => {
                 return Err(format!(
                     "Modifying the input for target {id} is not supported."
@@ -129,11 +129,21 @@ impl CompiledTarget {
         matches!(self.input, Input::Template(_))
     }
 
+    /// The bytes that [`Self::payload`] scans.
+    pub(crate) const fn scanned_bytes(&self, event: &Event) -> usize {
+        event.json.len()
+            * match &self.input {
+                Input::Event | Input::Constant => 0,
+                Input::Path(_) => 1,
+                Input::Template(template) => template.passes(),
+            }
+    }
+
     /// The text that the target receives for an event.
     pub(crate) fn payload(&self, event: &Event) -> Result<String, &'static str> {
         match &self.input {
             Input::Event => Ok(event.json.clone()),
-            Input::Constant(text) => Ok(text.clone()),
+            Input::Constant => Ok(self.row.settings.input.clone().unwrap_or_default()),
             Input::Path(path) => Ok(path.select(&event.json).unwrap_or("{}".into()).into_owned()),
             Input::Template(template) => template.render(&self.rule, event),
         }
@@ -220,7 +230,7 @@ impl Input {
         match (constant, input_path, &target.input_transformer) {
             (None, None, None) => Ok(Self::Event),
             (Some(text), None, None) => match compact(text) {
-                Ok(_) => Ok(Self::Constant(text.to_owned())),
+                Ok(_) => Ok(Self::Constant),
                 Err(error) => Err(format!(
                     "JSON syntax error in input for target {id}: {}",
                     error.described(text)

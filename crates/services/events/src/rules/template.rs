@@ -17,19 +17,23 @@ use crate::rules::path::JsonPath;
 /// A parsed `InputTemplate`.
 #[derive(Debug)]
 pub struct Template {
-    parts: Vec<Part>,
+    text: Box<str>,
+    placeholders: Box<[Placeholder]>,
+    /// Each variable once, however often the template uses it.
+    variables: Vec<Variable>,
     /// Whether the output is a sequence of JSON values. As on AWS, only the first value must be valid to add the target.
     is_json: bool,
 }
 
+/// Compact, because it can take as few as three characters.
 #[derive(Debug)]
-enum Part {
-    Literal(String),
-    Placeholder {
-        name: String,
-        variable: Variable,
-        in_string: bool,
-    },
+struct Placeholder {
+    /// Its bytes in the text, including the angle brackets.
+    start: u16,
+    end: u16,
+    /// An index into the template's variables.
+    variable: u16,
+    in_string: bool,
 }
 
 #[derive(Debug)]
@@ -82,7 +86,9 @@ impl Template {
     /// # Errors
     /// The problem, as the predicate of a sentence about the template.
     pub fn parse(text: &str, paths: &BTreeMap<&str, JsonPath>) -> Result<Self, String> {
-        let mut parts = Vec::new();
+        u16::try_from(text.len()).map_err(|_| "is too long")?;
+        let (mut placeholders, mut variables, mut indexes) =
+            (Vec::new(), Vec::new(), BTreeMap::new());
         // The template with `null` for each placeholder.
         let mut sample = String::new();
         let (mut start, mut in_string, mut is_escaped) = (0, false, false);
@@ -92,21 +98,23 @@ impl Template {
                 && let Some((name, _)) = text[position + 1..].split_once('>')
                 && let Some(variable) = Variable::parse(name, paths)?
             {
-                let literal = &text[start..position];
-                sample.extend([literal, "null"]);
-                parts.push(Part::Literal(literal.to_owned()));
-                parts.push(Part::Placeholder {
-                    name: name.to_owned(),
-                    variable,
+                sample.extend([&text[start..position], "null"]);
+                start = position + name.len() + 2;
+                let index = *indexes.entry(name).or_insert_with(|| {
+                    variables.push(variable);
+                    variables.len() - 1
+                });
+                placeholders.push(Placeholder {
+                    start: position as u16,
+                    end: start as u16,
+                    variable: index as u16,
                     in_string,
                 });
-                start = position + name.len() + 2;
             }
             in_string ^= character == '"' && !is_escaped;
             is_escaped = character == '\\' && !is_escaped;
         }
         sample.push_str(&text[start..]);
-        parts.push(Part::Literal(text[start..].to_owned()));
         let mut values = serde_json::Deserializer::from_str(&sample).into_iter::<IgnoredAny>();
         if !matches!(values.next(), Some(Ok(_))) {
             return Err(
@@ -114,7 +122,17 @@ impl Template {
             );
         }
         let is_json = values.all(|value| value.is_ok());
-        Ok(Self { parts, is_json })
+        Ok(Self {
+            text: text.into(),
+            placeholders: placeholders.into(),
+            variables,
+            is_json,
+        })
+    }
+
+    /// How often rendering reads an event at most.
+    pub(crate) const fn passes(&self) -> usize {
+        self.placeholders.len()
     }
 
     pub(crate) fn render(&self, rule: &RuleKey, event: &Event) -> Result<String, &'static str> {
@@ -123,29 +141,26 @@ impl Template {
                 "The InputTemplate is not valid JSON. Enclose each line of plain text in double quotes.",
             );
         }
-        let mut values = BTreeMap::new();
-        let mut output = String::new();
-        for part in &self.parts {
-            match part {
-                Part::Literal(text) => output.push_str(text),
-                Part::Placeholder {
-                    name,
-                    variable,
-                    in_string,
-                } => {
-                    let value: &str = values
-                        .entry(name)
-                        .or_insert_with(|| variable.value(rule, event));
-                    if *in_string {
-                        push_unquoted(&mut output, value);
-                    } else {
-                        output.push_str(value);
-                    }
-                }
+        let (mut values, mut output, mut position) = (BTreeMap::new(), String::new(), 0);
+        for placeholder in &self.placeholders {
+            output.push_str(&self.text[position..placeholder.start.into()]);
+            position = placeholder.end.into();
+            let index = usize::from(placeholder.variable);
+            let value: &str = values
+                .entry(index)
+                .or_insert_with(|| self.variables[index].value(rule, event));
+            if placeholder.in_string {
+                push_unquoted(&mut output, value);
+            } else {
+                output.push_str(value);
             }
             if output.len() > TRANSFORMED_BYTES_MAX {
-                return Err("The transformed event is larger than 1 MiB.");
+                break;
             }
+        }
+        output.push_str(&self.text[position..]);
+        if output.len() > TRANSFORMED_BYTES_MAX {
+            return Err("The transformed event is larger than 1 MiB.");
         }
         Ok(output)
     }

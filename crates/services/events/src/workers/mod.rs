@@ -1,5 +1,6 @@
 //! Starts and stops the workers that this node owns: one for each retry queue, and one for each schedule.
 
+mod inventory;
 mod retry;
 mod scheduler;
 
@@ -10,10 +11,11 @@ use std::time::Duration;
 
 use levada_broker::{Broker, RouteError};
 use levada_service::Host;
-use tokio::task::{AbortHandle, JoinSet};
+use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::sleep;
 use tracing::debug;
 
+use self::inventory::{Inventory, PAGE_ROWS};
 use crate::delivery::dispatcher::Dispatcher;
 use crate::delivery::retry_queue;
 
@@ -36,17 +38,22 @@ pub(crate) async fn run(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infal
 async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible {
     let broker = host.broker();
     let mut rounds = broker.catalog_rounds();
-    let mut tasks = JoinSet::new();
+    let (mut tasks, mut inventory) = (JoinSet::new(), Inventory::default());
     // By rule ARN for a schedule, and by target UUID for a retry queue.
     let mut running = BTreeMap::<String, AbortHandle>::new();
     loop {
         let leads_catalog = rounds.begin();
         while tasks.try_join_next().is_some() {}
         running.retain(|_, task| !task.is_finished());
-        for rule in dispatcher.rules.all_rules(broker) {
+        dispatcher.rules.prune(broker);
+        inventory.refresh(broker).await;
+        for (count, rule) in (1..).zip(inventory.rules()) {
+            if count % PAGE_ROWS == 0 {
+                yield_now().await;
+            }
             let input = || (Arc::clone(host), Arc::clone(dispatcher), rule.key.clone());
-            if leads_catalog && rule.schedule.is_some() {
-                running.entry(rule.arn.to_string()).or_insert_with(|| {
+            if leads_catalog && rule.is_scheduled {
+                running.entry(rule.key.arn()).or_insert_with(|| {
                     tasks.spawn(broker.supervisor().run(
                         "schedule",
                         input(),
@@ -54,10 +61,10 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
                     ))
                 });
             }
-            for target in &rule.targets {
-                let queue = retry_queue::find(broker, rule.key.bus.account, &target.row);
+            for uuid in &rule.target_uuids {
+                let queue = retry_queue::find(broker, rule.key.bus.account, uuid);
                 if let Some(queue) = queue.filter(|queue| retry::is_owner(broker, queue)) {
-                    running.entry(target.row.uuid.clone()).or_insert_with(|| {
+                    running.entry(uuid.clone()).or_insert_with(|| {
                         tasks.spawn(broker.supervisor().run(
                             "event-retries",
                             input(),

@@ -19,7 +19,7 @@ use tracing::warn;
 use crate::delivery::dispatcher::Dispatcher;
 use crate::event::{Event, NewEvent};
 use crate::model::RuleKey;
-use crate::rules::cache::CompiledRule;
+use crate::rules::compiled::CompiledRule;
 
 /// The kind of the [`Progress`] rows in the shared store.
 const KIND: &str = "events/schedule";
@@ -108,7 +108,7 @@ async fn fire_if_due(
         ShelfPut::Full => return Err(RouteError::DiskFull),
     }
     if let Some(event) = scheduled_event(&rule, due_ms, now_ms) {
-        dispatcher.trigger(host, &[&*rule], event).await?;
+        dispatcher.trigger(host, &[rule], event).await?;
     }
     let completed = Progress {
         completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_MS)),

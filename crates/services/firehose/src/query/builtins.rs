@@ -212,6 +212,7 @@ fn compile_regex(
     if pattern.len() > REGEX_BYTES_MAX || flags.contains(|flag| !"gnimslxp".contains(flag)) {
         return Err(error("the regex is too long or has an unknown flag"));
     }
+    #[expect(clippy::disallowed_methods, reason = "charged to the query's budget")]
     let mut builder = RegexBuilder::new(pattern);
     builder
         .case_insensitive(flags.contains('i'))

@@ -112,6 +112,7 @@ impl Compiled {
                 path: (),
             },
         );
+        #[expect(clippy::disallowed_methods, reason = "the query is instrumented")]
         let filter = Compiler::default()
             .with_funs(builtins::natives())
             .compile(modules.map_err(|_| syntax_error)?)

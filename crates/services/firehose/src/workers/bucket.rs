@@ -68,11 +68,9 @@ async fn group(
     let mut partitioner = Partitioner::new(records, query, key.clone(), form);
     let mut errors = output.errors(partition::ERROR_TYPE);
     while !partitioner.is_finished() {
-        let step = output
-            .context
-            .compute(move || Ok((partitioner.step()?, partitioner)));
-        let rejected;
-        (rejected, partitioner) = step.await.map_err(Stop::Blocked)?;
+        let expressions = &output.context.host.expressions;
+        let step = expressions.run(output.stream_key.account, || partitioner.step());
+        let rejected = step.await.map_err(Stop::Blocked)?;
         for (record, failure) in rejected {
             output.reject(&mut errors, &record, &failure, None).await?;
         }

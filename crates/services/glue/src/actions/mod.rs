@@ -9,7 +9,7 @@ use levada_service::auth::access::{self, AccessRequest};
 use levada_service::{Context, Failure};
 use levada_wire::AwsError;
 
-use crate::shapes::{ErrorKind, Request, Response};
+use crate::shapes::{ErrorKind, GetTablesRequest, Request, Response};
 
 /// A handler with its input. As trait objects, all handlers share one copy of the transaction code.
 enum Handler<'a> {
@@ -28,6 +28,7 @@ pub(crate) async fn execute(cx: Context<'_>, request: &Request) -> Result<Respon
         ($($action:ident => $mode:ident($handler:path),)*) => {
             match request {
                 $(Request::$action(input) => Handler::$mode(Box::new(|tx| Ok(Response::$action($handler(tx, region, input)?)))),)*
+                Request::GetTables(input) => return list_tables(cx, input).await,
             }
         };
     }
@@ -40,7 +41,6 @@ pub(crate) async fn execute(cx: Context<'_>, request: &Request) -> Result<Respon
         GetDatabases => Read(databases::list),
         GetPartitionIndexes => Read(tables::list_indexes),
         GetTable => Read(tables::get),
-        GetTables => Read(tables::list),
         GetTags => Read(tags::list),
         TagResource => Change(tags::add),
         UntagResource => Change(tags::remove),
@@ -52,6 +52,20 @@ pub(crate) async fn execute(cx: Context<'_>, request: &Request) -> Result<Respon
         Handler::Read(handler) => catalog.read(account, now_ms, |tx| handler(tx)).await,
         Handler::Change(handler) => catalog.change(account, now_ms, |tx| handler(tx)).await,
     }
+}
+
+async fn list_tables(cx: Context<'_>, input: &GetTablesRequest) -> Result<Response, Failure> {
+    let (host, account, region) = (cx.host, cx.caller.account, cx.caller.region.as_str());
+    host.broker().catch_up_catalog().await?;
+    let page = host.expressions.run_metered(account, |budget| {
+        host.identity().read_here(account, host.now_ms(), |tx| {
+            tables::list(tx, region, input, budget)
+        })
+    });
+    let page = page
+        .await?
+        .map_err(|error| ErrorKind::InvalidInput.error(error.to_string()))?;
+    Ok(Response::GetTables(page?))
 }
 
 fn authorize(cx: Context<'_>, request: &Request) -> Result<(), AwsError> {

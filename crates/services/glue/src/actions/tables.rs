@@ -3,16 +3,13 @@
 use std::collections::HashMap;
 
 use levada_identity::Transaction;
+use levada_service::expressions::{Budget, Regex};
 use levada_shapes::Convert as _;
 use levada_types::Timestamp;
 use levada_wire::AwsError;
-use regex::{Regex, RegexBuilder};
 
 use crate::model::{DatabaseRow, TableRow, paging, unused_key};
 use crate::shapes::{self, ErrorKind, PartitionIndex, PartitionIndexDescriptor, Table, TableInput};
-
-/// The compiled size of the `Expression` of `GetTables`.
-const EXPRESSION_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn create(
     tx: &mut Transaction<'_>,
@@ -105,14 +102,15 @@ pub(super) fn list(
     tx: &Transaction<'_>,
     region: &str,
     input: &shapes::GetTablesRequest,
+    budget: &Budget,
 ) -> Result<shapes::GetTablesResponse, AwsError> {
     let database = DatabaseRow::find(tx, region, &input.database_name)?;
     let expression = input.expression.as_deref().filter(|text| !text.is_empty());
-    let names = name_filter(expression.unwrap_or("*"))?;
+    let names = name_filter(expression.unwrap_or("*"), budget)?;
     let page = tx.list::<TableRow>(
         paging(input.next_token.as_deref(), input.max_results),
         |row| &row.key,
-        |row| database.contains(row) && names.is_match(&row.input.name),
+        |row| database.contains(row) && names.is_match(&row.input.name, budget),
     );
     Ok(shapes::GetTablesResponse {
         table_list: Some(page.items.iter().map(|row| describe(tx, row)).collect()),
@@ -121,7 +119,7 @@ pub(super) fn list(
 }
 
 /// A regular expression for whole names. As in Hive, a `*` that follows no class or group matches any text.
-fn name_filter(expression: &str) -> Result<Regex, AwsError> {
+fn name_filter(expression: &str, budget: &Budget) -> Result<Regex, AwsError> {
     let mut pattern = String::new();
     for character in expression.chars() {
         let follows_escape = pattern
@@ -134,9 +132,7 @@ fn name_filter(expression: &str) -> Result<Regex, AwsError> {
         }
         pattern.push(character);
     }
-    RegexBuilder::new(&format!("(?is)^(?:{pattern})$"))
-        .size_limit(EXPRESSION_BYTES_MAX)
-        .build()
+    Regex::anchored(&format!("(?is){pattern}"), budget)
         .map_err(|error| ErrorKind::InvalidInput.error(format!("Invalid Expression: {error}")))
 }
 

@@ -17,7 +17,11 @@ fn malformed<E>(_: E) -> Failure {
     invalid("Could not unzip uploaded file. Please check your file, then try to upload again.")
 }
 
-pub(crate) fn check(zip: &[u8]) -> Result<(), Failure> {
+/// Checks the entries of a deployment package.
+///
+/// # Errors
+/// The file is malformed, exceeds a limit, or has a path that points outside the package.
+pub fn check(zip: &[u8]) -> Result<(), Failure> {
     let too_many = || {
         invalid(format!(
             "The uploaded file has more than {ENTRIES_MAX} entries."

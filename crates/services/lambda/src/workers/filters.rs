@@ -1,10 +1,15 @@
 //! Evaluates a mapping's `FilterCriteria`.
 
 use levada_policy::pattern::Pattern;
+use levada_service::expressions::Budget;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use crate::bounded_json;
+
+/// The work of building the JSON tree of a record, and of parsing a byte of its content.
+const RECORD_COST: usize = 2_000;
+const CONTENT_BYTE_COST: usize = 8;
 
 /// A record passes if any pattern matches, or if there are none.
 #[derive(Clone, Debug, Default)]
@@ -19,7 +24,7 @@ impl Filters {
         Self(
             patterns
                 .iter()
-                .filter_map(|text| Pattern::parse(text).ok())
+                .filter_map(|text| Pattern::from_stored(text).ok())
                 .collect(),
         )
     }
@@ -29,11 +34,16 @@ impl Filters {
     }
 
     /// Matches `record` with `content` inserted as `member`. Content that is a JSON object is parsed first.
-    pub(crate) fn matches(&self, member: &str, content: &str, record: Value) -> bool {
-        if self.0.is_empty() {
+    pub(crate) fn matches(
+        &self,
+        member: &str,
+        content: &str,
+        mut record: Value,
+        budget: &Budget,
+    ) -> bool {
+        if self.0.is_empty() || !budget.spend(RECORD_COST + content.len() * CONTENT_BYTE_COST) {
             return true;
         }
-        let mut record = record;
         let is_object = content.trim_start().starts_with('{');
         record[member] = match is_object
             .then(|| bounded_json::parse(content.as_bytes()))
@@ -46,6 +56,8 @@ impl Filters {
             }
             None => Value::String(content.to_owned()),
         };
-        self.0.iter().any(|pattern| pattern.matches(&record))
+        self.0
+            .iter()
+            .any(|pattern| pattern.matches(&record, budget))
     }
 }

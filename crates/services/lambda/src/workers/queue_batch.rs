@@ -11,6 +11,7 @@ use bytes::Bytes;
 use levada_broker::{Broker, Queue, WorkGuard};
 use levada_engine::proto::VisibilityResult;
 use levada_pipeline::{BatchLimit, LEASE, LEASE_RENEWAL, Settled, with_lease};
+use levada_service::expressions::Budget;
 use levada_service::ports::Claimed;
 use levada_types::Receipt;
 use levada_wire::sqs::{FunctionRecord, function_event};
@@ -61,10 +62,10 @@ impl Message {
         })
     }
 
-    fn matches(&self, filters: &Filters) -> bool {
+    fn matches(&self, filters: &Filters, budget: &Budget) -> bool {
         let mut record: Map<_, _> = serde_json::from_slice(&self.record).unwrap_or_default();
         match record.remove("body") {
-            Some(Value::String(body)) => filters.matches("body", &body, record.into()),
+            Some(Value::String(body)) => filters.matches("body", &body, record.into(), budget),
             _ => true,
         }
     }
@@ -186,7 +187,19 @@ impl Held {
             };
             let mut batch = take_batch(&mut self.messages, config.mapping.batch_size);
             if !config.filters.is_empty() {
-                let unwanted = batch.extract_if(.., |message| !message.matches(&config.filters));
+                let filtering =
+                    cx.host
+                        .expressions
+                        .filter(config.key.account, &batch, |message, budget| {
+                            message.matches(&config.filters, budget)
+                        });
+                let held = [receipts(&batch), receipts(&self.messages)].concat();
+                // If the node stops, the messages are released.
+                let Some(matches) = with_lease(broker, &self.queue, &held, filtering).await else {
+                    break;
+                };
+                let mut matches = matches.into_iter();
+                let unwanted = batch.extract_if(.., |_| matches.next() == Some(false));
                 let unwanted = unwanted.map(|message| message.receipt).collect();
                 deleter.add(unwanted, Settled::skipped()).await;
             }

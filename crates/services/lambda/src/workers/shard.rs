@@ -277,7 +277,7 @@ impl Shard {
         let (mut batches, mut last) = (VecDeque::new(), Settled::skipped());
         loop {
             if batches.is_empty() {
-                batches.extend(batcher.next_batch().await);
+                batches.extend(batcher.next_batch(&self.cx.host.expressions).await);
             }
             let Some(mut batch) = batches.pop_front() else {
                 return Ok(last);

@@ -11,6 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use levada_engine::proto::{self, ShardRow};
 use levada_pipeline::Backoff;
+use levada_service::expressions::{Budget, Expressions};
 use levada_wire::kinesis::{ShardId, aggregated};
 use serde::Serialize;
 use serde_json::Value;
@@ -85,7 +86,7 @@ impl Record {
     }
 
     /// Patterns name the members of `kinesis` directly. Binary data is matched as its base64 text.
-    fn matches(&self, config: &MappingConfig, shard: &str) -> bool {
+    fn matches(&self, config: &MappingConfig, shard: &str, budget: &Budget) -> bool {
         #[derive(Serialize)]
         struct Flattened<'a> {
             #[serde(flatten)]
@@ -97,10 +98,12 @@ impl Record {
         let kinesis = &record.kinesis;
         let record = serde_json::to_value(Flattened { record, kinesis }).unwrap_or_default();
         match std::str::from_utf8(&self.data) {
-            Ok(text) => config.filters.matches("data", text, record),
-            Err(_) => config
-                .filters
-                .matches("data", &BASE64_STANDARD.encode(&self.data), record),
+            Ok(text) => config.filters.matches("data", text, record, budget),
+            Err(_) => {
+                config
+                    .filters
+                    .matches("data", &BASE64_STANDARD.encode(&self.data), record, budget)
+            }
         }
     }
 }
@@ -163,7 +166,7 @@ impl Batcher {
     }
 
     /// The next batch. Its records share a tumbling window. A record that exceeds the size limit is delivered alone.
-    pub(crate) async fn next_batch(&mut self) -> Option<Batch> {
+    pub(crate) async fn next_batch(&mut self, expressions: &Expressions) -> Option<Batch> {
         let (config, mapping) = (&self.config, &self.config.mapping);
         let window = |record: &Record| {
             record
@@ -180,7 +183,14 @@ impl Batcher {
         while batch.records.len() < mapping.batch_size.max(1) as usize
             && let Some(record) = self.records.peek()
         {
-            if !config.filters.is_empty() && !record.matches(config, &self.shard) {
+            let matches =
+                |record: &Record, budget: &Budget| record.matches(config, &self.shard, budget);
+            if !config.filters.is_empty()
+                && expressions
+                    .filter(config.key.account, std::slice::from_ref(record), matches)
+                    .await
+                    == [false]
+            {
                 self.records.next();
                 tokio::task::coop::consume_budget().await;
                 continue;

@@ -1,18 +1,21 @@
 //! What all handlers share: authorization, finding and updating a group, pagination, and common errors.
 
+use std::sync::LazyLock;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use levada_broker::{Broker, RouteError};
 use levada_service::auth::access::{AccessRequest, denial};
 use levada_service::auth::resource::Arn;
 use levada_service::encryption::{KeyOperation, KeyUse};
+use levada_service::fair::{FairPermit, FairSemaphore};
 use levada_service::limits::CHANGE_ATTEMPTS_MAX;
 use levada_service::tags::Tags;
 use levada_service::{Caller, Failure, Host};
-use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::limits::{PAGE_DEFAULT, SEARCH_WAIT_MAX, SEARCHES_MAX};
+use crate::limits::{PAGE_DEFAULT, SEARCHES_MAX};
 use crate::model::{Group, Settings, name_in_arn};
+use crate::pattern::Pattern;
 use crate::shapes::{Action, ErrorKind};
 
 #[derive(Clone, Copy)]
@@ -76,6 +79,17 @@ impl<'a> Call<'a> {
         Err(ErrorKind::AccessDenied
             .error(denial(self.caller, action, &stream_arn, refusal))
             .into())
+    }
+
+    pub(super) async fn parse_pattern(self, text: &str) -> Result<Pattern, Failure> {
+        let parsed = self
+            .host
+            .expressions
+            .evaluate(self.caller.account, |budget| Pattern::parse(text, budget));
+        parsed
+            .await?
+            .unwrap_or_else(|error| Err(error.to_string()))
+            .map_err(invalid)
     }
 
     /// Looks a group up without authorization.
@@ -159,13 +173,9 @@ impl<'a> Call<'a> {
 }
 
 /// Waits until another search may run.
-pub(super) async fn reserve_search() -> Result<SemaphorePermit<'static>, RouteError> {
-    static SEARCHES: Semaphore = Semaphore::const_new(SEARCHES_MAX);
-    let permit = tokio::time::timeout(SEARCH_WAIT_MAX, SEARCHES.acquire()).await;
-    permit
-        .ok()
-        .and_then(Result::ok)
-        .ok_or(RouteError::Overloaded)
+pub(super) async fn reserve_search(caller: &Caller) -> Result<FairPermit, RouteError> {
+    static SEARCHES: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::new(SEARCHES_MAX));
+    SEARCHES.admit(caller.account).await
 }
 
 /// Requires exactly one of `logGroupName` and `logGroupIdentifier`.

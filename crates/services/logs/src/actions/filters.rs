@@ -9,7 +9,6 @@ use super::call::{Call, Paging, invalid, limit_exceeded, not_found};
 use crate::destination::{Destination, FUNCTION_ERROR, Kind};
 use crate::limits::FILTERS_MAX;
 use crate::model::{Filter, Group, Settings};
-use crate::pattern::Pattern;
 use crate::shapes::{
     DeleteSubscriptionFilterRequest, DescribeSubscriptionFiltersRequest,
     DescribeSubscriptionFiltersResponse, Distribution, ErrorKind, PutSubscriptionFilterRequest,
@@ -24,7 +23,7 @@ pub(super) async fn put(
 ) -> Result<(), Failure> {
     let destination = parse_destination(call, &input.destination_arn, input.role_arn.is_some())?;
     let group = call.group(&input.log_group_name, None)?;
-    Pattern::parse(&input.filter_pattern).map_err(invalid)?;
+    call.parse_pattern(&input.filter_pattern).await?;
     authorize_destination(call, &group, &destination, input.role_arn.as_deref()).await?;
     check_loop(call, &group, &input.destination_arn)?;
     destination.test(call.host).await.map_err(invalid)?;

@@ -63,8 +63,9 @@ fn token(is_forward: bool, at: EventId) -> String {
 
 async fn run(call: Call<'_>, group: &Group, query: Query) -> Result<Page, Failure> {
     call.check_key(&group.name, group.settings.kms_key.as_deref(), &[])?;
-    let _permit = reserve_search().await?;
-    Ok(search(call.broker, group, query).await?)
+    search(call.host, group, query)
+        .await?
+        .map_err(|error| invalid(error.to_string()))
 }
 
 pub(super) async fn get(
@@ -80,6 +81,7 @@ pub(super) async fn get(
         input.next_token.as_deref(),
         input.start_from_head.unwrap_or(false),
     )?;
+    let _permit = reserve_search(call.caller).await?;
     let query = Query {
         streams: Streams::Named(vec![stream.clone()]),
         pattern: Pattern::default(),
@@ -132,9 +134,12 @@ pub(super) async fn filter(
         (Some(names), None) => Streams::Named(names),
         (None, prefix) => Streams::Prefix(prefix.unwrap_or_default()),
     };
+    let _permit = reserve_search(call.caller).await?;
     let query = Query {
         streams,
-        pattern: Pattern::parse(&input.filter_pattern.unwrap_or_default()).map_err(invalid)?,
+        pattern: call
+            .parse_pattern(&input.filter_pattern.unwrap_or_default())
+            .await?,
         // Unlike in `GetLogEvents`, the end time is inclusive.
         ids: cursor.remaining(
             input.start_time,

@@ -79,7 +79,7 @@ pub(super) async fn describe(
         ));
     }
     let paging = Paging::new(input.next_token.as_deref(), input.limit)?;
-    let _permit = reserve_search().await?;
+    let _permit = reserve_search(call.caller).await?;
     let mut streams = streams::list(
         call.broker,
         &group,

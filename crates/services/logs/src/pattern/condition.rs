@@ -2,12 +2,16 @@
 
 use std::cmp::Ordering;
 
-use regex::Regex;
+use levada_service::expressions::{Budget, Regex};
 
 use super::scanner::Scanner;
 
 /// Nested parentheses. Limits the recursion of parsing and matching.
 const DEPTH_MAX: usize = 64;
+/// The work of testing a value, without its bytes.
+pub(super) const TEST_COST: usize = 32;
+/// The work of splitting a text into values, for each byte.
+pub(super) const PARSE_BYTE_COST: usize = 16;
 
 /// A Boolean combination of tests. `&&` has a higher precedence than `||`.
 #[derive(Debug)]
@@ -126,10 +130,13 @@ impl Comparison {
         }))
     }
 
-    pub(super) fn matches(&self, value: &str) -> bool {
+    pub(super) fn matches(&self, value: &str, budget: &Budget) -> bool {
+        if !budget.spend(TEST_COST + value.len()) {
+            return false;
+        }
         match self {
-            Self::Equal(operand) => operand.matches(value),
-            Self::NotEqual(operand) => !operand.matches(value),
+            Self::Equal(operand) => operand.matches(value, budget),
+            Self::NotEqual(operand) => !operand.matches(value, budget),
             Self::Order(accepts, number) => number.order_of(value).is_some_and(*accepts),
         }
     }
@@ -147,11 +154,13 @@ impl Operand {
         Ok(Number::parse(word).map_or_else(|| Self::Text(word.to_owned()), Self::Number))
     }
 
-    fn matches(&self, value: &str) -> bool {
+    fn matches(&self, value: &str, budget: &Budget) -> bool {
         match self {
             Self::Number(number) => number.order_of(value) == Some(Ordering::Equal),
-            Self::Text(pattern) => matches_wildcards(pattern, value),
-            Self::Regex(regex) => regex.is_match(value),
+            Self::Text(pattern) => {
+                budget.spend(pattern.len() * PARSE_BYTE_COST) && matches_wildcards(pattern, value)
+            }
+            Self::Regex(regex) => regex.is_match(value, budget),
         }
     }
 }

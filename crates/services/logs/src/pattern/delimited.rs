@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::condition::{Comparison, Condition};
+use levada_service::expressions::Budget;
+
+use super::condition::{Comparison, Condition, PARSE_BYTE_COST};
 use super::scanner::Scanner;
 
 /// A field name, with a comparison unless it only names the field.
@@ -62,12 +64,15 @@ impl Delimited {
         Ok(())
     }
 
-    pub(super) fn matches(&self, message: &str) -> bool {
+    pub(super) fn matches(&self, message: &str, budget: &Budget) -> bool {
+        if !budget.spend(message.len() * PARSE_BYTE_COST) {
+            return false;
+        }
         let fields = self.fields(message);
         let passes = |(name, comparison): &Test| {
             comparison
                 .as_ref()
-                .is_none_or(|comparison| comparison.matches(fields[self.indexes[name]]))
+                .is_none_or(|comparison| comparison.matches(fields[self.indexes[name]], budget))
         };
         fields.len() == self.count
             && self

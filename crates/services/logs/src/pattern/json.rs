@@ -1,9 +1,10 @@
 //! Patterns for JSON events, such as `{ $.level = "ERROR" && $.items[0].price > 10 }`.
 
+use levada_service::expressions::Budget;
 use levada_wire::protocol::tree;
 use serde_json::Value;
 
-use super::condition::{Comparison, Condition};
+use super::condition::{Comparison, Condition, PARSE_BYTE_COST, TEST_COST};
 use super::scanner::Scanner;
 
 #[derive(Debug)]
@@ -36,16 +37,19 @@ impl Json {
         Ok(Self(condition))
     }
 
-    pub(super) fn matches(&self, message: &str) -> bool {
+    pub(super) fn matches(&self, message: &str, budget: &Budget) -> bool {
+        if !budget.spend(message.len() * PARSE_BYTE_COST) {
+            return false;
+        }
         let Some(root) = document(message) else {
             return false;
         };
         self.0.evaluate(&|(path, test)| match test {
-            Test::NotExists => !any_selected(&root, path, &|_| true),
-            Test::Is(expected) => any_selected(&root, path, &|value| value == expected),
-            Test::Compare(comparison) => any_selected(&root, path, &|value| match value {
-                Value::String(text) => comparison.matches(text),
-                Value::Number(_) | Value::Bool(_) => comparison.matches(&value.to_string()),
+            Test::NotExists => !any_selected(&root, path, budget, &|_| true),
+            Test::Is(expected) => any_selected(&root, path, budget, &|value| value == expected),
+            Test::Compare(comparison) => any_selected(&root, path, budget, &|value| match value {
+                Value::String(text) => comparison.matches(text, budget),
+                Value::Number(_) | Value::Bool(_) => comparison.matches(&value.to_string(), budget),
                 _ => false,
             }),
         })
@@ -59,11 +63,19 @@ fn document(message: &str) -> Option<Value> {
     whole.or_else(|| parse(message.get(message.find('{')?..=message.rfind('}')?)?))
 }
 
-fn any_selected(value: &Value, path: &[Step], passes: &dyn Fn(&Value) -> bool) -> bool {
+fn any_selected(
+    value: &Value,
+    path: &[Step],
+    budget: &Budget,
+    passes: &dyn Fn(&Value) -> bool,
+) -> bool {
+    if !budget.spend(TEST_COST) {
+        return false;
+    }
     let Some((step, rest)) = path.split_first() else {
         return passes(value);
     };
-    let descend = |child: &Value| any_selected(child, rest, passes);
+    let descend = |child: &Value| any_selected(child, rest, budget, passes);
     match (step, value) {
         (Step::Key(key), Value::Object(members)) => members.get(key).is_some_and(descend),
         (Step::Index(index), Value::Array(items)) => items.get(*index).is_some_and(descend),

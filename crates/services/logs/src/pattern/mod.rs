@@ -8,6 +8,8 @@ mod terms;
 #[cfg(test)]
 mod tests;
 
+use levada_service::expressions::Budget;
+
 use self::scanner::Scanner;
 
 /// A parsed filter pattern. The default matches every event.
@@ -28,11 +30,11 @@ impl Pattern {
     ///
     /// # Errors
     /// The pattern is invalid. The message includes the position of the error.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str, budget: &Budget) -> Result<Self, String> {
         if matches!(text.trim(), "" | "\" \"") {
             return Ok(Self::default());
         }
-        let mut scanner = Scanner::new(text);
+        let mut scanner = Scanner::new(text, budget);
         let kind = if scanner.eat("{") {
             Kind::Json(json::Json::parse(&mut scanner)?)
         } else if scanner.eat("[") {
@@ -47,12 +49,12 @@ impl Pattern {
     }
 
     /// Whether the message of a log event matches.
-    pub fn matches(&self, message: &str) -> bool {
+    pub fn matches(&self, message: &str, budget: &Budget) -> bool {
         match &self.0 {
             Kind::All => true,
-            Kind::Terms(terms) => terms.matches(message),
-            Kind::Json(json) => json.matches(message),
-            Kind::Delimited(delimited) => delimited.matches(message),
+            Kind::Terms(terms) => terms.matches(message, budget),
+            Kind::Json(json) => json.matches(message, budget),
+            Kind::Delimited(delimited) => delimited.matches(message, budget),
         }
     }
 }

@@ -1,24 +1,24 @@
 //! Reads the tokens that all kinds of filter patterns share. Whitespace before a token is skipped.
 
-use regex::{Regex, RegexBuilder};
+use levada_service::expressions::{Budget, Regex};
 
 /// Regular expressions in a pattern, as on AWS.
 const REGEXES_MAX: usize = 2;
-/// Limits the memory of a compiled regular expression, and its matching time per byte.
-const REGEX_BYTES_MAX: usize = 256 * 1024;
 
 pub(super) struct Scanner<'a> {
     text: &'a str,
     rest: &'a str,
     regexes: usize,
+    budget: &'a Budget,
 }
 
 impl<'a> Scanner<'a> {
-    pub(super) const fn new(text: &'a str) -> Self {
+    pub(super) const fn new(text: &'a str, budget: &'a Budget) -> Self {
         Self {
             text,
             rest: text,
             regexes: 0,
+            budget,
         }
     }
 
@@ -100,26 +100,9 @@ impl<'a> Scanner<'a> {
                 "a pattern can have at most {REGEXES_MAX} regular expressions"
             )));
         }
-        let regex = RegexBuilder::new(&ascii_classes(source))
-            .size_limit(REGEX_BYTES_MAX)
-            .build();
+        let regex = Regex::new(source, self.budget);
         let regex = regex.map_err(|error| self.error(&error.to_string()))?;
         self.rest = rest;
         Ok(Some(regex))
     }
-}
-
-/// On AWS, `\d` and `\w` match only ASCII characters. Their Unicode versions would also be far larger.
-fn ascii_classes(source: &str) -> String {
-    let translate = |part: &str| {
-        part.replace(r"\d", "[0-9]")
-            .replace(r"\D", "[^0-9]")
-            .replace(r"\w", "[[:word:]]")
-            .replace(r"\W", "[[:^word:]]")
-    };
-    source
-        .split(r"\\")
-        .map(translate)
-        .collect::<Vec<_>>()
-        .join(r"\\")
 }

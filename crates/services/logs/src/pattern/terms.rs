@@ -1,7 +1,8 @@
 //! Patterns for unstructured text, such as `ERROR -"retry later"` and `?ERROR ?WARN`.
 
-use regex::Regex;
+use levada_service::expressions::{Budget, Regex};
 
+use super::condition::TEST_COST;
 use super::scanner::Scanner;
 
 #[derive(Debug, Default)]
@@ -39,10 +40,10 @@ impl Terms {
         Ok(terms)
     }
 
-    pub(super) fn matches(&self, message: &str) -> bool {
+    pub(super) fn matches(&self, message: &str, budget: &Budget) -> bool {
         let occurs = |term: &Term| match term {
-            Term::Text(text) => message.contains(text),
-            Term::Regex(regex) => regex.is_match(message),
+            Term::Text(text) => budget.spend(TEST_COST + message.len()) && message.contains(text),
+            Term::Regex(regex) => regex.is_match(message, budget),
         };
         // AWS ignores optional terms in a pattern that also has other terms.
         if self.required.is_empty() && self.excluded.is_empty() {

@@ -1,13 +1,19 @@
 //! Examples and properties of filter patterns.
+#![expect(clippy::disallowed_methods, reason = "tests run without a node")]
 
+use levada_service::expressions::Budget;
 use proptest::prelude::*;
 
 use super::Pattern;
 
 fn check(message: &str, matching: &[&str], other: &[&str]) {
     for text in matching.iter().chain(other) {
-        let pattern = Pattern::parse(text).unwrap();
-        assert_eq!(pattern.matches(message), matching.contains(text), "{text}");
+        let pattern = Pattern::parse(text, &Budget::unlimited()).unwrap();
+        assert_eq!(
+            pattern.matches(message, &Budget::unlimited()),
+            matching.contains(text),
+            "{text}"
+        );
     }
 }
 
@@ -110,7 +116,7 @@ fn errors_name_the_cause() {
         ("%a{999}{999}%", "size limit"),
         (nested.as_str(), "nested"),
     ] {
-        let error = Pattern::parse(text).unwrap_err();
+        let error = Pattern::parse(text, &Budget::unlimited()).unwrap_err();
         assert!(error.contains(cause), "{text}: {error}");
     }
 }
@@ -118,14 +124,14 @@ fn errors_name_the_cause() {
 proptest! {
     #[test]
     fn a_quoted_term_is_a_substring_search(term in r#"[aé"\\%?]{1,3}"#, message in r#"[aé"\\%? ]{0,30}"#) {
-        let pattern = Pattern::parse(&serde_json::to_string(&term).unwrap()).unwrap();
-        prop_assert_eq!(pattern.matches(&message), message.contains(&term));
+        let pattern = Pattern::parse(&serde_json::to_string(&term).unwrap(), &Budget::unlimited()).unwrap();
+        prop_assert_eq!(pattern.matches(&message, &Budget::unlimited()), message.contains(&term));
     }
 
     #[test]
     fn wildcards_agree_with_regular_expressions(operand in "[aé*]{1,5}", value in "[aé]{1,5}") {
-        let wildcards = Pattern::parse(&format!("[field = {operand}]")).unwrap();
+        let wildcards = Pattern::parse(&format!("[field = {operand}]"), &Budget::unlimited()).unwrap();
         let regex = regex::Regex::new(&format!("^{}$", operand.replace('*', ".*"))).unwrap();
-        prop_assert_eq!(wildcards.matches(&value), regex.is_match(&value));
+        prop_assert_eq!(wildcards.matches(&value, &Budget::unlimited()), regex.is_match(&value));
     }
 }

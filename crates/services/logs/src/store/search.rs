@@ -6,13 +6,15 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use levada_broker::{Broker, RouteError};
+use levada_broker::RouteError;
 use levada_engine::proto::Record;
-use levada_pipeline::{ShardReader, compute};
+use levada_pipeline::ShardReader;
+use levada_service::Host;
+use levada_service::expressions::{Budget, WorkLimitExceeded};
 
 use super::index::{self, SEGMENT, Span, Summary};
 use super::records::{Entry, Event, EventId, decode};
-use crate::limits::{BATCH_BYTES_MAX, SCAN_BYTES_MAX};
+use crate::limits::{BATCH_BYTES_MAX, SCAN_BYTES_MAX, WORK_PER_SCANNED_BYTE};
 use crate::model::Group;
 use crate::pattern::Pattern;
 
@@ -134,7 +136,7 @@ impl Search {
         Some(first..end)
     }
 
-    fn scan(&mut self, records: &[Record]) -> Result<(), RouteError> {
+    fn scan(&mut self, records: &[Record], work: &Budget) -> Result<(), RouteError> {
         for record in records {
             self.scan_budget = self.scan_budget.saturating_sub(record.payload.len());
             let deletion = self.deletions.get(&record.group);
@@ -148,7 +150,7 @@ impl Search {
                 let rank = self.query.rank(id.0);
                 if self.query.ids.contains(&id)
                     && !self.is_cut_off(rank)
-                    && self.query.pattern.matches(&event.message)
+                    && self.query.pattern.matches(&event.message, work)
                 {
                     self.insert(
                         rank,
@@ -162,6 +164,9 @@ impl Search {
                 }
             }
         }
+        self.scan_budget = self
+            .scan_budget
+            .saturating_sub((work.spent() / WORK_PER_SCANNED_BYTE) as usize);
         Ok(())
     }
 
@@ -187,10 +192,11 @@ impl Search {
 }
 
 pub(crate) async fn search(
-    broker: &Broker,
+    host: &Host,
     group: &Group,
     mut query: Query,
-) -> Result<Page, RouteError> {
+) -> Result<Result<Page, WorkLimitExceeded>, RouteError> {
+    let broker = host.broker();
     query.ids.start = query
         .ids
         .start
@@ -204,15 +210,20 @@ pub(crate) async fn search(
     while let Some(positions) = search.next_segment() {
         let mut reader = ShardReader::new(broker, group.event_shard(), positions.start);
         while let Some(records) = reader.read_to(positions.end, SEGMENT).await? {
-            let scanned = compute(move || search.scan(&records).map(|()| search));
-            search = scanned.await.map_err(|_| RouteError::Unavailable)??;
+            let scan = |work: &Budget| search.scan(&records, work);
+            match host.expressions.run_metered(group.account(), scan).await? {
+                Ok(scanned) => scanned?,
+                Err(exceeded) => return Ok(Err(exceeded)),
+            }
         }
     }
-    Ok(search.finish())
+    Ok(Ok(search.finish()))
 }
 
 #[cfg(test)]
 mod tests {
+    #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
+
     use proptest::collection::vec;
     use proptest::prelude::*;
     use prost::Message as _;
@@ -258,7 +269,9 @@ mod tests {
             search.add_segment(Summary::of(segment).unwrap());
         }
         while let Some(Range { start, end }) = search.next_segment() {
-            search.scan(&records[start as usize..end as usize]).unwrap();
+            search
+                .scan(&records[start as usize..end as usize], &Budget::unlimited())
+                .unwrap();
             reads += 1;
         }
         (search.finish(), reads)

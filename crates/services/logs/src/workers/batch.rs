@@ -1,11 +1,11 @@
 //! Turns a group's records into the compressed messages of a subscription filter.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use levada_engine::proto::Record;
 use levada_pipeline::BatchLimit;
-use levada_service::random;
+use levada_service::{Host, random};
 use levada_wire::kinesis::HashKey;
 
 use crate::destination::{Destination, Message, MessageEvent};
@@ -22,43 +22,103 @@ const MESSAGE: BatchLimit = BatchLimit {
 /// An event is split if its compressed message exceeds this size. In base64, it is just below Lambda's limit of 1 MiB.
 const COMPRESSED_BYTES_MAX: usize = 750 * 1024;
 
+/// Events by the name of their log stream.
+type Selected = BTreeMap<String, Vec<MessageEvent>>;
+
 pub(super) struct Payload {
     pub(super) partition_key: String,
     pub(super) data: Bytes,
     pub(super) events: usize,
 }
 
-/// Returns the messages of each log stream that has matching events, in order.
-pub(super) fn encode(
+/// Returns the events of each log stream that the filter delivers, in order.
+pub(super) async fn select(
+    host: &Host,
     group: &Group,
     filter: &Filter,
     records: &[Record],
-) -> Result<Vec<VecDeque<Payload>>, String> {
-    let pattern = Pattern::parse(&filter.pattern)?;
-    let function = Destination::function(&filter.destination);
-    let mut streams: BTreeMap<&str, Vec<MessageEvent>> = BTreeMap::new();
+) -> Result<Selected, String> {
+    let looping = functions_invoked_by(host, group, &filter.destination);
+    let mut events = Vec::new();
     for record in records {
         let entry: Entry = decode(record).map_err(|error| error.to_string())?;
-        // Otherwise each invocation would cause another.
-        if function.is_some() && entry.function.as_deref() == function {
-            continue;
-        }
-        for (index, event) in entry.events.into_iter().enumerate() {
-            if pattern.matches(&event.message) {
-                streams
-                    .entry(&record.group)
-                    .or_default()
-                    .push(MessageEvent {
-                        id: EventId::new(event.timestamp_ms, record.position, index).to_string(),
-                        timestamp: event.timestamp_ms,
-                        message: event.message,
-                    });
-            }
+        if entry
+            .function
+            .is_none_or(|function| !looping.contains(&function))
+        {
+            events.extend(
+                entry
+                    .events
+                    .into_iter()
+                    .enumerate()
+                    .map(|(index, event)| (record, index, event)),
+            );
         }
     }
+    let (expressions, account) = (&host.expressions, group.account());
+    let parsed = expressions.evaluate(account, |budget| Pattern::parse(&filter.pattern, budget));
+    // An older version may have stored a pattern that exceeds the work limit. Any event might match it.
+    let pattern = parsed
+        .await
+        .map_err(|error| error.to_string())?
+        .unwrap_or_else(|_| Ok(Pattern::default()))?;
+    let matches = expressions
+        .filter(account, &events, |(_, _, event), budget| {
+            pattern.matches(&event.message, budget)
+        })
+        .await;
+    let mut streams = Selected::new();
+    for ((record, index, event), _) in events
+        .into_iter()
+        .zip(matches)
+        .filter(|(_, is_match)| *is_match)
+    {
+        streams
+            .entry(record.group.clone())
+            .or_default()
+            .push(MessageEvent {
+                id: EventId::new(event.timestamp_ms, record.position, index).to_string(),
+                timestamp: event.timestamp_ms,
+                message: event.message,
+            });
+    }
+    Ok(streams)
+}
+
+/// The functions that a delivery to `destination` invokes, directly or through the subscription filters of their log
+/// groups. Delivering their output would start an endless loop.
+fn functions_invoked_by(host: &Host, group: &Group, destination: &str) -> BTreeSet<String> {
+    let (mut pending, mut functions) = (vec![destination.to_owned()], BTreeSet::new());
+    while let Some(arn) = pending.pop() {
+        if Destination::function(&arn).is_some_and(|name| functions.insert(name.to_owned()))
+            && let Some(name) = host
+                .ports
+                .functions
+                .as_ref()
+                .and_then(|port| port.log_group(host, &arn))
+            && let Ok(Some(next)) =
+                Group::find(host.broker(), group.account(), &group.region, &name)
+        {
+            pending.extend(
+                next.settings
+                    .filters
+                    .into_iter()
+                    .map(|filter| filter.destination),
+            );
+        }
+    }
+    functions
+}
+
+/// Returns the messages of each log stream, in order.
+pub(super) fn encode(
+    group: &Group,
+    filter: &Filter,
+    streams: Selected,
+) -> Result<Vec<VecDeque<Payload>>, String> {
     streams
         .into_iter()
-        .map(|(stream, events)| encode_stream(group, filter, stream, events))
+        .map(|(stream, events)| encode_stream(group, filter, &stream, events))
         .collect()
 }
 

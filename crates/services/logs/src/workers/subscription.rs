@@ -169,7 +169,8 @@ impl Worker<Config> for Subscription<'_> {
         // A replaced leader must not deliver new events with an old pattern or to an old destination.
         self.host.broker().catch_up_catalog().await?;
         let (Config { group, filter }, next) = (config.clone(), read.next);
-        let streams = compute(move || batch::encode(&group, &filter, &read.records)).await??;
+        let selected = batch::select(self.host, &group, &filter, &read.records).await?;
+        let streams = compute(move || batch::encode(&group, &filter, selected)).await??;
         Ok(Batch {
             filter: config.filter.clone(),
             streams,

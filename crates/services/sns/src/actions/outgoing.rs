@@ -30,6 +30,7 @@ pub(super) async fn publish(
 ) -> Result<Vec<Published>, Failure> {
     let publisher = Publisher {
         broker: cx.broker,
+        expressions: &cx.host.expressions,
         base_url: &cx.caller.link_url(&cx.host.options),
         trace: cx.caller.trace(),
         refused: &cx.state.denied_by_queues,
@@ -38,7 +39,7 @@ pub(super) async fn publish(
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
         encryption::check_key(cx, &topic)?;
         match publisher.publish(topic.row.topic, messages).await {
-            Ok(Err(exceeded)) => return Err(exceeded.error("sns", "Publish").into()),
+            Ok(Err(rejection)) => return Err(rejection.into()),
             Ok(Ok(published)) => {
                 let number = topic.row.topic;
                 cx.broker.count(Counted::Published, number, messages.len());

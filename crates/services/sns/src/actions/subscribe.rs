@@ -37,7 +37,9 @@ pub(super) async fn call(
     large_messages::check_protocol(&topic, protocol)?;
     let checked = replay_policies::check(&topic, &attributes, cx.host.now_ms());
     checked.map_err(|why| SnsError::invalid_because("Attributes", why))?;
-    filters::check(&attributes).map_err(|why| SnsError::invalid_because("Attributes", why))?;
+    filters::check(&cx.host.expressions, cx.caller.account, &attributes)
+        .await
+        .map_err(|why| SnsError::invalid_because("Attributes", why))?;
     if protocol == SubscriptionProtocol::Application {
         platforms::check_endpoint(cx, request.endpoint()).await?;
     }

@@ -45,6 +45,7 @@ pub(super) async fn set(
     request: SetSubscriptionAttributesRequest,
 ) -> Result<NoResult, Failure> {
     let arn = request.subscription()?;
+    cx.broker.catch_up_catalog().await?;
     let (topic, row) = cx.subscription(&arn, "SetSubscriptionAttributes").await?;
     let changes = request.changes(&facts(&topic, &row)?)?;
     replay_policies::check(&topic, &changes, cx.host.now_ms())
@@ -52,10 +53,26 @@ pub(super) async fn set(
     on_behalf::check_dead_letters(cx, &topic, &changes).await?;
     let replay_policy = SubscriptionAttributeName::ReplayPolicy.as_str();
     let is_about_replays = changes.verbatim.contains_key(replay_policy);
+    // The filter policy must fit its scope, whichever of the two is set.
+    let checked = stored(&row).with(&changes);
+    let is_about_filters = changes
+        .verbatim
+        .keys()
+        .any(|name| name.starts_with("FilterPolicy"));
+    if is_about_filters {
+        filters::check(&cx.host.expressions, cx.caller.account, &checked)
+            .await
+            .map_err(SnsError::invalid_parameter)?;
+    }
     cx.change_subscription(row.number, |before, row| {
         let attributes = stored(before).with(&changes);
-        // The filter policy must fit its scope, whichever of the two is set.
-        filters::check(&attributes).map_err(SnsError::invalid_parameter)?;
+        if is_about_filters
+            && (attributes.filter_policy != checked.filter_policy
+                || attributes.filter_policy_scope != checked.filter_policy_scope)
+        {
+            // A concurrent request has changed the other one, so the client must retry.
+            return Err(SnsError::throttled());
+        }
         let had_one = row.attributes.contains_key(replay_policy);
         if is_about_replays && (had_one || attributes.replay_policy.is_some()) {
             // A new replay begins, or the current one ends.

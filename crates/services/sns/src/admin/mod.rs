@@ -23,7 +23,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     match call.name {
         "topics/list" => Ok(topics::list(&scope, &request)),
-        "topics/try" => topics::try_sample(&scope, &request).await,
+        "topics/try" => topics::try_sample(&call.host.expressions, &scope, &request).await,
         "topics/failing" => Ok(topics::failing(&scope).await),
         "topics/show" => topics::show(&scope, &request).await,
         _ => Err(call.unknown()),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use levada_admin_model::topics as model;
 use levada_broker::{DeliveryFailure, Queue, Topic};
 use levada_engine::Subscription;
+use levada_service::expressions::{Budget, Expressions};
 use levada_types::QueueId;
 use serde_json::{Value, json};
 
@@ -92,26 +93,42 @@ pub(super) fn subscription(row: &Subscription, holds: &Holds) -> model::Subscrip
 }
 
 /// Which subscriptions of a topic would get a message, and whether another filter policy would let it pass.
-pub(super) async fn try_sample(scope: &Scope, request: &Request) -> Result<Value, ViewError> {
+pub(super) async fn try_sample(
+    expressions: &Expressions,
+    scope: &Scope,
+    request: &Request,
+) -> Result<Value, ViewError> {
     let name = request.name()?;
     let broker = &scope.broker;
     let found = broker
         .find_topic(scope.account, &scope.region, name)
         .await?;
     let topic = found.ok_or_else(|| scope.missing("topic", name))?;
+    let rows = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
+    let tested =
+        expressions.run_metered(scope.account, |budget| test_filters(request, &rows, budget));
+    tested
+        .await?
+        .map_err(|error| ViewError::Malformed(error.to_string()))?
+}
+
+fn test_filters(
+    request: &Request,
+    rows: &[Arc<levada_engine::Subscription>],
+    budget: &Budget,
+) -> Result<Value, ViewError> {
     let text = request.record.as_deref().unwrap_or_default();
     let sample = Sample::new(&request.attributes, text);
     let passes = request.policy.as_deref().map(|policy| {
         let looks_at = request.policy_scope.as_deref().unwrap_or_default();
-        sample.passes(policy, looks_at)
+        sample.passes(policy, looks_at, budget)
     });
     let passes = passes.transpose();
     let passes =
         passes.map_err(|why| ViewError::Malformed(format!("invalid filter policy: {why}")))?;
-    let rows = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
     let subscriptions = rows.iter().map(|row| model::FilterResult {
         number: row.number.to_string(),
-        passes: row.is_confirmed() && sample.is_for(row),
+        passes: row.is_confirmed() && sample.is_for(row, budget),
     });
     Ok(json!(model::FilterTest {
         passes,

@@ -76,8 +76,9 @@ impl Deliveries {
             Arc::clone(&self.statuses),
             stop.clone(),
         );
+        let expressions = host.expressions.clone();
         let maintenance = stop.run_until_cancelled_owned(async move {
-            tokio::join!(carry_out_replays(broker), exit.outbox.expire());
+            tokio::join!(carry_out_replays(broker, expressions), exit.outbox.expire());
         });
         // Spawned, so that the workers can still release their messages after this future is dropped.
         let result = tokio::try_join!(self.tasks.spawn(workers), self.tasks.spawn(maintenance));

@@ -2,14 +2,14 @@
 
 use levada_broker::Document as _;
 use levada_service::Failure;
+use levada_service::expressions::{Budget, Regex};
 use levada_wire::AwsError;
-use regex::RegexBuilder;
 
 use super::call::{Call, not_found};
 use super::tags;
 use crate::limits::{
-    ADVANCED_VALUE_BYTES_MAX, NAME_LEVELS_MAX, PARAMETERS_MAX, PATTERN_MEMORY_BYTES_MAX,
-    STANDARD_VALUE_BYTES_MAX, VERSIONS_MAX,
+    ADVANCED_VALUE_BYTES_MAX, NAME_LEVELS_MAX, PARAMETERS_MAX, STANDARD_VALUE_BYTES_MAX,
+    VERSIONS_MAX,
 };
 use crate::model::{self, DATA_TYPE, ParameterRow, Version, relative};
 use crate::shapes::{self, ErrorKind, ParameterTier, ParameterType, PutParameterRequest};
@@ -20,13 +20,22 @@ pub(super) async fn put(
 ) -> Result<shapes::PutParameterResult, Failure> {
     let (Call { host, caller, .. }, name) = (call, input.name.trim());
     let overwrites = input.overwrite.unwrap_or(false);
-    call.authorize(name, &[("ssm:Overwrite", &overwrites.to_string())])?;
+    let stored = call.authorize(name, &[("ssm:Overwrite", &overwrites.to_string())])?;
     host.access
         .permit_first_tags(caller, "ssm:AddTagsToResource", &model::arn(caller, name))?;
     validate(name, input)?;
     host.quotas
         .admit_write("ssm", caller, caller.account, input.value.len())
         .await?;
+    let pattern = input
+        .allowed_pattern
+        .clone()
+        .or_else(|| stored?.allowed_pattern)
+        .filter(|text| !text.is_empty());
+    let check = |budget: &Budget| check_pattern(pattern.as_deref(), &input.value, budget);
+    let verdict = host.expressions.evaluate(caller.account, check).await?;
+    let verdict =
+        verdict.map_err(|error| ErrorKind::InvalidAllowedPattern.error(error.to_string()))?;
     let row = call.change(name, &|row| {
         let mut row = match row {
             Some(row) if overwrites => row,
@@ -37,12 +46,30 @@ pub(super) async fn put(
         };
         row.modified_by = caller.arn();
         add_version(&mut row, input, host.now_ms())?;
+        if row.allowed_pattern != pattern {
+            // A concurrent request has changed the pattern, so the client must retry.
+            return Err(AwsError::throttling());
+        }
+        verdict.clone()?;
         Ok(Some(row))
     }).await?.unwrap_or_default();
     Ok(shapes::PutParameterResult {
         version: row.versions.last().map(|version| version.number),
         tier: Some(row.tier),
     })
+}
+
+fn check_pattern(pattern: Option<&str>, value: &str, budget: &Budget) -> Result<(), AwsError> {
+    let Some(pattern) = pattern else {
+        return Ok(());
+    };
+    match Regex::anchored(pattern, budget) {
+        Ok(regex) if regex.is_match(value, budget) => Ok(()),
+        Ok(_) => Err(ErrorKind::ParameterPatternMismatch.error(format!(
+            "The value does not match the AllowedPattern {pattern}."
+        ))),
+        Err(error) => Err(ErrorKind::InvalidAllowedPattern.error(error.to_string())),
+    }
 }
 
 fn validate(name: &str, input: &PutParameterRequest) -> Result<(), AwsError> {
@@ -145,24 +172,6 @@ fn add_version(
             row.tier
         )));
     }
-    if let Some(pattern) = &row.allowed_pattern {
-        // The Unicode version of `\w` is so large that `\w{1,64}` would exceed the memory limit.
-        let parts: Vec<_> = pattern
-            .split(r"\\")
-            .map(|part| part.replace(r"\w", "[[:word:]]"))
-            .collect();
-        let regex = RegexBuilder::new(&format!("^(?:{})$", parts.join(r"\\")))
-            .size_limit(PATTERN_MEMORY_BYTES_MAX)
-            .build();
-        if !regex
-            .map_err(|error| ErrorKind::InvalidAllowedPattern.error(error.to_string()))?
-            .is_match(&input.value)
-        {
-            return Err(ErrorKind::ParameterPatternMismatch.error(format!(
-                "The value does not match the AllowedPattern {pattern}."
-            )));
-        }
-    }
     let number = row.versions.last().map_or(1, |version| version.number + 1);
     row.versions.push(Version {
         number,
@@ -210,14 +219,10 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "tests run without a node")]
     fn an_allowed_pattern_can_repeat_a_word_class() {
         for (value, is_allowed) in [("order-1", true), ("order 1", false)] {
-            let input = PutParameterRequest {
-                value: value.to_owned(),
-                allowed_pattern: Some(r"[\w-]{1,256}".to_owned()),
-                ..PutParameterRequest::default()
-            };
-            let result = add_version(&mut ParameterRow::default(), &input, 0);
+            let result = check_pattern(Some(r"[\w-]{1,256}"), value, &Budget::unlimited());
             assert_eq!(result.is_ok(), is_allowed, "{value}");
         }
     }

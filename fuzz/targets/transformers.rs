@@ -1,0 +1,6 @@
+//! Runs the `transformers` harness under libFuzzer.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    levada_fuzz_harness::transformers(data);
+});

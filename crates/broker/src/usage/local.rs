@@ -18,8 +18,8 @@ use super::stored_bytes::StoredBytes;
 
 /// The region of the streams that hold the metrics of all accounts.
 const METRICS_REGION: &str = "us-east-1-metrics";
-/// The region of the internal table that holds uploaded code, under hash keys of the form `KIND-code/ACCOUNT/...`.
-const CODE_REGION: &str = "checkpoints";
+/// The regions of the internal tables that hold uploaded code and mobile endpoints, under hash keys of the form `KIND/ACCOUNT/...`.
+const SHARED_TABLE_REGIONS: [&str; 2] = ["checkpoints", "shelf"];
 /// How long a measurement waits for the catalog to catch up after a start.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -52,16 +52,15 @@ pub(crate) struct LocalUsage {
 #[derive(Default)]
 struct Cache {
     blocks: BTreeMap<LogId, BlockSizes>,
-    code: ByAccount,
-    /// The size of the table from which `code` was computed.
-    code_table_bytes: u64,
+    /// For each shared table, its size when it was last scanned, and the result.
+    shared_tables: BTreeMap<QueueId, (u64, ByAccount)>,
 }
 
 enum Owner {
     Account(AccountId),
     /// The resource is a table of this account.
     Table(AccountId),
-    /// Each item of the code table has its own owner.
+    /// Each item of a shared table has its own owner.
     PerItem,
 }
 
@@ -135,7 +134,7 @@ impl Cache {
                         bytes.min(StoredBytes::SMALL_TABLE_BYTES_MAX);
                 }
                 Some(Owner::PerItem) => {
-                    for (account, bytes) in self.code_sizes(group, id, bytes) {
+                    for (account, bytes) in self.item_sizes(group, id, bytes) {
                         *totals.entry(*account).or_default() += bytes;
                     }
                 }
@@ -183,19 +182,20 @@ impl Cache {
         sizes
     }
 
-    fn code_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &ByAccount {
-        if self.code_table_bytes != table_bytes {
-            self.code_table_bytes = table_bytes;
-            self.code.clear();
+    fn item_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &ByAccount {
+        let (scanned_bytes, sizes) = self.shared_tables.entry(table).or_default();
+        if *scanned_bytes != table_bytes {
+            *scanned_bytes = table_bytes;
+            sizes.clear();
             group.read(|partition| {
                 for (hash_key, bytes) in partition.item_sizes(table) {
-                    if let Some(account) = code_owner(hash_key) {
-                        *self.code.entry(account.number()).or_default() += bytes;
+                    if let Some(account) = item_owner(hash_key) {
+                        *sizes.entry(account.number()).or_default() += bytes;
                     }
                 }
             });
         }
-        &self.code
+        sizes
     }
 }
 
@@ -211,7 +211,9 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
         }
         // Only internal tables can have a colon in their name.
         if table.name.starts_with(':') {
-            return (table.region == CODE_REGION).then_some(Owner::PerItem);
+            return SHARED_TABLE_REGIONS
+                .contains(&table.region.as_str())
+                .then_some(Owner::PerItem);
         }
         return table.account.parse().ok().map(Owner::Table);
     } else {
@@ -224,9 +226,11 @@ fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
     account.parse().ok().map(Owner::Account)
 }
 
-fn code_owner(hash_key: &[u8]) -> Option<AccountId> {
+fn item_owner(hash_key: &[u8]) -> Option<AccountId> {
     let mut parts = str::from_utf8(hash_key).ok()?.split('/');
-    parts.next().filter(|kind| kind.ends_with("-code"))?;
+    parts
+        .next()
+        .filter(|kind| kind.ends_with("-code") || matches!(*kind, "application" | "endpoint"))?;
     parts.next()?.parse().ok()
 }
 

@@ -40,6 +40,16 @@ fn no_room() -> Failure {
     SnsError::throttled().into()
 }
 
+/// Checks the storage quota, because all accounts share the store.
+async fn admit(cx: &Context<'_>, attributes: &Attributes) -> Result<(), Failure> {
+    let bytes = attributes.values().map(String::len).sum();
+    Ok(cx
+        .host
+        .quotas
+        .admit_write("sns", cx.caller, cx.caller.account, bytes)
+        .await?)
+}
+
 fn own_application(
     cx: &Context<'_>,
     arn: PlatformApplicationArn,
@@ -78,7 +88,9 @@ pub(super) async fn create(
         name: request.name.as_str().into(),
     };
     let kind = applications_of(arn.account, &arn.region);
-    let value = written(&request.application_attributes());
+    let attributes = request.application_attributes();
+    admit(cx, &attributes).await?;
+    let value = written(&attributes);
     let name = application_name(&arn);
     let put = cx.broker.shelf_put(&kind, &name, value, &Before::Anything);
     match put.await? {
@@ -147,6 +159,9 @@ pub(super) async fn set(
     }
     let kind = applications_of(arn.account, &arn.region);
     let (name, changes) = (application_name(&arn), request.changes()?);
+    if changes.keys().ne([store::ENABLED]) {
+        admit(cx, &changes).await?;
+    }
     let changed = store::change(cx.broker, &kind, &name, |attributes| {
         merge(attributes, &changes);
     });
@@ -216,6 +231,7 @@ pub(super) async fn create_endpoint(
     let found = store::application(cx.broker, &application).await?;
     let of_application = found.ok_or_else(no_application)?;
     let attributes = request.endpoint_attributes()?;
+    admit(cx, &attributes).await?;
     for turn in 0..IDS_PER_TOKEN_MAX {
         let arn = PlatformEndpointArn {
             id: endpoint_id(&application, &request.token, turn).into(),
@@ -287,6 +303,9 @@ pub(super) async fn set_endpoint(
     }
     let kind = endpoints_of(&arn.application);
     let changes = request.changes()?;
+    if changes.keys().ne([store::ENABLED]) {
+        admit(cx, &changes).await?;
+    }
     let changed = store::change(cx.broker, &kind, &arn.id, |attributes| {
         merge(attributes, &changes);
     });

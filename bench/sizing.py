@@ -123,6 +123,7 @@ def sns(action: str, **parameters: str) -> str:
 
 def create_topic(node: Node, subscriptions: int) -> str:
     """Creates a topic with SMS subscriptions. No gateway is configured, so their messages stay in the node's outbox."""
+    subprocess.run([binary(), "quotas", "set", "default", "--metadata-bytes=unlimited", "--endpoint", node.endpoint], check=True, stdout=subprocess.DEVNULL)
     topic: str = re.findall("<TopicArn>(.*)</TopicArn>", post(node, [sns("CreateTopic", Name="sizing")]))[0]
     prefix = sns("Subscribe", TopicArn=topic, Protocol="sms", Endpoint="+1555")
     for start in range(0, subscriptions, 100_000):

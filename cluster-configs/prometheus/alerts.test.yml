@@ -200,6 +200,8 @@ tests:
     input_series:
       - {series: 'levada_quota_usage{account="1", quota="stored_bytes"}', values: '90+0x9 95+0x10'}
       - {series: 'levada_quota_limit{account="1", quota="stored_bytes"}', values: '100+0x20'}
+      - {series: 'levada_quota_usage{account="2", quota="metadata_bytes"}', values: '90+0x9 95+0x10'}
+      - {series: 'levada_quota_limit{account="2", quota="metadata_bytes"}', values: '100+0x20'}
       - {series: 'levada_quota_usage{account="1", quota="connections"}', values: '10+0x20'}
       - {series: 'levada_quota_limit{account="1", quota="connections"}', values: '10+0x20'}
     promql_expr_test:
@@ -210,6 +212,7 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="LevadaStorageQuotaNearlyFull", account="1"}', value: 1}
+          - {labels: '{alertname="LevadaMetadataQuotaNearlyFull", account="2"}', value: 1}
 
   - name: sustained throttling raises an alert, but a burst does not
     interval: 1m

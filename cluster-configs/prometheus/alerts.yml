@@ -154,6 +154,13 @@ groups:
         annotations:
           summary: "Account {{ $labels.account }} uses {{ $value | humanizePercentage }} of its storage quota"
           action: "Reduce the account's backlog or retention, or raise the quota with `levada quotas set`."
+      - alert: LevadaMetadataQuotaNearlyFull
+        expr: max by (job, namespace, account) (levada_quota_usage{quota="metadata_bytes"} / levada_quota_limit) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Account {{ $labels.account }} uses {{ $value | humanizePercentage }} of its metadata quota"
+          action: "Delete the account's unused resources, or raise the quota with `levada quotas set`."
       - alert: LevadaAccountThrottled
         expr: sum by (job, namespace, account, quota) (rate(levada_quota_throttled_total[5m])) > 0
         for: 15m

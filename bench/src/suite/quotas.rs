@@ -146,7 +146,7 @@ fn noisy_request(node: &Server, action: &str, body: &Value) -> String {
         .replace("Credential=test", &format!("Credential={NOISY_ACCOUNT}"))
 }
 
-async fn set(node: &Server, account: &str, limits: Value) -> Result<(), String> {
+pub(super) async fn set(node: &Server, account: &str, limits: Value) -> Result<(), String> {
     let body = json!({"account": account, "limits": limits}).to_string();
     let request = format!(
         "POST /_levada/quotas/set HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",

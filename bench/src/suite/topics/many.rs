@@ -2,9 +2,9 @@
 
 use std::time::Instant;
 
-use super::super::Bench;
 use super::super::server::Server;
 use super::super::table::Figure;
+use super::super::{Bench, quotas};
 use super::{between, create, make, one_client, subscribe};
 use crate::http::{self, Connection};
 use crate::load::{Latency, histogram};
@@ -32,6 +32,12 @@ const PROGRESS: usize = 100_000;
 pub(in super::super) async fn many(bench: &mut Bench) -> Result<(), String> {
     let topics = if bench.quick { TOPICS_QUICK } else { TOPICS };
     let nodes = bench.cluster("topics-many").await?;
+    quotas::set(
+        &nodes[0],
+        "default",
+        serde_json::json!({"metadata_bytes": "unlimited"}),
+    )
+    .await?;
     create(&nodes[0].http, "probe").await?;
     let before_us = one_client(bench, &nodes, "probe").await;
     make(&nodes, topics, |host, number| {

@@ -12,7 +12,7 @@ GROWTH_BYTES_MAX = 1536 << 20
 RELEASE_FREED_MEMORY = {"_RJEM_MALLOC_CONF": "dirty_decay_ms:0,muzzy_decay_ms:0"}
 
 
-def _status_bytes(node, name):
+def status_bytes(node, name):
     return int(re.search(rf"{name}:\s+(\d+) kB", Path(f"/proc/{node.pid}/status").read_text())[1]) << 10
 
 
@@ -23,11 +23,11 @@ def limited_node(peak_mib, growth_bytes_max=GROWTH_BYTES_MAX):
     [node] = cluster.nodes
     node.environment |= RELEASE_FREED_MEMORY
     with cluster:
-        limit = _status_bytes(node, "VmData") + growth_bytes_max
+        limit = status_bytes(node, "VmData") + growth_bytes_max
         resource.prlimit(node.pid, resource.RLIMIT_DATA, (limit, limit))
-        before = _status_bytes(node, "VmHWM")
+        before = status_bytes(node, "VmHWM")
         yield node
         assert node.alive(), node.log_tail()
-        growth_mib = (_status_bytes(node, "VmHWM") - before) >> 20
+        growth_mib = (status_bytes(node, "VmHWM") - before) >> 20
         print(f"peak memory grew by {growth_mib} of {peak_mib} MiB")
         assert growth_mib <= peak_mib, f"the node's memory grew by {growth_mib} MiB"

@@ -87,18 +87,19 @@ load_service = functools.cache(Service)
 class Resources:
     """Resolves placeholders. It creates each resource when a request first refers to it."""
 
-    def __init__(self, endpoint, closed_address):
-        self.endpoint = endpoint
+    def __init__(self, endpoint, closed_address, key=(), **constants):
+        self.endpoint, self.key = endpoint, key
         self.name = f"n{uuid.uuid4().hex[:12]}"
         now = int(time.time())
-        self.constants = CONSTANTS | {"name": self.name, "closed": closed_address, "now": now, "earlier": now - 600}
+        self.constants = CONSTANTS | {"name": self.name, "closed": closed_address, "now": now, "earlier": now - 600} | constants
         self.results = {}
 
     def call(self, service, example):
         """Sends an example request with boto3. Returns the members of the request and the response."""
-        action = example.partition("-")[0]
-        request = self.resolve(service, service.request(example))
-        method = getattr(cached_client(service.client_names[action], self.endpoint), xform_name(action))
+        return self.send(service, example.partition("-")[0], self.resolve(service, service.request(example)))
+
+    def send(self, service, action, request):
+        method = getattr(cached_client(service.client_names[action], self.endpoint, *self.key), xform_name(action))
         return request | method(**request)
 
     def covers(self, service, example):

@@ -27,6 +27,10 @@ use crate::snapshot::{ROW_BYTES, RestoreError, Rows, Table, decode};
 impl Catalog {
     /// Writes rows of `Table::Catalog`.
     pub(crate) fn encode(&self, rows: &mut Rows) {
+        for (kind, name, row) in self.values.rows() {
+            let key = [b"v", kind.as_bytes(), b"\0", name.as_bytes()].concat();
+            rows.put(Table::Catalog, &key, row.clone());
+        }
         let mut put = |key: &[u8], value: Vec<u8>| rows.put(Table::Catalog, key, value);
         for (name, deleted_at) in &self.deleted {
             let mut parts = name.0.splitn(3, '/').map(str::to_owned);
@@ -74,10 +78,6 @@ impl Catalog {
             .rows
             .iter()
             .for_each(|(id, topic)| put(&key(b"o", id), topic.row.encode_to_vec()));
-        for row in self.values.rows() {
-            let key = [b"v", row.kind.as_bytes(), b"\0", row.name.as_bytes()].concat();
-            put(&key, row.encode_to_vec());
-        }
         let mut some = proto::SubscriptionRows::default();
         let mut bytes = 0;
         for (id, row) in &self.topics.subscriptions {

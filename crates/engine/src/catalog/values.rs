@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use prost::Message as _;
 
 use super::Catalog;
 use super::footprint::{CLUSTER_KINDS, Footprint};
@@ -47,17 +48,16 @@ pub struct Value {
     pub bytes: Bytes,
     /// Another one after each change.
     pub version: u64,
+    /// The encoded row, of which `bytes` is a slice. Snapshots share it instead of copying all values.
+    row: Bytes,
 }
 
 impl Values {
-    /// All rows, by kind and name.
-    pub(super) fn rows(&self) -> impl Iterator<Item = ValueRow> {
-        self.rows.iter().map(|((kind, name), value)| ValueRow {
-            kind: kind.to_string(),
-            name: name.to_string(),
-            value: value.bytes.clone(),
-            version: value.version,
-        })
+    /// The kind, name and encoded row of each value, in order.
+    pub(super) fn rows(&self) -> impl Iterator<Item = (&str, &str, &Bytes)> {
+        self.rows
+            .iter()
+            .map(|((kind, name), value)| (&**kind, &**name, &value.row))
     }
 }
 
@@ -122,8 +122,10 @@ impl Catalog {
             None,
             Some(Footprint::of_value(&row.kind, &row.name, &row.value)),
         );
+        let encoded = Bytes::from(row.encode_to_vec());
         let value = Value {
-            bytes: row.value,
+            bytes: ValueRow::decode(encoded.clone()).map_or(row.value, |shared| shared.value),
+            row: encoded,
             version: row.version,
         };
         self.values
@@ -192,8 +194,7 @@ impl Catalog {
                 Some(value) => self.insert_value(ValueRow {
                     kind: write.kind,
                     name: write.name,
-                    // A slice would retain the whole log entry.
-                    value: Bytes::copy_from_slice(&value),
+                    value,
                     version: self.values.version,
                 }),
             }

@@ -71,7 +71,7 @@ impl Dispatcher {
         let mut result = Ok(());
         for rule in rules {
             self.counters.increment(Counter::Triggered, &rule.arn);
-            for target in &rule.targets {
+            for target in rule.targets() {
                 if in_flight.len() >= in_flight_max
                     && let Some(finished) = in_flight.next().await
                 {

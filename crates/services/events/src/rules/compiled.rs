@@ -1,6 +1,6 @@
 //! Rules and event buses in the form in which events are matched and delivered.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_policy::pattern::{Pattern, PatternIndex};
@@ -25,7 +25,8 @@ pub(crate) struct CompiledRule {
     pattern: Option<String>,
     pub(crate) schedule: Option<Schedule>,
     pub(crate) schedule_start_ms: u64,
-    pub(crate) targets: Vec<Arc<CompiledTarget>>,
+    /// Compiled on first use, because they copy most of the row.
+    targets: OnceLock<Vec<Arc<CompiledTarget>>>,
     pub(super) stored: Bytes,
 }
 
@@ -36,18 +37,29 @@ impl CompiledRule {
         if !row.is_enabled() {
             (row.pattern, row.schedule) = (None, None);
         }
-        let targets = row.targets.into_values().map(|mut target| {
-            target.settings.role_arn = target.settings.role_arn.or_else(|| row.role_arn.clone());
-            CompiledTarget::new(&key, target).map(Arc::new)
-        });
         Ok(Self {
             arn: key.arn().into(),
             pattern: row.pattern,
             schedule: row.schedule.as_deref().and_then(Schedule::parse),
             schedule_start_ms: row.schedule_start_ms,
-            targets: targets.collect::<Result<_, _>>()?,
+            targets: OnceLock::new(),
             key,
             stored,
+        })
+    }
+
+    pub(crate) fn targets(&self) -> &[Arc<CompiledTarget>] {
+        self.targets.get_or_init(|| {
+            // `new` has decoded the same bytes.
+            let row: RuleRow = serde_json::from_slice(&self.stored).unwrap_or_default();
+            let targets = row.targets.into_values().filter_map(|mut target| {
+                target.settings.role_arn =
+                    target.settings.role_arn.or_else(|| row.role_arn.clone());
+                let log =
+                    |error: &String| error!(rule = %self.arn, error, "failed to compile a target");
+                CompiledTarget::new(&self.key, target).inspect_err(log).ok()
+            });
+            targets.map(Arc::new).collect()
         })
     }
 }

@@ -90,7 +90,7 @@ impl ConfigSource for Retries {
             .queue(self.queue.id)
             .filter(|queue| is_owner(broker, queue))?;
         let rule = self.dispatcher.rules.rule(broker, &self.rule)?;
-        rule.targets
+        rule.targets()
             .iter()
             .find(|target| target.row.uuid == queue.name.as_str())
             .cloned()

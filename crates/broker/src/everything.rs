@@ -31,12 +31,23 @@ impl Broker {
         ids.into_iter().filter_map(|id| self.topic(id)).collect()
     }
 
-    /// Every stream.
-    pub fn every_stream(&self) -> Vec<Stream> {
-        let rows: Vec<StreamRow> = self
-            .router
-            .catalog()
-            .read(|catalog| catalog.streams().cloned().collect());
-        rows.into_iter().filter_map(Stream::from_row).collect()
+    /// The streams that `is_selected` accepts. It runs while the catalog is locked, and must be quick. The rows are copied
+    /// one at a time.
+    pub fn streams_where(
+        &self,
+        is_selected: &dyn Fn(&StreamRow) -> bool,
+    ) -> impl Iterator<Item = Stream> + use<> {
+        let router = self.router.clone();
+        let ids: Vec<u64> = router.catalog().read(|catalog| {
+            let rows = catalog.streams().filter(|row| is_selected(row));
+            rows.map(|row| row.stream).collect()
+        });
+        ids.into_iter().filter_map(move |id| {
+            Stream::from_row(
+                router
+                    .catalog()
+                    .read(|catalog| catalog.stream(id).cloned())?,
+            )
+        })
     }
 }

@@ -194,9 +194,14 @@ impl Group {
         Ok(groups)
     }
 
-    /// The groups of all accounts.
-    pub(crate) fn all(broker: &Broker) -> impl Iterator<Item = Result<Self, RouteError>> + use<> {
-        let streams = broker.every_stream().into_iter().map(Arc::new);
+    /// The groups of all accounts whose rows `is_selected` accepts.
+    pub(crate) fn all(
+        broker: &Broker,
+        is_selected: &dyn Fn(&StreamRow) -> bool,
+    ) -> impl Iterator<Item = Result<Self, RouteError>> + use<> {
+        let streams = broker
+            .streams_where(&|row| row.region.ends_with(REGION_SUFFIX) && is_selected(row))
+            .map(Arc::new);
         streams.filter_map(Self::from_stream)
     }
 

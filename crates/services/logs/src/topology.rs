@@ -26,12 +26,9 @@ impl Topology for LogTopology {
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
         Box::pin(async move {
-            let (mut graph, mut groups) = (
-                Graph::default(),
-                Group::all(host.broker()).flatten().collect::<Vec<_>>(),
-            );
-            groups.retain(|group| group.account() == account);
-            groups.truncate(NODES_MAX);
+            let owned = Group::all(host.broker(), &|row| row.account.parse() == Ok(account));
+            let groups: Vec<_> = owned.flatten().take(NODES_MAX).collect();
+            let mut graph = Graph::default();
             for chunk in groups.chunks(CONCURRENT_GROUPS_MAX) {
                 let mut edges = Vec::new();
                 for group in chunk {

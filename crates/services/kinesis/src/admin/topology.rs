@@ -25,9 +25,11 @@ impl Topology for Streams {
 }
 
 async fn graph(broker: &Broker, account: AccountId) -> Graph {
-    let mut streams = broker.every_stream();
-    streams.retain(|stream| stream.account == account && !is_internal(&stream.region));
-    streams.truncate(NODES_MAX);
+    let owned = broker.streams_where(&|row| row.account.parse() == Ok(account));
+    let streams: Vec<_> = owned
+        .filter(|stream| !is_internal(&stream.region))
+        .take(NODES_MAX)
+        .collect();
     let mut graph = Graph::default();
     for batch in streams.chunks(CONCURRENCY) {
         graph

@@ -77,12 +77,11 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     }
     // The catalog is read last, so that it contains the filter of every new checkpoint.
     broker.catch_up_catalog().await?;
-    let live: BTreeSet<String> = Group::all(broker)
-        .collect::<Result<Vec<_>, _>>()?
-        .into_iter()
-        .flat_map(|group| group.settings.filters)
-        .map(|filter| filter.id)
-        .collect();
+    let (groups, mut live) = (Group::all(broker, &|_| true), BTreeSet::new());
+    for group in groups {
+        live.extend(group?.settings.filters.into_iter().map(|filter| filter.id));
+        tokio::task::yield_now().await;
+    }
     ids.retain(|id| !live.contains(id));
     for page in ids.chunks(PAGE) {
         broker.forget_checkpoints(READER, page).await?;

@@ -17,6 +17,8 @@ use crate::store::progress;
 /// Limits how often the groups are reloaded while the catalog changes.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(250);
 const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// Groups whose versions are remembered, including deleted ones.
+const STARTED_MAX: usize = 100_000;
 
 /// Starts the missing workers. A worker exits when its filter is deleted.
 pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
@@ -25,13 +27,24 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
     let mut tasks = JoinSet::new();
     let mut workers: BTreeMap<String, AbortHandle> = BTreeMap::new();
     let mut needs_cleanup = true;
+    // The versions of the groups whose workers have been started, by ID.
+    let mut started = BTreeMap::new();
     loop {
         while tasks.try_join_next().is_some() {
             needs_cleanup = true;
+            started.clear();
         }
         if rounds.begin() {
             workers.retain(|_, worker| !worker.is_finished());
-            for group in Group::all(broker).flatten() {
+            if started.len() > STARTED_MAX {
+                started.clear();
+            }
+            let changed = Group::all(broker, &|row| {
+                started.get(&row.stream) != Some(&row.version)
+            });
+            for group in changed.flatten() {
+                started.insert(group.id(), group.stream.row.version);
+                tokio::task::yield_now().await;
                 for filter in &group.settings.filters {
                     workers.entry(filter.id.clone()).or_insert_with(|| {
                         let input = (Arc::clone(host), group.id(), filter.id.clone());
@@ -47,6 +60,7 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
         } else {
             tasks.abort_all();
             workers.clear();
+            started.clear();
             needs_cleanup = true;
         }
         rounds.next(RECONCILE_INTERVAL_MAX).await;

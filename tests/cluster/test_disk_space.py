@@ -24,6 +24,7 @@ def cluster(tmp_path):
             node.volume = stack.enter_context(disks.Disk(tmp_path / f"disk-{node.number}"))
             node.environment["LEVADA_DATA_DIR"] = str(node.volume.path / "data")
         yield stack.enter_context(cluster)
+        print(cluster.logs())
 
 
 def fill(cluster, node, free_bytes=100 * MIB):

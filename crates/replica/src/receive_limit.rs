@@ -19,6 +19,8 @@ use crate::throttle::Throttle;
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
 /// The longest delay of one message, well below the time after which a leader drops a stalled learner.
 const DELAY_MAX: Duration = Duration::from_secs(4);
+/// A replica without space may catch up by this much, so that a leader change does not exclude it.
+const SMALL_BATCH_BYTES: usize = 256 * 1024;
 /// Snapshots pause while more bytes of blocks than this are only in memory. It is twice the block store's budget.
 const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// The interval at which a paused snapshot checks the block store.
@@ -78,10 +80,11 @@ impl ReceiveLimit {
 
     /// Returns false if the entries are still rejected after a delay, which limits the leader's retries.
     async fn wait_for_space(&self, partition: PartitionId, is_catching_up: bool) -> bool {
-        let accepts = |limit: &SpaceLimit| !limit.rejects(partition, is_catching_up);
-        if accepts(&self.space.borrow()) {
+        if !self.space.borrow().rejects(partition, is_catching_up) {
             return true;
         }
+        // The other replicas commit these entries meanwhile, and more are queued behind them.
+        let accepts = |limit: &SpaceLimit| !limit.rejects(partition, true);
         tokio::time::timeout(DELAY_MAX, self.space.subscribe().wait_for(accepts))
             .await
             .is_ok()
@@ -143,10 +146,14 @@ impl ReceiveLimit {
             {
                 log_end = last;
                 let commit = request.leader_commit;
-                if !limit
-                    .wait_for_space(partition, commit.is_some_and(|commit| commit.index >= last))
-                    .await
-                {
+                // A batch can end with a new entry and still consist mostly of history.
+                let oldest = request
+                    .entries
+                    .first()
+                    .filter(|_| bytes > SMALL_BATCH_BYTES);
+                let index = oldest.map_or(last, |entry| entry.log_id.index);
+                let is_catching_up = commit.is_some_and(|commit| commit.index >= index);
+                if !limit.wait_for_space(partition, is_catching_up).await {
                     return None;
                 }
                 if commit.is_some_and(|commit| limit.is_history(partition, last, commit.index)) {

@@ -3,6 +3,7 @@
 These tests run against a node of their own, because they measure its memory.
 """
 
+import contextlib
 import json
 import urllib.parse
 
@@ -84,11 +85,13 @@ def test_bodies_that_never_end_are_bounded_for_a_connection(node, sqs):
     before = node.resident_bytes()
     part = b'{"MessageBody":"' + b"x" * 120_000
     with Http2(node.endpoint) as client:
-        with pytest.raises(StreamClosedError):
+        # The client notices a reset only if it waits for a window in the middle of that stream.
+        with contextlib.suppress(StreamClosedError):
             for _ in range(900):
                 client.send(client.begin(_json("SendMessage"), length=MIB), part, end=False)
         throttled = client.wait_for(ResponseReceived)
         assert dict(throttled[0].headers)[":status"] == "400"
+        assert client.wait_for(StreamReset)
         grown = node.resident_bytes() - before
         assert grown < 120 * MIB, f"{grown / MIB:.0f} MiB"
         # Another client has room.

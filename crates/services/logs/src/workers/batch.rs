@@ -61,7 +61,10 @@ pub(super) async fn select(
     let pattern = parsed
         .await
         .map_err(|error| error.to_string())?
-        .unwrap_or_else(|_| Ok(Pattern::default()))?;
+        .unwrap_or_else(|error| {
+            tracing::warn!(%account, group = group.name, filter = filter.name, %error, "failed to compile a subscription filter; delivering all events");
+            Ok(Pattern::default())
+        })?;
     let matches = expressions
         .filter(account, &events, |(_, _, event), budget| {
             pattern.matches(&event.message, budget)

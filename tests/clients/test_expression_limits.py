@@ -5,7 +5,7 @@ import json
 
 import pytest
 from support import costly
-from support.aws import arn_of, client, eventually, receive_one, refused
+from support.aws import arn_of, client, eventually, receive_all, receive_one, refused
 from support.guarded import fresh
 from support.hosted import FunctionHost, deploy, log_messages
 from support.limited import limited_node
@@ -21,7 +21,7 @@ def test_a_costly_request_gets_a_response_within_little_memory(check):
 def test_compiled_rules_grow_only_with_their_text():
     with limited_node(100) as node:
         events, sqs = client("events", node.endpoint), client("sqs", node.endpoint)
-        url = sqs.create_queue(QueueName="q")["QueueUrl"]
+        url = sqs.create_queue(QueueName="q", Attributes={"VisibilityTimeout": "600"})["QueueUrl"]
         for number in range(100):
             events.put_rule(Name=str(number), EventPattern=costly.wide_pattern(number))
         transformer = {"InputPathsMap": {"a": "$" + ".a" * 127}, "InputTemplate": '"' + "<a>" * 2_700 + '"'}
@@ -30,6 +30,9 @@ def test_compiled_rules_grow_only_with_their_text():
         events.put_targets(Rule="0", Targets=[{"Id": "a", "Arn": arn_of(sqs, url)}])
         events.put_events(Entries=[{"Source": "s", "DetailType": "t", "Detail": '{"v": 0}'}])
         assert json.loads(receive_one(sqs, url)["Body"])["detail"] == {"v": 0}
+        # A rule's targets are compiled when it first matches. This event matches every rule.
+        events.put_events(Entries=[{"Source": "s", "DetailType": "t", "Detail": '{"v": 99}'}])
+        assert [message["Body"] for message in receive_all(sqs, url, 16)].count('""') == 15
         with refused("InvalidEventPatternException", "limit of 16384 bytes"):
             events.put_rule(Name="paths", EventPattern=json.dumps({"k" * 2_000: {str(number): [1] for number in range(60)}}))
 

@@ -9,8 +9,8 @@ from support.aws import arn_of, eventually, receive_one, refused
 from support.costly import fill, put_large_rule
 from support.guarded import ACCOUNT, fresh, may_not, policy
 from support.keys import new_user
-from support.models.largest import SERVICES, create, creating_actions, largest_request
-from support.models.service import Resources, load_service
+from support.models.largest import create, creating_actions, largest_request
+from support.models.service import SERVICES, Resources, load_service
 from support.nodes import Cluster, free_ports
 from support.operate import levada
 from support.quotas import Tenant

@@ -12,12 +12,10 @@ from fnmatch import fnmatchcase
 import pytest
 from botocore.exceptions import ClientError
 from support.models.mutations import Site, containers, invalid_values
-from support.models.service import Resources, load_service
+from support.models.service import SERVICES, Resources, load_service
 from support.models.transport import Transport
-from support.nodes import ROOT, Cluster
+from support.nodes import Cluster
 
-# The generic transport cannot send rest-xml. test_s3_access.py calls every S3 action.
-SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml") if path.parent.name != "s3")
 READS = ("Describe", "Get", "List", "Lookup")
 # Errors that say nothing about the validity of a member.
 UNRELATED = re.compile("NotFound|NoSuch|NotExist|Exists|InUse|Conflict|Concurrent|Denied|Throttl|UnknownOperation|InvalidAction")

@@ -20,8 +20,8 @@ from support.guarded import KEYS
 from support.keys import ROOT, client, new_user
 from support.limited import status_bytes
 from support.logs import LogGroup
-from support.models.largest import SERVICES, create, creating_actions, largest_request
-from support.models.service import Resources, load_service
+from support.models.largest import create, creating_actions, largest_request
+from support.models.service import SERVICES, Resources, load_service
 from support.nodes import Cluster, free_ports
 from support.operate import levada
 from support.released import LAST

@@ -5,10 +5,6 @@ import re
 
 from botocore.exceptions import ClientError
 
-from support.nodes import ROOT
-
-# The request generator cannot describe rest-xml.
-SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml") if path.parent.name != "s3")
 CREATES = re.compile(r"Create|Register|Subscribe$|Publish\w*Version|Put(Rule|Targets|Parameter|Dashboard|\w+Alarm|ResourcePolicy)")
 # For members whose model has no maximum, or one that exceeds the size of a row.
 LENGTH_MAX, ITEMS_MAX, DEPTH_MAX = 32_000, 50, 3

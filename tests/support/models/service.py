@@ -17,6 +17,8 @@ from support.aws import client, eventually
 from support.functions import package
 from support.nodes import ROOT
 
+# The generic transport cannot send rest-xml. test_s3_access.py calls every S3 action.
+SERVICES = sorted(path.parent.name for path in ROOT.glob("crates/services/*/model.toml") if path.parent.name != "s3")
 PLACEHOLDER = re.compile(r"\$\{(?:(\w+):)?([\w-]+)\.?([^}]*)\}")
 CONSTANTS = {
     "account": "000000000000",

@@ -82,7 +82,7 @@ def test_rsa_decrypts_what_others_have_encrypted(kms: BaseClient) -> None:
         with refused("ValidationException", f"Algorithm {algorithm} and key spec RSA_2048 cannot encrypt data larger than {longest} bytes."):
             kms.encrypt(KeyId=key, Plaintext=b"x" * (longest + 1), EncryptionAlgorithm=algorithm)
     with refused("InvalidCiphertextException"):
-        kms.decrypt(KeyId=key, CiphertextBlob=own[:-1] + b"x", EncryptionAlgorithm="RSAES_OAEP_SHA_1")
+        kms.decrypt(KeyId=key, CiphertextBlob=own[:-1] + bytes([own[-1] ^ 1]), EncryptionAlgorithm="RSAES_OAEP_SHA_1")
     with refused("InvalidKeyUsageException", "Algorithm SYMMETRIC_DEFAULT is incompatible with key spec RSA_2048."):
         kms.encrypt(KeyId=key, Plaintext=MESSAGE)
     # From one kind of key to the other.

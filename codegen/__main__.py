@@ -11,7 +11,7 @@ from .model import Model
 
 ROOT = Path(__file__).resolve().parent.parent
 SERVICES = ROOT / "crates/services"
-FIXTURE = ROOT / "crates/shapes/tests/fixture"
+FIXTURE = ROOT / "crates/formats/shapes/tests/fixture"
 
 
 def generate(directory: Path) -> dict[Path, str]:

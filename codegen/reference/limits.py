@@ -9,7 +9,7 @@ from ..config import ConfigError
 from ..markdown import page
 from .sources import ROOT
 
-# {FILE:CONSTANT UNIT}. FILE omits `crates/`, `src/` and `.rs`; a crate alone means its limits.rs. The unit is optional.
+# {FILE:CONSTANT UNIT}. FILE omits `crates/LAYER/`, `src/` and `.rs`; a crate alone means its limits.rs. The unit is optional.
 PLACEHOLDER = re.compile(r"\{([\w/-]+):(\w+)(?: (\w+))?\}")
 OPERATORS = {
     ast.Add: operator.add,
@@ -33,8 +33,8 @@ def render() -> str:
 
 def _source_file(name: str) -> Path:
     crate, _, module = name.partition("/")
-    parent = "crates" if (ROOT / "crates" / crate).is_dir() else "crates/services"
-    return ROOT / parent / crate / f"src/{module or 'limits'}.rs"
+    (directory,) = ROOT.glob(f"crates/*/{crate}")
+    return directory / f"src/{module or 'limits'}.rs"
 
 
 def _value(path: Path, name: str, unit: str | None) -> str:

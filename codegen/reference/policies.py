@@ -6,7 +6,7 @@ from ..config import Table, check_keys
 from ..markdown import code_list, page, table
 from .sources import ROOT
 
-DEFINITIONS = "crates/identity/src/builtin.txt"
+DEFINITIONS = "crates/platform/identity/src/builtin.txt"
 
 
 def render() -> str:

@@ -121,7 +121,7 @@ fn one(args: &Args, seed: u64) -> ExitCode {
         eprintln!("RUST_LOG: {error}");
         return ExitCode::FAILURE;
     }
-    levada_pipeline::COMPUTE_INLINE.store(true, std::sync::atomic::Ordering::Relaxed);
+    levada_worker::COMPUTE_INLINE.store(true, std::sync::atomic::Ordering::Relaxed);
     let options = run::Options {
         seed,
         workload: args.workload,

@@ -120,9 +120,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             let machines = world.machines.iter_mut();
             machines.for_each(|m| m.keep_one_log_file());
         }
-        Some(Canary::StaleRead) => {
-            levada_pipeline::STALE_READ_CANARY.store(true, Ordering::Relaxed)
-        }
+        Some(Canary::StaleRead) => levada_worker::STALE_READ_CANARY.store(true, Ordering::Relaxed),
         Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
         Some(Canary::UnverifiedUpload | Canary::SeparateCaptures | Canary::IgnoredDelete)
         | None => {}

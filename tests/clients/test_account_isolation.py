@@ -185,7 +185,7 @@ def second(node, request):
 
 
 def source(*patterns):
-    paths = [path for pattern in patterns for path in (nodes.ROOT / "crates").glob(pattern)]
+    paths = [path for pattern in patterns for path in nodes.ROOT.glob(f"crates/*/{pattern}")]
     return "\n".join(path.read_text().split("#[cfg(test)]")[0] for path in paths)
 
 
@@ -193,7 +193,7 @@ def test_the_tables_list_every_route_and_page():
     routers = source(*(f"server/src/{name}.rs" for name in ("auth", "operations", "pages")))
     routes = set(re.findall(r'"([a-z/-]+)"\s*(?:=>|\||if )', routers) + re.findall(r'name == "([^"]+)"', routers))
     routes |= set(re.findall(r'"([a-z]+/[a-z-]+)" =>', source("server/src/**/*.rs")))
-    operations = set(re.findall(r'AdminOperation::(?:view|change)\("?([^")]+)', source("serv*/**/*.rs")))
+    operations = set(re.findall(r'AdminOperation::(?:view|change)\("?([^")]+)', source("*/src/**/*.rs")))
     # iam/explain, which is declared by a constant, has tests of its own.
     assert routes | operations - {"NAME", "iam/explain"} == {*OPERATOR_ROUTES, *LIST_ROUTES, *RESOURCE_ROUTES}
     assert set(re.findall(r'"(/(?!health)[^"]+)" =>', source("gateway/src/pages.rs"))) == set(GET_ROUTES[:2])

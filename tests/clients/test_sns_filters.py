@@ -1,6 +1,6 @@
 """Filter policies: who gets a message by its attributes or its body, from the answer on; what is refused, and in which words.
 
-What each operator matches is tested where policies are understood (crates/policy, docs/services/sns/filters.md).
+What each operator matches is tested where policies are understood (crates/formats/policy, docs/services/sns/filters.md).
 """
 
 import json

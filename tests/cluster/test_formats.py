@@ -17,7 +17,7 @@ FIXTURES = sorted((ROOT / "tests" / "fixtures").glob("format-*"))
 WRITTEN = int(
     next(
         line.split("=")[1].strip(" ;")
-        for line in (ROOT / "crates" / "storage" / "src" / "identity.rs").read_text().splitlines()
+        for line in (ROOT / "crates" / "core" / "storage" / "src" / "identity.rs").read_text().splitlines()
         if line.startswith("pub const FORMAT_VERSION: u32")
     )
 )

@@ -18,7 +18,8 @@ use super::server::Server;
 use super::table::Figure;
 use crate::http::Connection;
 
-const RUNTIME_CLIENT: &str = include_str!("../../../crates/runner/runtimes/python_runtime.py");
+const RUNTIME_CLIENT: &str =
+    include_str!("../../../crates/clients/runner/runtimes/python_runtime.py");
 const SOURCE: &str = "def handler(event, context):\n    return 1\n";
 const COLD_START_MAX: Duration = Duration::from_millis(500);
 const WARM_RATIO_MIN: f64 = 0.9;

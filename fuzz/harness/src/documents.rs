@@ -6,8 +6,8 @@ use levada_admin_model::queues::Message;
 use levada_client::{profile, xml};
 use levada_cloudwatch::Point;
 use levada_cloudwatch::query::{self, DataQuery};
+use levada_host::search::Matcher;
 use levada_policy::iam;
-use levada_service::search::Matcher;
 use levada_types::calendar::BasicTime;
 use levada_types::{Number, QueueArn, json, text_of};
 use levada_wire::{kinesis, sns, sqs};
@@ -91,7 +91,7 @@ fn identifier(text: &str) -> bool {
         | sqs::receipt::decode(text, sqs::receipt::Proof::Either(&|_| [0; 8])).is_ok()
         | sqs::queue_url::parse(text).is_ok()
         | levada_cloudwatch::Rule::parse(text, "arn:").is_ok()
-        | levada_delivery::Endpoint::parse(text).is_ok()
+        | levada_outbound::Endpoint::parse(text).is_ok()
 }
 
 /// An IAM policy, then a user name to evaluate it for.

@@ -1,10 +1,10 @@
 //! Harnesses for users' expressions. Each input is an expression, then the text to evaluate it on.
 #![expect(clippy::disallowed_methods, reason = "fuzzing runs without a node")]
 
+use levada_host::expressions::Regex;
 use levada_policy::filter::{FilterAttribute, FilterIndex, FilterPolicy, FilterScope};
 use levada_policy::pattern::Pattern;
 use levada_policy::work::{Budget, WORK_MAX};
-use levada_service::expressions::Regex;
 use serde_json::Value;
 
 /// Instrumented code is far slower. Any work that the budget misses still exceeds the fuzzer's time limit.

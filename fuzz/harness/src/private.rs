@@ -13,41 +13,41 @@ pub(crate) mod batch_result;
 pub(crate) mod bounded_json;
 #[path = "../../../crates/services/cloudwatch/generated/shapes.rs"]
 pub(crate) mod cloudwatch;
-#[path = "../../../crates/sql/src/columns.rs"]
+#[path = "../../../crates/clients/sql/src/columns.rs"]
 pub(crate) mod columns;
-#[path = "../../../crates/sql/src/reference/declaration.rs"]
+#[path = "../../../crates/clients/sql/src/reference/declaration.rs"]
 pub(crate) mod csv_declaration;
-#[path = "../../../crates/sql/src/csv_table/mod.rs"]
+#[path = "../../../crates/clients/sql/src/csv_table/mod.rs"]
 #[allow(unused_imports, reason = "only the parsing functions are called")]
 pub(crate) mod csv_table;
 #[path = "../../../crates/services/firehose/generated/shapes.rs"]
 pub(crate) mod firehose;
 #[path = "../../../crates/cli/src/import/hocon/mod.rs"]
 pub(crate) mod hocon;
-#[path = "../../../crates/delivery/src/http/auth.rs"]
+#[path = "../../../crates/platform/outbound/src/http/auth.rs"]
 pub(crate) mod http_auth;
-#[path = "../../../crates/console/src/indent.rs"]
+#[path = "../../../crates/clients/console/src/indent.rs"]
 pub(crate) mod indent;
 #[path = "../../../crates/services/lambda/generated/shapes.rs"]
 pub(crate) mod lambda;
-#[path = "../../../crates/sql/src/names.rs"]
+#[path = "../../../crates/clients/sql/src/names.rs"]
 pub(crate) mod names;
 #[path = "../../../crates/services/lambda/src/dispatch/outcome.rs"]
 pub(crate) mod outcome;
-#[path = "../../../crates/console/src/reason.rs"]
+#[path = "../../../crates/clients/console/src/reason.rs"]
 pub(crate) mod reason;
 #[path = "../../../crates/services/analytics/src/script.rs"]
 pub(crate) mod script;
-#[path = "../../../crates/sql/src/limits.rs"]
+#[path = "../../../crates/clients/sql/src/limits.rs"]
 mod sql_limits;
-#[path = "../../../crates/sql/src/time.rs"]
+#[path = "../../../crates/clients/sql/src/time.rs"]
 pub(crate) mod time;
-#[path = "../../../crates/sql/src/tokens.rs"]
+#[path = "../../../crates/clients/sql/src/tokens.rs"]
 pub(crate) mod tokens;
 
-#[path = "../../../crates/identity/src/web_tokens.rs"]
+#[path = "../../../crates/platform/identity/src/web_tokens.rs"]
 pub(crate) mod web_tokens;
-#[path = "../../../crates/console/src/words.rs"]
+#[path = "../../../crates/clients/console/src/words.rs"]
 pub(crate) mod words;
 
 pub(crate) mod limits {

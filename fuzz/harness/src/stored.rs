@@ -1,6 +1,6 @@
 //! The formats that are read back from an object store: tiered objects and the deltas of incremental backups.
 
-#[path = "../../../crates/cluster/src/backup/incremental/delta.rs"]
+#[path = "../../../crates/core/cluster/src/backup/incremental/delta.rs"]
 mod delta;
 
 use bytes::Bytes;

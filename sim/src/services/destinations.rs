@@ -9,7 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use futures::future::BoxFuture;
 use http::{HeaderMap, Method, StatusCode};
 use http_body_util::BodyExt as _;
-use levada_delivery::{Answer, Call, CallError, ConnectError, Transport};
+use levada_outbound::{Answer, Call, CallError, ConnectError, Transport};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,

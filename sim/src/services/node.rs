@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, HomeKind};
-use levada_delivery::{
+use levada_firehose::{Firehose, Stores};
+use levada_host::{Caller, Host, Options, Process, Service};
+use levada_identity::{AuthMode, Identity, ModeSetting};
+use levada_outbound::{
     Client, ClientSettings, Couriers, Endpoint, Functions, Guard, GuardSettings, Push,
     PushAddresses, Roots, Sockets,
 };
-use levada_firehose::{Firehose, Stores};
-use levada_identity::{AuthMode, Identity, ModeSetting};
-use levada_service::{Caller, Host, Options, Process, Service};
 use levada_sns::deliver::ExitSettings;
 use levada_sns::{MessageSigner, Sns, SnsOptions};
 use levada_types::{AccountId, Region};

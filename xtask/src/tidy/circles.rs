@@ -14,22 +14,22 @@ const FILES_MAX: usize = 6;
 /// (a file of the circle, its files at most, why they stay together).
 const LARGER: &[(&str, usize, &str)] = &[
     (
-        "crates/broker/src/broker.rs",
+        "crates/core/broker/src/broker.rs",
         18,
         "the broker is one type that owns the state of each kind of data, whose files add its methods",
     ),
     (
-        "crates/cluster/src/cluster.rs",
+        "crates/core/cluster/src/cluster.rs",
         9,
         "so is the cluster, whose operations begin what its tasks finish",
     ),
     (
-        "crates/wire/src/dynamodb/value.rs",
+        "crates/formats/wire/src/dynamodb/value.rs",
         9,
         "items stand in expressions, expressions in requests, and refusals quote both",
     ),
     (
-        "crates/wire/src/kinesis/shape.rs",
+        "crates/formats/wire/src/kinesis/shape.rs",
         7,
         "every request names a stream or a queue, and what is wrong with a name is an error of requests",
     ),

@@ -31,11 +31,11 @@ const LEVELS: &[(&str, u8)] = &[
     ("levada-router", 4),
     ("levada-broker", 5),
     ("levada-cluster", 5),
-    ("levada-pipeline", 6),
+    ("levada-worker", 6),
     ("levada-node", 6),
     ("levada-identity", 6),
-    ("levada-delivery", 7),
-    ("levada-service", 8),
+    ("levada-outbound", 7),
+    ("levada-host", 8),
     ("levada-analytics", 9),
     ("levada-cloudtrail", 9),
     ("levada-cloudwatch", 9),
@@ -160,12 +160,12 @@ const IGNORANT: &[(&str, &str, &str)] = &[
         "the gateway serves clients and does not manage the cluster",
     ),
     (
-        "levada-delivery",
+        "levada-outbound",
         "levada-engine",
         "delivery reads messages only through its inbox interface",
     ),
     (
-        "levada-delivery",
+        "levada-outbound",
         "levada-router",
         "delivery reads messages only through its inbox interface",
     ),
@@ -196,7 +196,7 @@ const IMPORTERS: &[(&str, &str)] = &[
     ("sled", "levada-storage"),
     ("tonic", "levada-rpc"),
     ("hyper", "levada-gateway"),
-    ("lettre", "levada-delivery"),
+    ("lettre", "levada-outbound"),
     ("object_store", "levada-firehose"),
     ("reqwest", "levada-firehose"),
     ("rsa", "levada-keys"),
@@ -205,11 +205,7 @@ const IMPORTERS: &[(&str, &str)] = &[
 
 /// (crate, dependency, why it may all the same). One that is no longer used is itself a finding.
 const EXCEPTIONS: &[(&str, &str, &str)] = &[
-    (
-        "levada-service",
-        "hyper",
-        "it reads streaming request bodies",
-    ),
+    ("levada-host", "hyper", "it reads streaming request bodies"),
     (
         "levada-lambda",
         "hyper",
@@ -224,12 +220,12 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "the reference that figures are compared with is a bare hyper server",
     ),
     (
-        "levada-delivery",
+        "levada-outbound",
         "hyper",
         "requests go to an address that was judged: a client that looks names up by itself cannot be held to it",
     ),
     (
-        "levada-delivery",
+        "levada-outbound",
         "rsa",
         "signatures of topics are made some thousand times a second, with SHA-1 and a number of one length",
     ),

@@ -138,7 +138,7 @@ mod tests {
     #[test]
     fn the_gateway_cannot_depend_on_a_service() {
         let dependencies = json!([
-            {"path": "/x/crates/service"},
+            {"path": "/x/crates/platform/host"},
             {"path": "/x/crates/services/sqs", "kind": "dev"},
             {"path": "/x/crates/services/kms"},
         ]);

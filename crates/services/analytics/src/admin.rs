@@ -5,9 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_admin_model::applications as model;
 use levada_admin_model::common::LastError;
-use levada_service::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError,
-};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
 use serde_json::{Value, json};
 
 use crate::code::CodeKind;

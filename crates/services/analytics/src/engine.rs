@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_flink::{Cluster, FlinkError, Run as JarRun, SqlGateway};
-use levada_service::buckets::{BucketActor, ObjectLocation};
-use levada_service::{Failure, Host, random};
+use levada_host::buckets::{BucketActor, ObjectLocation};
+use levada_host::{Failure, Host, random};
 use tokio::sync::Semaphore;
 
 use crate::code::{Code, CodeKind, Location};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Physical, Provider, ResourceType, Schema, Shape, StackContext, TagList, invalid,
 };
 use levada_shapes::Convert as _;

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_service::auth::resource::Arn;
-use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::api::LARGE_BODY_BYTES_MAX;
 use levada_wire::{Api, ApiRequest};
@@ -57,7 +57,7 @@ impl Service for Analytics {
         let request = Request::decode(Action::ALL[request.action], Source::from(&request))?;
         Ok(Box::pin(async move {
             let response = actions::dispatch(cx, self.engine.as_deref(), request).await?;
-            Ok(levada_service::Response::Encoded(
+            Ok(levada_host::Response::Encoded(
                 response.encode(cx.protocol, cx.request_id),
             ))
         }))

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_service::{Failure, Pending, random};
+use levada_host::{Failure, Pending, random};
 use tokio::time::Instant;
 
 /// A step fails once its errors have lasted this long.

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use levada_service::stacks::Physical;
-use levada_service::tags::Tags;
-use levada_service::{Caller, random};
+use levada_host::stacks::Physical;
+use levada_host::tags::Tags;
+use levada_host::{Caller, random};
 use levada_types::{AccountId, Region, hex};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -41,7 +41,7 @@ impl StackId {
     }
 
     pub(crate) fn parse(arn: &str) -> Option<Self> {
-        let arn = levada_service::auth::resource::Arn::parse(arn)?;
+        let arn = levada_host::auth::resource::Arn::parse(arn)?;
         let (name, uuid) = arn.resource.strip_prefix("stack/")?.split_once('/')?;
         Some(Self {
             account: arn.account,
@@ -313,7 +313,7 @@ pub(crate) struct Instance {
     pub(crate) attempted: Option<Value>,
     /// The actual retention before the latest update.
     #[serde(default)]
-    pub(crate) retention: Option<levada_service::stacks::Retention>,
+    pub(crate) retention: Option<levada_host::stacks::Retention>,
     /// The tokens of the instances that must outlive it.
     pub(crate) dependencies: BTreeSet<String>,
     pub(crate) is_replaced: bool,

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::Failure;
-use levada_service::stacks::{Physical, Provider, ResourceType, Schema, StackContext};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, Provider, ResourceType, Schema, StackContext};
 use serde::Deserialize;
 
 const REPOSITORY_NAME_LEN_MAX: usize = 256;
@@ -75,7 +75,7 @@ impl ResourceType for Repository {
         ..Schema::new("AWS::ECR::Repository")
     };
 
-    fn check(&self, findings: &mut levada_service::stacks::Findings) {
+    fn check(&self, findings: &mut levada_host::stacks::Findings) {
         findings
             .ignored
             .push("the repository is a placeholder".to_owned());

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use http::{Method, StatusCode};
 use levada_broker::Before;
-use levada_service::stacks::Physical;
-use levada_service::web::body;
-use levada_service::web::endpoint::EndpointRequest;
-use levada_service::web::response::{HttpResponse, json_error, page};
-use levada_service::{Failure, Host};
+use levada_host::stacks::Physical;
+use levada_host::web::body;
+use levada_host::web::endpoint::EndpointRequest;
+use levada_host::web::response::{HttpResponse, json_error, page};
+use levada_host::{Failure, Host};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -1,8 +1,8 @@
 //! Deploys the template of `levada serve --template`. Several nodes may do so at the same time.
 
 use levada_broker::RouteError;
-use levada_service::Failure;
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::stacks::invalid;
 use levada_types::boxed;
 
 use crate::actions::call::Call;

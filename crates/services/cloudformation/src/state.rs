@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use levada_service::fair::FairSemaphore;
+use levada_host::fair::FairSemaphore;
 use tokio::sync::Notify;
 
 use crate::registry::Registry;

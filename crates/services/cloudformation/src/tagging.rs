@@ -1,9 +1,9 @@
 //! Lists stacks in the Resource Groups Tagging API. Only a stack update can change their tags.
 
 use bytes::Bytes;
-use levada_service::auth::resource::Arn;
-use levada_service::tags::{TagChange, Taggable, Tagged};
-use levada_service::{Caller, Host, Pending};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::{TagChange, Taggable, Tagged};
+use levada_host::{Caller, Host, Pending};
 
 use crate::store::table::Store;
 

@@ -1,6 +1,6 @@
 //! LookupEvents: searches the audit stream, newest first.
 
-use levada_service::{Caller, Failure, Host};
+use levada_host::{Caller, Failure, Host};
 use levada_shapes::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;

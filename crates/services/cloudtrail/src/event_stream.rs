@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Put, ShardEnds, Stream, StreamRecord};
-use levada_service::{Caller, Failure, Host};
+use levada_host::{Caller, Failure, Host};
 use levada_wire::kinesis::{CreateStreamRequest, KinesisErrorKind};
 use tokio::sync::mpsc;
 use tracing::{error, warn};

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_service::{ConditionKey, Context, Failure, Host, Pending, Service};
+use levada_host::{ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -52,7 +52,7 @@ impl Service for CloudTrail {
         Ok(Box::pin(async move {
             let response =
                 Response::LookupEvents(actions::lookup_events(cx.host, cx.caller, input).await?);
-            Ok(levada_service::Response::Encoded(
+            Ok(levada_host::Response::Encoded(
                 response.encode(cx.protocol, cx.request_id),
             ))
         }))

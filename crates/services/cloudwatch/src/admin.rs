@@ -8,11 +8,9 @@ use std::ops::ControlFlow;
 
 use levada_admin_model::alarms as model;
 use levada_broker::RouteError;
-use levada_service::Failure;
-use levada_service::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError,
-};
-use levada_service::tags::Tags;
+use levada_host::Failure;
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_host::tags::Tags;
 use serde_json::json;
 
 use crate::alarms::Alarms;

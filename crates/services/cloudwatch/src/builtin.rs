@@ -4,7 +4,7 @@
 //! durations and other gauges, such as Lambda's `IteratorAge`, have only the points that were recorded.
 
 use levada_broker::Broker;
-use levada_service::ports::Metric;
+use levada_host::ports::Metric;
 use levada_types::{AccountId, Region};
 use serde::Deserialize;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use levada_service::prometheus::Page;
+use levada_host::prometheus::Page;
 
 use crate::point::Point;
 use crate::series::Series;

@@ -3,7 +3,7 @@
 use std::mem::replace;
 
 use levada_broker::Document;
-use levada_service::tags::Tags;
+use levada_host::tags::Tags;
 use serde::{Deserialize, Serialize};
 
 use crate::builtin;

@@ -1,10 +1,10 @@
 //! The CloudFormation resource types of CloudWatch. Each Put action replaces the whole resource, so it also serves updates.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     JsonText, Physical, Provider, ResourceType, Schema, Shape, StackContext, TagList,
 };
-use levada_service::tags::TagActions;
+use levada_host::tags::TagActions;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

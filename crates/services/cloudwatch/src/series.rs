@@ -1,6 +1,6 @@
 //! The identity of a time series.
 
-use levada_service::ports;
+use levada_host::ports;
 use levada_types::{AccountId, Region};
 
 use crate::shapes::{Dimension, Metric, StandardUnit};

@@ -1,7 +1,7 @@
 //! The part of authorization that precedes dispatch: request tags, and actions on the account.
 
-use levada_service::auth::caller::NamedTag;
-use levada_service::{Context, tags};
+use levada_host::auth::caller::NamedTag;
+use levada_host::{Context, tags};
 use levada_wire::{AwsError, dynamodb as wire};
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.

@@ -1,8 +1,8 @@
 //! Connects Amazon DynamoDB to the node.
 
-use levada_service::auth::resource::{Arn, Resource};
-use levada_service::tags::Taggable;
-use levada_service::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::tags::Taggable;
+use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::dynamodb as wire;
 use levada_wire::{Api, ApiRequest};
 

@@ -1,9 +1,9 @@
 //! Exposes tables to the Resource Groups Tagging API.
 
 use bytes::Bytes;
-use levada_service::auth::resource::Arn;
-use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::{Caller, Host, Pending};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_host::{Caller, Host, Pending};
 use levada_wire::dynamodb::API;
 
 use crate::actions;

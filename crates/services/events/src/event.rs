@@ -1,6 +1,6 @@
 //! An event in the form that targets receive.
 
-use levada_service::clock;
+use levada_host::clock;
 use levada_types::json::compact;
 use levada_types::limits::JSON_DEPTH_MAX;
 use levada_types::{AccountId, Region};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use levada_service::Host;
-use levada_service::ports::Metric;
+use levada_host::Host;
+use levada_host::ports::Metric;
 
 use crate::model::RuleKey;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Broker, Document, decode_row};
-use levada_service::auth::cross_account::Requester;
-use levada_service::auth::resource::Arn;
-use levada_service::tags::Tags;
+use levada_host::auth::cross_account::Requester;
+use levada_host::auth::resource::Arn;
+use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The CloudFormation resource types of EventBridge.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Findings, JsonText, Physical, Provider, ResourceType, Schema, Shape, StackContext, TagList,
     UNRESOLVED,
 };

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_service::admin::ViewError;
-use levada_service::auth::resource::{Arn, Resource};
-use levada_service::ports::{self, Ports, ServiceEvent};
-use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::topology::{Graph, Topology};
-use levada_service::{
+use levada_host::admin::ViewError;
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::ports::{self, Ports, ServiceEvent};
+use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_host::topology::{Graph, Topology};
+use levada_host::{
     Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service, random,
 };
 use levada_shapes::Source;

@@ -1,8 +1,8 @@
 //! Reports buses, rules and the backlogs of their targets to the topology page and the health checks.
 
 use levada_broker::{Broker, Queue};
-use levada_service::admin::{Holds, whole};
-use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node};
+use levada_host::admin::{Holds, whole};
+use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node};
 use levada_types::AccountId;
 
 use crate::delivery::retry_queue;

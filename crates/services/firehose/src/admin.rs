@@ -8,8 +8,8 @@ use futures::future::join_all;
 use levada_admin_model::common::LastError;
 use levada_admin_model::firehose as model;
 use levada_broker::Broker;
-use levada_service::Host;
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Scope, ViewError};
+use levada_host::Host;
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Scope, ViewError};
 use serde_json::{Value, json};
 
 use crate::destination::Destination;

@@ -3,8 +3,8 @@
 //! Kinesis authorizes its callers before it uses this module.
 
 use levada_broker::Broker;
-use levada_service::Failure;
-use levada_service::tags::Tags;
+use levada_host::Failure;
+use levada_host::tags::Tags;
 use levada_types::{AccountId, Region, boxed};
 
 pub use crate::destination::CHANNEL_KEY_TEMPLATE;

@@ -1,8 +1,8 @@
 //! `AWS::KinesisFirehose::DeliveryStream`.
 
 use levada_broker::RouteError;
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Findings, Physical, Provider, ResourceType, Schema, Shape, StackContext, TagList, invalid,
 };
 use levada_shapes::Convert;

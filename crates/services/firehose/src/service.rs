@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::Broker;
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_service::auth::resource::{Arn, Resource, Target};
-use levada_service::ports::{self, Ports};
-use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::topology::Topology;
-use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
+use levada_host::auth::resource::{Arn, Resource, Target};
+use levada_host::ports::{self, Ports};
+use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_host::topology::Topology;
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -95,7 +95,7 @@ impl Service for Firehose {
 }
 
 impl ports::DeliveryStreams for Firehose {
-    fn intake(&self) -> Arc<dyn levada_delivery::RecordIntake> {
+    fn intake(&self) -> Arc<dyn levada_outbound::RecordIntake> {
         Arc::new(TopicIntake(self.broker.clone()))
     }
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_broker::Stream;
-use levada_service::auth::access::AccessRequest;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::{Caller, Failure, Host};
 use levada_types::boxed;
 use levada_wire::kinesis::{KinesisError, KinesisErrorKind, aggregated};
 use serde::de::IgnoredAny;

@@ -1,7 +1,7 @@
 //! The stored databases and tables. As on AWS, their names are folded to lower case.
 
+use levada_host::tags::Tags;
 use levada_identity::{Paging, Row, Transaction};
-use levada_service::tags::Tags;
 use levada_wire::AwsError;
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,7 @@
 //! The CloudFormation resource types of the Glue Data Catalog.
 
-use levada_service::Failure;
-use levada_service::stacks::{
-    Physical, Provider, ResourceType, Schema, Shape, StackContext, invalid,
-};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, Provider, ResourceType, Schema, Shape, StackContext, invalid};
 use serde::Deserialize;
 use serde_json::json;
 

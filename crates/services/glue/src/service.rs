@@ -1,6 +1,6 @@
 //! Implements [`Service`] for Glue.
 
-use levada_service::{ConditionKey, Context, Failure, Pending, Response, Service};
+use levada_host::{ConditionKey, Context, Failure, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 

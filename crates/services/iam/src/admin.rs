@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use levada_admin_model::auth::{Explanation, PolicyResult};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Audience, ViewError};
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::{Caller, Host, random};
 use levada_policy::iam::Policy;
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult, Audience, ViewError};
-use levada_service::auth::access::AccessRequest;
-use levada_service::auth::resource::{Arn, Resource};
-use levada_service::{Caller, Host, random};
 use levada_types::AccountId;
 use serde::Deserialize;
 use serde_json::{Value, json};

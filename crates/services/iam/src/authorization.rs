@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::caller::NamedTag;
+use levada_host::tags;
 use levada_identity::{Grants, PolicyRef, service_role};
-use levada_service::auth::access::AccessRequest;
-use levada_service::auth::caller::NamedTag;
-use levada_service::tags;
 
 use crate::call::{Call, Result, path_or_root, tag_pairs};
 use crate::shapes::{CreateServiceLinkedRoleRequest, ErrorKind, Request};

@@ -1,7 +1,7 @@
 //! The state of one request, and helpers for reading its members.
 
+use levada_host::{Caller, Failure, Host};
 use levada_identity::{Actor, Transaction, provider_arn};
-use levada_service::{Caller, Failure, Host};
 use levada_types::AccountId;
 
 use crate::shapes::Tag;

@@ -6,7 +6,7 @@
 
 use levada_broker::{Admission, Broker, PolicyEdit, RouteError};
 use levada_engine::proto::ValueWrite;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use serde_json::Value;
 
 use crate::authorization::renamed_arn;

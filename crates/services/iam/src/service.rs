@@ -1,8 +1,8 @@
 //! Connects IAM to the node.
 
 use futures::future::BoxFuture;
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_service::{ConditionKey, Context, Failure, Pending, Response, Service};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
+use levada_host::{ConditionKey, Context, Failure, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::api::Query;
 use levada_wire::{Api, ApiRequest};

@@ -9,9 +9,7 @@ use levada_admin_model::streams as model;
 use levada_broker::{ShardEnds, Stream, hash_of};
 use serde_json::{Value, json};
 
-use levada_service::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError,
-};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("streams/list"),

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::auth::caller::NamedTag;
-use levada_service::{Context, tags};
+use levada_host::auth::caller::NamedTag;
+use levada_host::{Context, tags};
 use levada_wire::{AwsError, kinesis as wire};
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.

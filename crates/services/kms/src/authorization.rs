@@ -3,9 +3,9 @@
 //! Unlike in other services, an identity policy alone allows nothing: the key's policy or a grant must name the caller or its
 //! account.
 
+use levada_host::auth::access::{self, AccessRequest};
 use levada_identity::Transaction;
 use levada_policy::iam::{self, Outcome, Refusal};
-use levada_service::auth::access::{self, AccessRequest};
 use levada_wire::AwsError;
 
 use crate::call::{Call, Result, resource_name, stop_if_dry_run};

@@ -1,7 +1,7 @@
 //! One operation on a key: its account and region, its condition keys, and the lookup of the key.
 
+use levada_host::{Caller, Failure, Host};
 use levada_identity::{Paging, Transaction};
-use levada_service::{Caller, Failure, Host};
 use levada_types::AccountId;
 use levada_wire::AwsError;
 

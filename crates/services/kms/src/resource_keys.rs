@@ -2,8 +2,8 @@
 //!
 //! This runs for every message request, so it reads the local catalog without contacting the leader.
 
-use levada_service::encryption::{KeyProblem, KeyRefusal, KeyUse};
-use levada_service::{Caller, Host};
+use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
+use levada_host::{Caller, Host};
 
 use crate::call::{Call, resource_name};
 use crate::shapes::{Action, EncryptionAlgorithmSpec, ErrorKind, KeySpec, KeyState};

@@ -1,10 +1,10 @@
 //! The CloudFormation resource types of KMS.
 
-use levada_service::stacks::{
+use levada_host::stacks::{
     Findings, JsonText, Physical, Provider, ResourceType, Schema, StackContext, TagList, invalid,
 };
-use levada_service::tags::Taggable as _;
-use levada_service::{Caller, Failure};
+use levada_host::tags::Taggable as _;
+use levada_host::{Caller, Failure};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

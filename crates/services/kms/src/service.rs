@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use levada_host::auth::resource::Arn;
+use levada_host::encryption::{KeyRefusal, KeyUse};
+use levada_host::ports::{self, Ports};
+use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_identity::Paging;
-use levada_service::auth::resource::Arn;
-use levada_service::encryption::{KeyRefusal, KeyUse};
-use levada_service::ports::{self, Ports};
-use levada_service::tags::{TagActions, TagChange, Taggable, Tagged};
-use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 

@@ -5,9 +5,7 @@ pub(crate) mod topology;
 use futures::future::join_all;
 use levada_admin_model::functions as model;
 use levada_broker::{Broker, DocumentError, RouteError};
-use levada_service::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError,
-};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
 use levada_types::QueueId;
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Built-in buckets as on-failure destinations. Each invocation record is one object, with the key that AWS documents.
 
-use levada_service::buckets::{BucketActor, NewObject};
-use levada_service::{Caller, Failure, Host, random};
+use levada_host::buckets::{BucketActor, NewObject};
+use levada_host::{Caller, Failure, Host, random};
 
 use crate::destination::message_of;
 use crate::error::invalid;

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use levada_service::auth::resource::Arn;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::resource::Arn;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::{AwsError, Protocol};
 use serde::Deserialize;
 use serde_json::json;

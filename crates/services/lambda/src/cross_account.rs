@@ -1,10 +1,10 @@
 //! Evaluates the policies of other accounts' resources for a function's workers, which run without a caller.
 
 use levada_broker::Topic;
+use levada_host::Host;
+use levada_host::auth::cross_account::{Requester, SharedResource};
 use levada_identity::AuthMode;
 use levada_policy::iam::{self, Outcome};
-use levada_service::Host;
-use levada_service::auth::cross_account::{Requester, SharedResource};
 use levada_types::{AccountId, QueueId};
 use levada_wire::kinesis::ConsumerArn;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Broker, RouteError};
+use levada_host::auth::cross_account::{SharedResource, requester};
+use levada_host::{Caller, Failure, Host};
 use levada_policy::iam::Outcome;
-use levada_service::auth::cross_account::{SharedResource, requester};
-use levada_service::{Caller, Failure, Host};
 use levada_types::{AccountId, QueueArn};
 use levada_wire::message::MessageAttributeValue;
 use levada_wire::sns::{PublishRequest, TopicArn};
@@ -207,7 +207,7 @@ pub(crate) async fn send(
 }
 
 pub(crate) fn message_of(failure: Failure) -> String {
-    let request_id = levada_service::random::uuid().text();
+    let request_id = levada_host::random::uuid().text();
     failure
         .into_aws("destination delivery", &request_id)
         .message

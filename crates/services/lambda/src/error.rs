@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use levada_broker::DocumentError;
-use levada_service::Failure;
-use levada_service::quotas::QuotaExceeded;
+use levada_host::Failure;
+use levada_host::quotas::QuotaExceeded;
 use levada_wire::{AwsError, Encoded, Fault, Protocol};
 
 use crate::format::to_json;

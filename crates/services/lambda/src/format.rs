@@ -7,7 +7,7 @@ use levada_wire::sns::timestamp;
 use serde::Serialize;
 
 pub(crate) fn new_id() -> String {
-    levada_service::random::uuid().text().to_string()
+    levada_host::random::uuid().text().to_string()
 }
 
 /// For example `2026-12-24T09:30:00.000Z`.

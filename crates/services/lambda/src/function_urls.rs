@@ -7,11 +7,11 @@ mod response;
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
-use levada_service::auth::access::AccessRequest;
-use levada_service::web::body::{self, BodyError};
-use levada_service::web::endpoint::{Authenticator, Denial, EndpointRequest, Verifier};
-use levada_service::web::response::{HttpResponse, closing, meter};
-use levada_service::{Caller, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::web::body::{self, BodyError};
+use levada_host::web::endpoint::{Authenticator, Denial, EndpointRequest, Verifier};
+use levada_host::web::response::{HttpResponse, closing, meter};
+use levada_host::{Caller, Host};
 use levada_wire::{AwsError, Fault};
 use percent_encoding::percent_decode_str;
 

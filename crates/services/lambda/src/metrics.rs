@@ -1,6 +1,6 @@
 //! The CloudWatch metrics of a function.
 
-use levada_service::Host;
+use levada_host::Host;
 
 use crate::model::name::ResourceKey;
 
@@ -25,7 +25,7 @@ impl Metric {
     /// Records `count` equal samples that add up to `sum`.
     pub(crate) fn record_mean(self, host: &Host, function: &ResourceKey, sum: u64, count: u64) {
         let Self(name, unit) = self;
-        let metric = levada_service::ports::Metric {
+        let metric = levada_host::ports::Metric {
             account: function.account,
             region: &function.region,
             namespace: "AWS/Lambda",

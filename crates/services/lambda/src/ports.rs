@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::{RouteError, Topic};
-use levada_delivery::{FunctionHost, Report};
-use levada_service::auth::cross_account::Requester;
-use levada_service::auth::resource::{Resource, Target};
-use levada_service::{Host, Pending, ports};
+use levada_host::auth::cross_account::Requester;
+use levada_host::auth::resource::{Resource, Target};
+use levada_host::{Host, Pending, ports};
+use levada_outbound::{FunctionHost, Report};
 use levada_types::AccountId;
 use levada_wire::AwsError;
 

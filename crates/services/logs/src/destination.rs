@@ -7,9 +7,9 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use levada_delivery::{Invocation, Standing, Verdict};
-use levada_service::auth::resource::Arn;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::resource::Arn;
+use levada_host::{Caller, Failure, Host};
+use levada_outbound::{Invocation, Standing, Verdict};
 use serde::Serialize;
 use serde_json::json;
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, Document, RouteError, Stream, decode_row};
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
-use levada_service::Host;
-use levada_service::ports::Metric;
-use levada_service::tags::Tags;
+use levada_host::Host;
+use levada_host::ports::Metric;
+use levada_host::tags::Tags;
 use levada_types::limits::MAX_RECORD_SIZE_KIB_MIN;
 use levada_types::{AccountId, Region};
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The CloudFormation resource types of CloudWatch Logs.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     JsonText, Physical, Provider, ResourceType, Retention, Schema, StackContext, TagList, invalid,
 };
 use serde::Deserialize;

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::cross_account::{Requester, SharedResource};
+use levada_host::buckets::BucketActor;
+use levada_host::{Caller, Host};
 use levada_identity::AuthMode;
 use levada_policy::iam::Outcome;
-use levada_service::auth::access::AccessRequest;
-use levada_service::auth::cross_account::{Requester, SharedResource};
-use levada_service::buckets::BucketActor;
-use levada_service::{Caller, Host};
 use levada_wire::AwsError;
 
 use crate::error::Result;

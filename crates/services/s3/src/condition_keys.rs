@@ -1,6 +1,6 @@
 //! The condition keys of S3, and their values for a request.
 
-use levada_service::ConditionKey;
+use levada_host::ConditionKey;
 
 use crate::protocol::request::Request;
 use crate::protocol::routes::Action;

@@ -1,8 +1,8 @@
 //! Sends notifications to queues, topics and functions as the principal `s3.amazonaws.com`.
 
-use levada_service::auth::on_behalf::Writer;
-use levada_service::auth::resource::{Arn, Target};
-use levada_service::{Caller, Host};
+use levada_host::auth::on_behalf::Writer;
+use levada_host::auth::resource::{Arn, Target};
+use levada_host::{Caller, Host};
 use levada_wire::AwsError;
 use levada_wire::sns::PublishRequest;
 use levada_wire::sqs::SendMessageRequest;

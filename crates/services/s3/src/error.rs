@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-pub(crate) use levada_service::web::transfer::TransferError as Error;
+pub(crate) use levada_host::web::transfer::TransferError as Error;
 use levada_wire::AwsError;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
@@ -111,5 +111,5 @@ pub(crate) fn precondition_failed() -> Error {
 pub(crate) fn describe(error: Error) -> AwsError {
     error
         .failure
-        .into_aws("S3", &levada_service::random::uuid().text())
+        .into_aws("S3", &levada_host::random::uuid().text())
 }

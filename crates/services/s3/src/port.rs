@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use futures::{TryFutureExt as _, TryStreamExt as _};
-use levada_service::auth::access::AccessRequest;
-use levada_service::auth::buckets::is_bucket_name;
-use levada_service::buckets::{BucketActor, NewObject, ObjectLocation};
-use levada_service::ports::Buckets;
-use levada_service::{Caller, Host, Pending};
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::buckets::is_bucket_name;
+use levada_host::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_host::ports::Buckets;
+use levada_host::{Caller, Host, Pending};
 use levada_wire::AwsError;
 
 use crate::access::{self, secure};

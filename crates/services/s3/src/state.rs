@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_service::buckets::ObjectLocation;
+use levada_host::buckets::ObjectLocation;
 use tokio::sync::Notify;
 
 use crate::storage::capacity::Capacity;

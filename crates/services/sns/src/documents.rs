@@ -121,7 +121,7 @@ impl DocumentSigner {
             // Can't fail: the semaphore is never closed.
             let turn = Arc::clone(&self.turns).acquire_owned().await;
             let signer = Arc::clone(&self.signer);
-            let signed = levada_pipeline::compute(move || {
+            let signed = levada_worker::compute(move || {
                 let started = Instant::now();
                 let signature = signer.sign(&text, version);
                 let elapsed = started.elapsed();

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use levada_broker::{Audience, RouteError};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::Record;
+use levada_host::expressions::{Budget, Expressions, WorkLimitExceeded};
 use levada_policy::filter::{FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope};
-use levada_service::expressions::{Budget, Expressions, WorkLimitExceeded};
 use levada_types::AccountId;
 use levada_wire::sns::{
     FilterPolicyScope, MessageAttributeMap, Messages, SubscriptionAttributes, SubscriptionProtocol,

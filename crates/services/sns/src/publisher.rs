@@ -10,8 +10,8 @@ use levada_broker::{
     Audience, Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Topic,
 };
 use levada_engine::proto::Published;
-use levada_service::expressions::Expressions;
-use levada_service::quotas::{QuotaExceeded, Quotas};
+use levada_host::expressions::Expressions;
+use levada_host::quotas::{QuotaExceeded, Quotas};
 use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};

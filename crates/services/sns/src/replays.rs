@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use levada_broker::{Audience, Broker, Destination, RouteError, ShardRead, Subscription};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::{Record, Replay, ReplayOutcome, ReplayStatus, ReplayedMessage};
-use levada_service::expressions::Expressions;
+use levada_host::expressions::Expressions;
 use levada_types::Timestamp;
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_wire::sns::{Messages, ReplayPolicy, SubscriptionAttributes};

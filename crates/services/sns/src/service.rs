@@ -6,15 +6,15 @@ use std::sync::atomic::AtomicU64;
 
 use futures::future::BoxFuture;
 use levada_broker::Topic;
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_service::auth::resource::{Arn, Resource};
-use levada_service::ports::{self, Ports};
-use levada_service::prometheus::Page;
-use levada_service::tags::Taggable;
-use levada_service::topology::Topology;
-use levada_service::web::endpoint::{Endpoint, EndpointRequest};
-use levada_service::web::response::HttpResponse;
-use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::ports::{self, Ports};
+use levada_host::prometheus::Page;
+use levada_host::tags::Taggable;
+use levada_host::topology::Topology;
+use levada_host::web::endpoint::{Endpoint, EndpointRequest};
+use levada_host::web::response::HttpResponse;
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::sns as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
 

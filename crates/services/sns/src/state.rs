@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use levada_service::prometheus::Page;
+use levada_host::prometheus::Page;
 
 use crate::deliver::Deliveries;
 use crate::signer::MessageSigner;

@@ -15,7 +15,7 @@ use levada_broker::{DeadLetters, PEEKED_MAX, PartHolds, Queue, QueuePart};
 use levada_types::{PartitionId, QueueId};
 use serde_json::{Value, json};
 
-use levada_service::admin::{
+use levada_host::admin::{
     AdminCall, AdminOperation, AdminResult, Holds, PAGE, Request, Scope, ViewError, whole,
 };
 
@@ -99,7 +99,7 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
 
 /// Messages that wait.
 async fn peek(
-    host: &levada_service::Host,
+    host: &levada_host::Host,
     scope: &Scope,
     request: &Request,
 ) -> Result<Value, ViewError> {

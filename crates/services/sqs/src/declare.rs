@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_service::Host;
+use levada_host::Host;
 use tracing::{error, info, warn};
 
 use crate::actions::{EnsureQueueError, QueueDeclaration, ensure_queue};

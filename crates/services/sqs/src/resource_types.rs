@@ -1,7 +1,7 @@
 //! The CloudFormation resource types of SQS.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Attributes, JsonText, Optional as _, Physical, Provider, ResourceType, Retention, Schema,
     StackContext, TagList, attribute_changes, attributes,
 };

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use levada_broker::{Queue, ReceiveOptions, RouteError};
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_service::auth::resource::{Arn, Resource};
-use levada_service::ports::{self, Claimed, Ports};
-use levada_service::tags::Taggable;
-use levada_service::topology::Topology;
-use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::ports::{self, Claimed, Ports};
+use levada_host::tags::Taggable;
+use levada_host::topology::Topology;
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::sqs as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
 

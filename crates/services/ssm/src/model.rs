@@ -1,8 +1,8 @@
 //! The stored parameters. As on AWS, `name` and `/name` are the same parameter.
 
 use levada_broker::{Broker, Document, RouteError, decode_row};
-use levada_service::Caller;
-use levada_service::tags::Tags;
+use levada_host::Caller;
+use levada_host::tags::Tags;
 use levada_wire::AwsError;
 use serde::{Deserialize, Serialize};
 

@@ -1,7 +1,7 @@
 //! The CloudFormation resource type of parameters.
 
-use levada_service::Failure;
-use levada_service::stacks::{Physical, Provider, ResourceType, Schema, StackContext, TagList};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, Provider, ResourceType, Schema, StackContext, TagList};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

@@ -4,10 +4,10 @@ use std::future::ready;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
-use levada_service::auth::resource::Arn;
-use levada_service::stacks::TagList;
-use levada_service::tags::{TagChange, Taggable, Tagged};
-use levada_service::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_host::auth::resource::Arn;
+use levada_host::stacks::TagList;
+use levada_host::tags::{TagChange, Taggable, Tagged};
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest, AwsError, Protocol};
 use serde_json::json;

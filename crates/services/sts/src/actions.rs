@@ -1,10 +1,10 @@
 //! The STS actions. Any caller may request its own identity and session; a role is guarded by its trust policy.
 
+use levada_host::{Context, Failure, tags};
 use levada_identity::{
     Actor, Role, Session, SessionRequest, Transaction, assume_unproved, unverified_token,
 };
 use levada_policy::iam;
-use levada_service::{Context, Failure, tags};
 use levada_types::{AccountId, Timestamp};
 
 use crate::shapes::{self, Request, Response};

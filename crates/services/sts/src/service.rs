@@ -1,7 +1,7 @@
 //! Connects STS to the node.
 
+use levada_host::{ConditionKey, Context, Failure, Pending, Response, Service};
 use levada_identity::Actor;
-use levada_service::{ConditionKey, Context, Failure, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_wire::api::Query;
 use levada_wire::{Api, ApiRequest};

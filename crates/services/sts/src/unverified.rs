@@ -4,8 +4,8 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use levada_host::Context;
 use levada_identity::{Actor, AuthMode};
-use levada_service::Context;
 use levada_types::AccountId;
 use levada_wire::{ApiRequest, sigv4};
 

@@ -1,6 +1,6 @@
 //! Connects the Resource Groups Tagging API to the node.
 
-use levada_service::{ConditionKey, Context, Failure, Pending, Service};
+use levada_host::{ConditionKey, Context, Failure, Pending, Service};
 use levada_shapes::Source;
 use levada_wire::{Api, ApiRequest};
 
@@ -35,7 +35,7 @@ impl Service for Tagging {
         let request = Request::decode(Action::ALL[request.action], Source::from(&request))?;
         Ok(Box::pin(async move {
             let response = actions::dispatch(cx.host, cx.caller, request).await?;
-            Ok(levada_service::Response::Encoded(
+            Ok(levada_host::Response::Encoded(
                 response.encode(cx.protocol, cx.request_id),
             ))
         }))

@@ -3,9 +3,7 @@
 use futures::future::join_all;
 use levada_admin_model::video as model;
 use levada_broker::RouteError;
-use levada_service::admin::{
-    AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError,
-};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
 use serde_json::{Value, json};
 
 use crate::model::{StreamKey, VideoStream};

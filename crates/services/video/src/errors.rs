@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_broker::DocumentError;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::{AwsError, Encoded, Protocol};
 
 use crate::shapes::ErrorKind;

@@ -1,8 +1,8 @@
 //! `AWS::KinesisVideo::Stream`.
 
 use levada_broker::RouteError;
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Physical, Provider, ResourceType, Retention, Schema, StackContext, TagList,
 };
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! Creates, describes, updates and deletes applications.
 
 use bytes::Bytes;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Convert as _;
 
 use super::call::{Call, access_denied, catalog_error, check_creation_time, check_version};
@@ -24,7 +24,7 @@ impl Call<'_> {
     ) -> Result<CreateApplicationResponse, Failure> {
         let new_tags = tags::pairs(input.tags.unwrap_or_default());
         self.caller
-            .note_tags(levada_service::tags::added(new_tags.clone()));
+            .note_tags(levada_host::tags::added(new_tags.clone()));
         let key = self.authorize_name(&input.application_name)?;
         self.host
             .access

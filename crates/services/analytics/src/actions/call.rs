@@ -1,8 +1,8 @@
 //! The context of an action: authorizes the caller, and reads or updates the application's row.
 
 use levada_broker::{Broker, DocumentError};
-use levada_service::auth::access::AccessRequest;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::{Caller, Failure, Host};
 use levada_shapes::Timestamp;
 use levada_wire::AwsError;
 

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use levada_service::auth::access::{AccessRequest, denial};
-use levada_service::auth::bucket_workers::BucketAccess;
-use levada_service::auth::buckets::is_bucket_name;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::{AccessRequest, denial};
+use levada_host::auth::bucket_workers::BucketAccess;
+use levada_host::auth::buckets::is_bucket_name;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::code::{Code, Location};

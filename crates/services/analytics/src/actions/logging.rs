@@ -2,7 +2,7 @@
 //!
 //! An option's id is `VERSION.NUMBER`, with the application version that added it.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::call::{Call, check_version};

@@ -13,7 +13,7 @@ mod snapshots;
 mod tags;
 
 use call::Call;
-use levada_service::{Context, Failure};
+use levada_host::{Context, Failure};
 
 use crate::engine::Engine;
 use crate::shapes::{Request, Response};

@@ -1,6 +1,6 @@
 //! Starts and stops applications, and reports on their operations and jobs.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Timestamp;
 
 use super::call::Call;

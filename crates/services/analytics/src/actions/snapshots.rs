@@ -1,6 +1,6 @@
 //! Snapshots of applications.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Timestamp;
 
 use super::call::{Call, check_creation_time};

@@ -1,7 +1,7 @@
 //! Tags of applications.
 
-use levada_service::Failure;
-use levada_service::tags::{added, removed};
+use levada_host::Failure;
+use levada_host::tags::{added, removed};
 use levada_wire::AwsError;
 
 use super::call::Call;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::Document as _;
-use levada_service::Host;
+use levada_host::Host;
 use levada_types::boxed;
 use tokio::task::{AbortHandle, JoinSet};
 

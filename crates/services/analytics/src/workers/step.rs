@@ -8,7 +8,7 @@ use std::time::Duration;
 use levada_broker::{Broker, DocumentError};
 use levada_flink::limits::RUN_MAX;
 use levada_flink::{Cluster, FlinkError, Job, JobState, Savepoint};
-use levada_service::Host;
+use levada_host::Host;
 use tracing::{info, warn};
 
 use crate::engine::{Engine, NO_CLUSTER, SubmitError};

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_service::auth::access::AccessRequest;
-use levada_service::expressions::Budget;
-use levada_service::stacks::invalid;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::expressions::Budget;
+use levada_host::stacks::invalid;
+use levada_host::{Caller, Failure, Host};
 use levada_types::boxed;
 use levada_wire::AwsError;
 

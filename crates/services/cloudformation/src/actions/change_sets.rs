@@ -1,7 +1,7 @@
 //! Change sets. They are computed during `CreateChangeSet`, so they are never pending.
 
-use levada_service::Failure;
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::stacks::invalid;
 use levada_types::{Timestamp, boxed};
 use serde_json::json;
 

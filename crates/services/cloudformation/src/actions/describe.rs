@@ -1,7 +1,7 @@
 //! Describes stacks and their events, resources and exports.
 
-use levada_service::Failure;
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::stacks::invalid;
 use levada_types::{Timestamp, boxed};
 
 use super::call::Call;

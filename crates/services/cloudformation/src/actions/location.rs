@@ -1,9 +1,9 @@
 //! Reads the template of a request. `TemplateURL` only identifies an object: the node never connects to the URL's host.
 
 use http::Uri;
-use levada_service::Failure;
-use levada_service::buckets::{BucketActor, ObjectLocation};
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::buckets::{BucketActor, ObjectLocation};
+use levada_host::stacks::invalid;
 use levada_types::{boxed, text_of};
 use percent_encoding::percent_decode_str;
 

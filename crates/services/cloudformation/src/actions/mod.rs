@@ -8,8 +8,8 @@ pub(crate) mod operations;
 mod submission;
 mod templates;
 
-use levada_service::Failure;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 use self::call::{CONFLICT, Call};
 use crate::shapes::{Action, Request, Response};

@@ -1,7 +1,7 @@
 //! The actions that start or interrupt an operation.
 
-use levada_service::Failure;
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::stacks::invalid;
 use levada_types::boxed;
 
 use super::call::{Call, USER_INITIATED, role_key};

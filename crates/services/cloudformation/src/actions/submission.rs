@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::auth::on_behalf::Writer;
-use levada_service::expressions::Budget;
-use levada_service::stacks::{Findings, UNRESOLVED, invalid};
-use levada_service::{Failure, tags};
+use levada_host::auth::on_behalf::Writer;
+use levada_host::expressions::Budget;
+use levada_host::stacks::{Findings, UNRESOLVED, invalid};
+use levada_host::{Failure, tags};
 use levada_types::boxed;
 use levada_wire::sns::TopicArn;
 use serde_json::Value;

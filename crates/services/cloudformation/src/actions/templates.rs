@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::Failure;
-use levada_service::expressions::Budget;
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::expressions::Budget;
+use levada_host::stacks::invalid;
 use levada_types::boxed;
 
 use super::call::Call;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::expressions::{Budget, evaluate_offline};
-use levada_service::stacks::{Findings, Provider};
+use levada_host::expressions::{Budget, evaluate_offline};
+use levada_host::stacks::{Findings, Provider};
 use levada_types::{AccountId, Region};
 
 use super::definition::scope;

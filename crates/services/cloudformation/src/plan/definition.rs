@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::stacks::{Schema, TagList, UNRESOLVED};
-use levada_service::tags::Tags;
+use levada_host::stacks::{Schema, TagList, UNRESOLVED};
+use levada_host::tags::Tags;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
 

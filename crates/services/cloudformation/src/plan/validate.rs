@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use levada_service::stacks::{Findings, UNRESOLVED};
-use levada_service::tags::Tags;
+use levada_host::stacks::{Findings, UNRESOLVED};
+use levada_host::tags::Tags;
 use serde_json::{Value, json};
 
 use super::definition::{checked_bytes, define, outputs};

@@ -18,7 +18,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use levada_service::stacks::Findings;
+use levada_host::stacks::Findings;
 use serde_json::{Map, Value};
 
 use expansion::{Expansion, Source};

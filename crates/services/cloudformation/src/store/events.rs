@@ -1,7 +1,7 @@
 //! The event history of a stack. The running operation appends to it; requests append only while the stack is idle.
 
 use levada_broker::StackWrite;
-use levada_service::Failure;
+use levada_host::Failure;
 use serde::{Deserialize, Serialize};
 
 use super::stacks::lease_key;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_broker::StackWrite;
-use levada_service::stacks::invalid;
-use levada_service::{Caller, Failure};
+use levada_host::stacks::invalid;
+use levada_host::{Caller, Failure};
 use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use levada_broker::{Before, RouteError, StackWrite};
-use levada_service::{Caller, Failure};
+use levada_host::{Caller, Failure};
 use levada_types::boxed;
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use levada_broker::{Before, RouteError, ShelfPut, StackStore, StackWrite};
-use levada_service::{Caller, Failure, Host};
+use levada_host::{Caller, Failure, Host};
 use levada_types::{AccountId, boxed};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

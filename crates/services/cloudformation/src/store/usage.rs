@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::AccountId;
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_service::stacks::{Physical, UNRESOLVED};
+use levada_host::stacks::{Physical, UNRESOLVED};
 use serde_json::{Map, Value};
 
 use super::functions;

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ipnet::IpNet;
-use levada_service::stacks::UNRESOLVED;
+use levada_host::stacks::UNRESOLVED;
 use serde_json::Value;
 
 use super::tree::{self, text};

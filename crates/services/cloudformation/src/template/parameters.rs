@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use levada_service::expressions::{Budget, Regex, RegexError};
-use levada_service::stacks::{Findings, UNRESOLVED};
+use levada_host::expressions::{Budget, Regex, RegexError};
+use levada_host::stacks::{Findings, UNRESOLVED};
 use serde::Deserialize;
 use serde_json::Value;
 

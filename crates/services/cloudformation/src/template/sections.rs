@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::expressions::Budget;
-use levada_service::stacks::Findings;
+use levada_host::expressions::Budget;
+use levada_host::stacks::Findings;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};

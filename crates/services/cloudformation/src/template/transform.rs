@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::stacks::Findings;
+use levada_host::stacks::Findings;
 use serde_json::Value;
 
 pub(crate) const SERVERLESS: &str = "AWS::Serverless-2016-10-31";

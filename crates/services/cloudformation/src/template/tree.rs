@@ -1,6 +1,6 @@
 //! Helpers for the JSON tree of a template.
 
-use levada_service::stacks::UNRESOLVED;
+use levada_host::stacks::UNRESOLVED;
 use serde_json::Value;
 
 /// The smallest allocation of a map.

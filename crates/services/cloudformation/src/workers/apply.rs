@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use levada_service::Failure;
-use levada_service::stacks::invalid;
+use levada_host::Failure;
+use levada_host::stacks::invalid;
 use levada_types::boxed;
 
 use super::context::{CONCURRENT_STEPS_MAX, Phase, failure_summary};

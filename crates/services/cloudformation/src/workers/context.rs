@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
-use levada_service::stacks::invalid;
-use levada_service::{Failure, Host};
+use levada_host::stacks::invalid;
+use levada_host::{Failure, Host};
 
 use super::journal::Journal;
 use crate::model::{Deployment, Requester, Stack};

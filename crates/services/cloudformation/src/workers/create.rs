@@ -3,8 +3,8 @@
 //! The intent is stored after the resource was found to be absent, and before the request is sent. A resource that is found
 //! after a crash therefore belongs to the stack, and one that existed earlier is never adopted.
 
-use levada_service::Failure;
-use levada_service::stacks::{Handler, Physical, invalid};
+use levada_host::Failure;
+use levada_host::stacks::{Handler, Physical, invalid};
 use levada_types::boxed;
 
 use super::step::Step;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use http::header::CONTENT_TYPE;
 use levada_broker::Before;
-use levada_service::auth::resource::Arn;
-use levada_service::stacks::{Handler, Physical, StackContext, encode, invalid};
-use levada_service::{Failure, Pending};
+use levada_host::auth::resource::Arn;
+use levada_host::stacks::{Handler, Physical, StackContext, encode, invalid};
+use levada_host::{Failure, Pending};
 use levada_types::boxed;
 use serde::Serialize;
 use serde_json::{Value, json};

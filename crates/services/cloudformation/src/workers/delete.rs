@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use levada_service::Failure;
-use levada_service::stacks::{Optional as _, invalid};
+use levada_host::Failure;
+use levada_host::stacks::{Optional as _, invalid};
 use levada_types::boxed;
 
 use super::context::{CONCURRENT_STEPS_MAX, Phase, failure_summary};

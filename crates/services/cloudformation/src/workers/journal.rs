@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Before, RouteError, StackWrite, with_write_expiry};
-use levada_service::stacks::invalid;
-use levada_service::{Failure, Host, Pending};
+use levada_host::stacks::invalid;
+use levada_host::{Failure, Host, Pending};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout};
 

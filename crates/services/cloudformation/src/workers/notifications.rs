@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use levada_broker::DropReason;
-use levada_service::{Failure, Host, clock};
+use levada_host::{Failure, Host, clock};
 use levada_types::boxed;
 use levada_wire::sns::PublishRequest;
 use tokio::sync::watch;

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_service::stacks::invalid;
-use levada_service::{Failure, Host};
+use levada_host::stacks::invalid;
+use levada_host::{Failure, Host};
 use levada_types::boxed;
 
 use super::context::Phase;
@@ -133,7 +133,7 @@ async fn complete(
     mut outcome: Outcome,
 ) -> Result<Stack, Failure> {
     let store = Store::of(host);
-    for _ in 0..levada_service::limits::CHANGE_ATTEMPTS_MAX {
+    for _ in 0..levada_host::limits::CHANGE_ATTEMPTS_MAX {
         let stored = store
             .reload(&lease.stack)
             .await?

@@ -1,8 +1,8 @@
 //! Deletes policy resources. A queue or topic has one policy, but several resources of a stack can set it, for example while
 //! an update changes a logical ID. The policy of a remaining resource then replaces the deleted one in a single request.
 
-use levada_service::Failure;
-use levada_service::stacks::{Handler, Optional as _, Physical, invalid};
+use levada_host::Failure;
+use levada_host::stacks::{Handler, Optional as _, Physical, invalid};
 use levada_types::boxed;
 use serde_json::Value;
 

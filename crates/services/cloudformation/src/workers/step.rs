@@ -1,8 +1,8 @@
 //! The building blocks for changing one physical resource.
 
 use levada_broker::{RouteError, StackWrite};
-use levada_service::stacks::{Handler, Optional as _, Physical, StackContext, invalid};
-use levada_service::{Failure, random};
+use levada_host::stacks::{Handler, Optional as _, Physical, StackContext, invalid};
+use levada_host::{Failure, random};
 use levada_types::boxed;
 use serde_json::{Value, json};
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use levada_service::{Failure, Host};
+use levada_host::{Failure, Host};
 use levada_wire::AwsError;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};

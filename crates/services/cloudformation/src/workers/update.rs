@@ -1,7 +1,7 @@
 //! Updates one resource in place. A rollback is an update to the previous definition.
 
-use levada_service::Failure;
-use levada_service::stacks::{Physical, invalid};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, invalid};
 use levada_types::boxed;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! Describes, changes and deletes existing alarms.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 use serde::de::IgnoredAny;
 

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use levada_broker::DocumentError;
-use levada_service::auth::access::AccessRequest;
-use levada_service::tags::Tags;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::tags::Tags;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::alarms::Alarms;

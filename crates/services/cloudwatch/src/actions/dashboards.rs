@@ -1,7 +1,7 @@
 //! Stores and returns dashboards, which infrastructure templates declare. Nothing renders them.
 
 use levada_broker::Document as _;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 use serde::Deserialize;
 use serde::de::IgnoredAny;

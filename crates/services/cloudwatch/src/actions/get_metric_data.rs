@@ -1,6 +1,6 @@
 //! `GetMetricData`. Each page evaluates the whole range, and continues after the last timestamp that was returned.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 
 use super::alarms::selected_types;

@@ -14,7 +14,7 @@ mod tags;
 
 pub(crate) use call::Call;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::AwsError;
 
 use crate::shapes::{Request, Response};

@@ -1,7 +1,7 @@
 //! `PutMetricAlarm` and `PutCompositeAlarm`.
 
-use levada_service::Failure;
-use levada_service::auth::on_behalf::Writer;
+use levada_host::Failure;
+use levada_host::auth::on_behalf::Writer;
 
 use super::call::{Call, invalid};
 use super::{queries, tags};

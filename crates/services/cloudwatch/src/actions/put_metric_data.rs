@@ -2,7 +2,7 @@
 
 use std::fmt::Arguments;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 
 use super::call::{Call, fail};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 
 use super::call::{fail, invalid};

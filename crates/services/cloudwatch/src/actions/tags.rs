@@ -1,8 +1,8 @@
 //! Tags of alarms and dashboards.
 
-use levada_service::Failure;
-use levada_service::auth::caller::NamedTag;
-use levada_service::tags::{self, Tags};
+use levada_host::Failure;
+use levada_host::auth::caller::NamedTag;
+use levada_host::tags::{self, Tags};
 use levada_wire::AwsError;
 
 use super::call::{Call, NOT_FOUND, Resource};

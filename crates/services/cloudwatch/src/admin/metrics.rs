@@ -3,7 +3,7 @@
 //! In the request, `prefix` selects a namespace, `name` a metric, `text` words that must all occur, and `after` an offset.
 
 use levada_admin_model::metrics::{Metric, MetricList, PAGE};
-use levada_service::admin::{AdminCall, AdminResult, Request, ViewError};
+use levada_host::admin::{AdminCall, AdminResult, Request, ViewError};
 
 use crate::builtin::{KINESIS, SQS, unit};
 use crate::store::Metrics;

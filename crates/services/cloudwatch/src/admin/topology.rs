@@ -2,9 +2,9 @@
 
 use futures::future::BoxFuture;
 use levada_broker::Broker;
-use levada_service::Host;
-use levada_service::admin::ViewError;
-use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_host::Host;
+use levada_host::admin::ViewError;
+use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
 use crate::alarms::{Alarms, scopes};

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_service::{Failure, Host};
+use levada_host::{Failure, Host};
 use levada_wire::AwsError;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! Executes an alarm's pending actions: publishes to topics and invokes functions.
 
-use levada_service::{Caller, Failure, Host, random};
+use levada_host::{Caller, Failure, Host, random};
 use levada_wire::sns::{PublishRequest, TopicArn};
 
 use super::registry::Alarms;

@@ -7,8 +7,8 @@ use std::iter::successors;
 
 use levada_broker::{Admission, Broker, DropReason, RouteError};
 use levada_engine::proto::{CatalogRefusal, ValueWrite};
-use levada_service::Failure;
-use levada_service::tags::Tags;
+use levada_host::Failure;
+use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use levada_service::{Failure, Host};
+use levada_host::{Failure, Host};
 use serde::Serialize;
 
 use super::format;

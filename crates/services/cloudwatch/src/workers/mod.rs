@@ -7,7 +7,7 @@ mod counters;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use levada_service::Host;
+use levada_host::Host;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

@@ -17,7 +17,7 @@ use super::context::Context;
 use super::items::{asks_capacity, key_of, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
 use super::{convert, keys, refusal};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The writes for one partition: the tables, the writes, and for each write the index of its table.
 type Part = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);

@@ -11,11 +11,11 @@ use levada_wire::dynamodb::{DynamoDbError, DynamoDbErrorKind, table_name};
 
 use super::refusal;
 use super::reserved::policy_of_table;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
-use levada_service::auth::access::AccessRequest;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
+use levada_host::auth::access::AccessRequest;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 /// What a table's policy can allow to other accounts.
 const SHARED: [&str; 8] = [

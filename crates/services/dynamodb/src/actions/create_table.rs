@@ -16,8 +16,8 @@ use super::context::Context;
 use super::describe::describe;
 use super::reserved::is_reserved;
 use super::{encryption, policy, refusal};
-use levada_service::Failure;
-use levada_service::random;
+use levada_host::Failure;
+use levada_host::random;
 
 /// The types of attributes, by name.
 pub(super) type Definitions = BTreeMap<String, KeyType>;

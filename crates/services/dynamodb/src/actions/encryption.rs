@@ -6,7 +6,7 @@ use levada_wire::dynamodb::{DynamoDbError, EncryptionDescription, EncryptionInpu
 
 use super::context::Context;
 use super::reserved::KEY;
-use levada_service::encryption::NO_MASTER_KEY;
+use levada_host::encryption::NO_MASTER_KEY;
 
 /// Applies the encryption settings of a request. Without any the key stays as it is.
 pub(super) fn set(

@@ -16,7 +16,7 @@ use levada_wire::dynamodb::{
 use super::context::Context;
 use super::size::EncodedSize;
 use super::{convert, keys, refusal};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// Bytes of a write capacity unit.
 const WRITE_UNIT_BYTES: u64 = 1_024;

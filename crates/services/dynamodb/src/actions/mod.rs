@@ -25,9 +25,9 @@ use levada_wire::Encoded;
 use levada_wire::dynamodb::{Request, Response};
 
 use context::Context;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
 pub(crate) use reserved::policy_of_table;
 pub(crate) use settings::tags_of_table;
 

@@ -16,7 +16,7 @@ use super::context::Context;
 use super::items::{capacity, found, read_units};
 use super::size::{EncodedSize, page_rows_max};
 use super::{convert, keys};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The parameters that `Query` and `Scan` have in common.
 struct Asked<'a> {

@@ -10,7 +10,7 @@ use levada_wire::message::deduplication::hash;
 
 use super::context::{Context, arn_of};
 use super::reserved::{POLICY, policy_of_table};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// Bytes of a policy, blanks included. Source: the API reference.
 const POLICY_BYTES_MAX: usize = 20 * 1_024;

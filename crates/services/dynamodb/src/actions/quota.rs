@@ -6,7 +6,7 @@ use std::sync::Arc;
 use levada_broker::{StoredBytes, Table};
 use levada_engine::proto::item_write::Action;
 use levada_engine::proto::{ItemRead, ItemWrite, ReadItems};
-use levada_service::Failure;
+use levada_host::Failure;
 use prost::Message as _;
 
 use super::context::Context;

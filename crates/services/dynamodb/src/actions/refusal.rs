@@ -9,7 +9,7 @@ use levada_wire::AwsError;
 use levada_wire::dynamodb::{CancellationReason, DynamoDbError, DynamoDbErrorKind, EncodedItem};
 use tracing::error;
 
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The error for a refused change of a table.
 pub(super) fn of_table(refusal: CatalogRefusal, table: &str) -> Failure {

@@ -16,7 +16,7 @@ use levada_wire::dynamodb::{
 use super::context::Context;
 use super::create_table::put_tags;
 use super::reserved::is_reserved;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The recovery period that AWS sets if a request gives none.
 const RECOVERY_DAYS_DEFAULT: u32 = 35;

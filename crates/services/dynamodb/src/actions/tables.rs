@@ -10,8 +10,8 @@ use levada_wire::dynamodb::{
 use super::context::{Context, too_many_changes};
 use super::describe::describe;
 use super::refusal;
-use levada_service::Failure;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 pub(super) async fn describe_table(
     cx: &Context<'_>,

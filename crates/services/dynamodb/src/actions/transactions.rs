@@ -24,7 +24,7 @@ use super::context::Context;
 use super::items::{asks_capacity, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
 use super::{convert, keys, refusal};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// Refuses tables in different partitions. All tables of an account in a region are in one.
 fn must_be_together(tables: &[Arc<Table>]) -> Result<(), DynamoDbError> {

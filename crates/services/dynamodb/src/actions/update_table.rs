@@ -13,7 +13,7 @@ use super::context::Context;
 use super::create_table::{Definitions, definitions_of, index_of, name_of, sort, throughput_of};
 use super::describe::describe;
 use super::{encryption, keys};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,7 +1,7 @@
 //! `AWS::DynamoDB::GlobalTable` with one replica, which CDK's `TableV2` generates for an ordinary table.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Findings, Physical, ResourceType, Schema, StackContext, TagList, invalid,
 };
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 mod global_table;
 mod table;
 
-use levada_service::stacks::Provider;
+use levada_host::stacks::Provider;
 
 /// The resource types of DynamoDB.
 pub static RESOURCE_TYPES: &[Provider] = &[

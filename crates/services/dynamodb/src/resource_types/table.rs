@@ -1,7 +1,7 @@
 //! `AWS::DynamoDB::Table`.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     JsonText, Optional as _, Physical, ResourceType, Schema, StackContext, TagList, invalid,
 };
 use serde::{Deserialize, Serialize};

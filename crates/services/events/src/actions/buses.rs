@@ -1,7 +1,7 @@
 //! The actions on event buses.
 
 use levada_broker::Document as _;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 
 use super::call::{Call, paginate};

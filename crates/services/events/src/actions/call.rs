@@ -1,9 +1,9 @@
 //! Name resolution, authorization, catalog updates and pagination for the handlers.
 
 use levada_broker::{Broker, Document, DocumentError};
-use levada_service::auth::access::AccessRequest;
-use levada_service::tags::Tags;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::tags::Tags;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::model::{BusKey, BusRow, DEFAULT_BUS, RuleKey, RuleRow};

@@ -8,7 +8,7 @@ mod rules;
 mod tags;
 mod targets;
 
-use levada_service::{Context, Failure};
+use levada_host::{Context, Failure};
 
 use crate::delivery::dispatcher::Dispatcher;
 use crate::shapes::{Request, Response};

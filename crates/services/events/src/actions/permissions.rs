@@ -1,7 +1,7 @@
 //! Edits the resource policy of an event bus.
 
+use levada_host::Failure;
 use levada_policy::iam::Policy;
-use levada_service::Failure;
 use levada_wire::AwsError;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use levada_broker::{DropReason, RouteError};
-use levada_service::auth::access::AccessRequest;
-use levada_service::{Failure, random};
+use levada_host::auth::access::AccessRequest;
+use levada_host::{Failure, random};
 use levada_types::Timestamp;
 use levada_wire::AwsError;
 

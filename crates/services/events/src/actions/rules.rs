@@ -1,9 +1,9 @@
 //! The actions on rules.
 
 use levada_broker::Document as _;
+use levada_host::Failure;
+use levada_host::expressions::Budget;
 use levada_policy::pattern::{Pattern, PatternIndex};
-use levada_service::Failure;
-use levada_service::expressions::Budget;
 use levada_types::json::compact;
 use levada_wire::AwsError;
 

@@ -1,7 +1,7 @@
 //! The actions on targets. A request changes all its targets or none.
 
-use levada_service::auth::cross_account::requester;
-use levada_service::{Failure, random};
+use levada_host::auth::cross_account::requester;
+use levada_host::{Failure, random};
 
 use super::call::{Call, limit_exceeded, paginate};
 use crate::delivery::{authorization, retry_queue};

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::cross_account::{Requester, SharedResource};
+use levada_host::auth::on_behalf::Writer;
+use levada_host::auth::resource::{Resource, Target};
+use levada_host::{Caller, Failure, Host};
 use levada_policy::iam::{self, Outcome};
-use levada_service::auth::access::AccessRequest;
-use levada_service::auth::cross_account::{Requester, SharedResource};
-use levada_service::auth::on_behalf::Writer;
-use levada_service::auth::resource::{Resource, Target};
-use levada_service::{Caller, Failure, Host};
 
 use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::event::Event;

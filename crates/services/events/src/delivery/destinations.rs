@@ -1,8 +1,8 @@
 //! Converts an event into the request of the target's service.
 
-use levada_delivery::{Report, Verdict};
-use levada_service::ports::{LogEvent, LogWrite};
-use levada_service::{Caller, Host};
+use levada_host::ports::{LogEvent, LogWrite};
+use levada_host::{Caller, Host};
+use levada_outbound::{Report, Verdict};
 use levada_types::QueueArn;
 use levada_wire::message::MessageAttributeValue;
 use levada_wire::sqs::SendMessageRequest;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
-use levada_service::expressions::WorkLimitExceeded;
-use levada_service::{Failure, Host};
+use levada_host::expressions::WorkLimitExceeded;
+use levada_host::{Failure, Host};
 use levada_wire::sns::PublishRequest;
 use tokio::time::timeout;
 

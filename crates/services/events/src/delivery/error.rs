@@ -1,7 +1,7 @@
 //! Classifies failed deliveries with the error codes of AWS's dead-letter queues.
 
 use levada_broker::RouteError;
-use levada_service::{Failure, random};
+use levada_host::{Failure, random};
 
 /// Retry queues store these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]

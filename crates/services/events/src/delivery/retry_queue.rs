@@ -7,7 +7,7 @@ use levada_broker::{
     Admission, Broker, DropReason, EVENT_RETRIES_REGION, Queue, RULE_ARN_ATTRIBUTE, RouteError,
 };
 use levada_engine::proto::{CreateQueue, NewMessage};
-use levada_service::random;
+use levada_host::random;
 use levada_types::AccountId;
 use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use prost::Message;

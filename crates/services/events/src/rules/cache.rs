@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Broker, Document as _, RouteError};
-use levada_service::Host;
+use levada_host::Host;
 use tokio::time::Instant;
 use tracing::error;
 

@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use levada_host::expressions::Budget;
 use levada_policy::pattern::{Pattern, PatternIndex};
-use levada_service::expressions::Budget;
 use levada_types::memory;
 use tracing::error;
 

@@ -156,7 +156,7 @@ fn expand_wrapping_ranges(field: &str, min: usize, max: usize, names: &[&str]) -
 
 #[cfg(test)]
 mod tests {
-    use levada_service::clock;
+    use levada_host::clock;
     use proptest::prelude::*;
 
     use super::*;

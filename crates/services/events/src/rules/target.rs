@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use levada_service::Caller;
-use levada_service::auth::resource::Arn;
-use levada_service::regions::is_internal;
+use levada_host::Caller;
+use levada_host::auth::resource::Arn;
+use levada_host::regions::is_internal;
 use levada_types::QueueArn;
 use levada_types::json::compact;
 use levada_wire::sns::TopicArn;

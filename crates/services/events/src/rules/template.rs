@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use levada_service::clock;
+use levada_host::clock;
 use serde::de::IgnoredAny;
 
 use crate::event::Event;

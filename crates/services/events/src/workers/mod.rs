@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{Broker, RouteError};
-use levada_service::Host;
+use levada_host::Host;
 use tokio::task::{AbortHandle, JoinSet, yield_now};
 use tokio::time::sleep;
 use tracing::debug;

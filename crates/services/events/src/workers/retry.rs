@@ -10,11 +10,11 @@ use futures::future::join_all;
 use levada_broker::{
     Broker, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage, RouteError,
 };
-use levada_pipeline::{Backoff, ConfigSource, LEASE, Settled, Worker, with_lease};
-use levada_service::Host;
+use levada_host::Host;
 use levada_types::{PartitionId, QueueArn, Timestamp};
 use levada_wire::message::MessageAttributeValue;
 use levada_wire::sqs::SendMessageRequest;
+use levada_worker::{Backoff, ConfigSource, LEASE, Settled, Worker, with_lease};
 use prost::Message as _;
 use tokio::time::sleep;
 use tracing::debug;
@@ -71,7 +71,7 @@ pub(super) async fn run(
         was_empty: false,
     };
     // `report` never returns an error.
-    let _ = levada_pipeline::run(retries.host.broker().shutdown(), &retries, &mut poller).await;
+    let _ = levada_worker::run(retries.host.broker().shutdown(), &retries, &mut poller).await;
 }
 
 struct Retries {
@@ -201,7 +201,7 @@ impl Retries {
         };
         match outcome {
             Outcome::Settled(settled) => {
-                levada_pipeline::delete(broker, &self.queue, &[message.receipt], settled)
+                levada_worker::delete(broker, &self.queue, &[message.receipt], settled)
                     .await
                     .map(|()| true)
             }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Before, Broker, RouteError, ShelfPut};
-use levada_service::Host;
+use levada_host::Host;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 use prost::Message;

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 
 use levada_broker::{Broker, Stream};
-use levada_service::auth::access::AccessRequest;
-use levada_service::auth::bucket_workers::BucketAccess;
-use levada_service::{Caller, Context, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::bucket_workers::BucketAccess;
+use levada_host::{Caller, Context, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::model::bucket_use::BucketUse;

@@ -6,7 +6,7 @@ pub(crate) mod settings;
 mod streams;
 mod tags;
 
-use levada_service::{Context, Failure};
+use levada_host::{Context, Failure};
 
 use self::call::Call;
 use crate::shapes::{Request, Response};

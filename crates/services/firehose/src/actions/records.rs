@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use levada_broker::RouteError;
-use levada_service::Failure;
+use levada_host::Failure;
 
 use super::call::{Call, invalid};
 use crate::ingest::{self, Ingested, PutError};

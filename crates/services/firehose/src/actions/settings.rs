@@ -1,7 +1,7 @@
 //! Converts between the API's destination configurations, updates and descriptions, and the stored settings.
 
-use levada_delivery::Endpoint;
-use levada_service::Failure;
+use levada_host::Failure;
+use levada_outbound::Endpoint;
 use levada_shapes::{Convert, FromValue, ToValue, Value};
 
 use super::call::invalid;

@@ -1,9 +1,9 @@
 //! Creating, describing, listing, updating and deleting delivery streams.
 
-use levada_service::auth::cross_account::requester;
-use levada_service::auth::resource::Arn;
-use levada_service::encryption::NO_MASTER_KEY;
-use levada_service::{Failure, random};
+use levada_host::auth::cross_account::requester;
+use levada_host::auth::resource::Arn;
+use levada_host::encryption::NO_MASTER_KEY;
+use levada_host::{Failure, random};
 use levada_types::Timestamp;
 
 use super::call::{Call, denied, invalid};

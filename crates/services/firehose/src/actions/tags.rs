@@ -1,7 +1,7 @@
 //! The tags of delivery streams.
 
-use levada_service::auth::caller::NamedTag;
-use levada_service::{Failure, tags};
+use levada_host::auth::caller::NamedTag;
+use levada_host::{Failure, tags};
 
 use super::call::Call;
 use crate::shapes::{self, ErrorKind, Request, Tag};

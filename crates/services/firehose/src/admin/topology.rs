@@ -2,10 +2,10 @@
 
 use futures::future::{BoxFuture, join_all};
 use levada_broker::Broker;
-use levada_service::Host;
-use levada_service::admin::ViewError;
-use levada_service::regions::is_internal;
-use levada_service::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_host::Host;
+use levada_host::admin::ViewError;
+use levada_host::regions::is_internal;
+use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
 use super::status;

@@ -3,7 +3,7 @@
 //! Source: "Understand custom prefixes for Amazon S3 objects" in the Firehose developer guide.
 
 use chrono_tz::Tz;
-use levada_service::random;
+use levada_host::random;
 
 use super::time_pattern::{Time, TimePattern, time_in};
 use crate::model::destination::ChannelSettings;

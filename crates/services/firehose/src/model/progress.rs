@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use levada_broker::{Admission, Broker};
 use levada_engine::proto::CatalogRefusal;
-use levada_pipeline::{ClosedShards, Settled};
+use levada_worker::{ClosedShards, Settled};
 use serde::{Deserialize, Serialize};
 
 use super::checkpoint::Checkpoint;

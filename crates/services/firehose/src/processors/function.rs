@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use levada_delivery::Invocation;
-use levada_delivery::limits::FUNCTION_ANSWER_BYTES_MAX;
-use levada_pipeline::{Backoff, BatchLimit};
-use levada_service::random;
+use levada_host::random;
+use levada_outbound::Invocation;
+use levada_outbound::limits::FUNCTION_ANSWER_BYTES_MAX;
 use levada_wire::kinesis::ShardId;
+use levada_worker::{Backoff, BatchLimit};
 use serde::Serialize;
 
 use crate::error_record::RecordError;

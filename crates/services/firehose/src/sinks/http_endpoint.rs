@@ -10,7 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, StatusCode};
-use levada_delivery::Endpoint;
+use levada_outbound::Endpoint;
 use serde::{Deserialize, Serialize};
 
 use super::{Outcome, RESPONSE_BYTES_MAX, Request, headers, post, unexpected_response};

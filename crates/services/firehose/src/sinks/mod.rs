@@ -9,8 +9,8 @@ pub(crate) mod splunk;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use levada_delivery::{Answer, Call, CallError, Client, Endpoint, Origin, Standing, Version};
-use levada_pipeline::BatchLimit;
+use levada_outbound::{Answer, Call, CallError, Client, Endpoint, Origin, Standing, Version};
+use levada_worker::BatchLimit;
 
 use self::http_endpoint::HttpEndpoint;
 use self::open_search::OpenSearch;

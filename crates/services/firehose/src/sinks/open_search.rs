@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use chrono_tz::Tz;
 use http::StatusCode;
-use levada_delivery::Endpoint;
+use levada_outbound::Endpoint;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use http::StatusCode;
-use levada_delivery::Endpoint;
+use levada_outbound::Endpoint;
 use serde::Deserialize;
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use futures::future::try_join_all;
 use levada_broker::Counted;
-use levada_delivery::NO_FUNCTION_HERE;
+use levada_outbound::NO_FUNCTION_HERE;
 
 use crate::destination::Destination;
 use crate::error_record::Details;

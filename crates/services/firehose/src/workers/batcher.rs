@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::select_all;
 use levada_broker::{Broker, RouteError};
-use levada_pipeline::ShardReader;
+use levada_worker::ShardReader;
 use rand::seq::SliceRandom as _;
 use tokio::sync::watch;
 use tokio::time::Instant;

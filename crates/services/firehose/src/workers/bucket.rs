@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_pipeline::compute;
+use levada_worker::compute;
 
 use crate::destination::{Compression, Destination};
 use crate::error_record::RecordError;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use levada_broker::Broker;
-use levada_pipeline::{BatchLimit, compute};
-use levada_service::Host;
+use levada_host::Host;
+use levada_worker::{BatchLimit, compute};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Duration, sleep};
 

@@ -16,7 +16,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_service::Host;
+use levada_host::Host;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 

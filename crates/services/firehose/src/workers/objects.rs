@@ -1,8 +1,8 @@
 //! Writes a delivery stream's objects to built-in buckets, or to the external object store.
 
 use bytes::Bytes;
-use levada_service::buckets::{BucketActor, NewObject, ObjectLocation};
-use levada_service::{Failure, random};
+use levada_host::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_host::{Failure, random};
 use levada_types::AccountId;
 
 use crate::model::DeliveryStream;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_broker::Broker;
-use levada_pipeline::ShardReader;
+use levada_worker::ShardReader;
 
 use crate::model::checkpoint::Checkpoint;
 use crate::model::{Offset, Progress, SealedBatch};
@@ -135,7 +135,7 @@ pub(crate) async fn read(
                     }
                     let origin = with_origins.then(|| {
                         Arc::new(KinesisOrigin {
-                            sequence_number: levada_service::sequence_number(shard, position),
+                            sequence_number: levada_host::sequence_number(shard, position),
                             subsequence_number: index,
                             partition_key: key.unwrap_or_else(|| record.group.as_str().into()),
                         })

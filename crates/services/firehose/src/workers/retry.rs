@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_pipeline::Backoff;
+use levada_worker::Backoff;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::info;

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, DropReason, RouteError};
-use levada_pipeline::{Backoff, ConfigSource, Settled};
-use levada_service::random;
+use levada_host::random;
+use levada_worker::{Backoff, ConfigSource, Settled};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -56,7 +56,7 @@ pub(crate) async fn run(
         last_error: None,
     };
     // This worker retries every error.
-    let _ = levada_pipeline::run(context.broker.shutdown(), &rows, &mut worker).await;
+    let _ = levada_worker::run(context.broker.shutdown(), &rows, &mut worker).await;
 }
 
 /// The catalog row of one delivery stream.
@@ -110,7 +110,7 @@ enum Step {
     Send(Progress, Source),
 }
 
-impl levada_pipeline::Worker<Config> for Worker<'_> {
+impl levada_worker::Worker<Config> for Worker<'_> {
     type Batch = Step;
     type Error = String;
     const BACKOFF: Backoff = BACKOFF;

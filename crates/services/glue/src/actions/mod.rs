@@ -4,9 +4,9 @@ mod databases;
 mod tables;
 mod tags;
 
+use levada_host::auth::access::{self, AccessRequest};
+use levada_host::{Context, Failure};
 use levada_identity::Transaction;
-use levada_service::auth::access::{self, AccessRequest};
-use levada_service::{Context, Failure};
 use levada_wire::AwsError;
 
 use crate::shapes::{ErrorKind, GetTablesRequest, Request, Response};

@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
+use levada_host::expressions::{Budget, Regex};
 use levada_identity::Transaction;
-use levada_service::expressions::{Budget, Regex};
 use levada_shapes::Convert as _;
 use levada_types::Timestamp;
 use levada_wire::AwsError;

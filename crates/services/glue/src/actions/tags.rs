@@ -1,8 +1,8 @@
 //! The tags of databases and tables.
 
+use levada_host::auth::caller::NamedTag;
+use levada_host::tags::{self, Tags};
 use levada_identity::Transaction;
-use levada_service::auth::caller::NamedTag;
-use levada_service::tags::{self, Tags};
 use levada_wire::AwsError;
 
 use crate::model::{DatabaseRow, TableRow};

@@ -8,8 +8,8 @@ mod roles;
 mod simulate;
 mod users;
 
+use levada_host::{Caller, Host};
 use levada_identity::{Holder, Page, Transaction};
-use levada_service::{Caller, Host};
 use levada_shapes::Convert as _;
 
 use crate::authorization::{Target, authorize};

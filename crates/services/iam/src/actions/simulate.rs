@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use levada_host::auth::access::context_of_principal;
+use levada_host::{Failure, Host};
 use levada_identity::{HeldPolicy, Principal};
 use levada_policy::iam::{self, Policy};
-use levada_service::auth::access::context_of_principal;
-use levada_service::{Failure, Host};
 
 use crate::call::{Call, Result, split_principal};
 use crate::shapes::{

@@ -1,8 +1,8 @@
 //! Requests about a role, user or group. IAM's actions for the three differ only in that word.
 
-use levada_service::Failure;
-use levada_service::stacks::{JsonText, Optional as _, Output, Physical, StackContext, TagList};
-use levada_service::tags::TagChange;
+use levada_host::Failure;
+use levada_host::stacks::{JsonText, Optional as _, Output, Physical, StackContext, TagList};
+use levada_host::tags::TagChange;
 use serde_json::{Value, json};
 
 use crate::service::API;

@@ -1,7 +1,7 @@
 //! `AWS::IAM::Role`, `AWS::IAM::User` and `AWS::IAM::Group`.
 
-use levada_service::Failure;
-use levada_service::stacks::{JsonText, Physical, ResourceType, Schema, StackContext, TagList};
+use levada_host::Failure;
+use levada_host::stacks::{JsonText, Physical, ResourceType, Schema, StackContext, TagList};
 use serde::Deserialize;
 use serde_json::json;
 

@@ -4,7 +4,7 @@ mod entity;
 mod identities;
 mod policies;
 
-use levada_service::stacks::Provider;
+use levada_host::stacks::Provider;
 
 /// The resource types of IAM.
 pub static RESOURCE_TYPES: &[Provider] = &[

@@ -1,7 +1,7 @@
 //! `AWS::IAM::Policy`, `AWS::IAM::RolePolicy` and `AWS::IAM::ManagedPolicy`.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     JsonText, Output, Physical, ResourceType, Schema, StackContext, invalid,
 };
 use serde::{Deserialize, Serialize};

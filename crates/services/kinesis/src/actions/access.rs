@@ -11,7 +11,7 @@ use levada_types::AccountId;
 use levada_wire::kinesis::{Action, KinesisError};
 
 use super::context::Context;
-use levada_service::auth::access::AccessRequest;
+use levada_host::auth::access::AccessRequest;
 
 /// What a policy is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use levada_wire::kinesis::{
 };
 
 use super::context::Context;
-use levada_service::Caller;
-use levada_service::Failure;
+use levada_host::Caller;
+use levada_host::Failure;
 
 pub(super) async fn describe_limits(
     cx: &Context<'_>,

@@ -7,9 +7,9 @@ use levada_firehose::channel::{
     CHANNEL_KEY_TEMPLATE, Channel, ChannelSettings, Channels, KinesisSource,
 };
 use levada_firehose::key_pattern;
-use levada_service::auth::bucket_workers::BucketAccess;
-use levada_service::tags::Tags;
-use levada_service::{Failure, random};
+use levada_host::auth::bucket_workers::BucketAccess;
+use levada_host::tags::Tags;
+use levada_host::{Failure, random};
 use levada_types::Timestamp;
 use levada_types::limits::TAGS_OF_STREAM_MAX;
 use levada_wire::AwsError;

@@ -19,7 +19,7 @@ use super::list_shards::{check_creation_time, check_same_stream};
 use super::opaque_tokens::Kind;
 use super::pages;
 use super::queues::{self, must_have_room_for_reader};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The most consumers of a page, and the default.
 const PAGE_MAX: usize = 100;

@@ -13,10 +13,10 @@ use levada_wire::kinesis::{
 use super::access::{self, Attached};
 use super::opaque_tokens::Seal;
 use super::refusal;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {

@@ -12,7 +12,7 @@ use levada_wire::kinesis::{
 
 use super::context::Context;
 use super::{account, refusal};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Result<Empty, Failure> {
     let (owner, region) = (cx.caller.account, &cx.caller.region);

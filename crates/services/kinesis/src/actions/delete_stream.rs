@@ -5,7 +5,7 @@ use levada_wire::kinesis::{DeleteStreamRequest, Empty, KinesisError, KinesisErro
 
 use super::context::{Context, Edit, reference_of};
 use super::{channels, queues::must_have_no_queues};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteStreamRequest) -> Result<Empty, Failure> {
     let with_consumers = request.enforce_consumer_deletion == Some(true);

@@ -12,7 +12,7 @@ use levada_wire::kinesis::{
 use super::context::{Context, reference_of};
 use super::status::status_of;
 use super::{channels, pages, shards};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The most shards of a page, and the default.
 const PAGE_MAX: usize = 100;

@@ -2,18 +2,18 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_service::encryption::KeyOperation;
+use levada_host::encryption::KeyOperation;
 use levada_wire::kinesis::{
     Empty, EncryptionType, KinesisError, KinesisErrorKind as Kind, StartStreamEncryptionRequest,
     StopStreamEncryptionRequest, StreamReference, Values as _,
 };
 
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
-use levada_service::encryption::NO_MASTER_KEY;
-use levada_service::encryption::{KeyProblem, KeyRefusal, KeyUse};
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
+use levada_host::encryption::NO_MASTER_KEY;
+use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
 
 /// What a producer needs of the key. Source: the developer guide, "Permissions to use user-generated KMS keys".
 pub(super) const TO_PUT: &[KeyOperation] = &[KeyOperation::GenerateDataKey];

@@ -8,8 +8,8 @@ use levada_wire::kinesis::{GetRecordsRequest, GetRecordsResponse, KinesisError, 
 use super::context::{Context, end_dry_run, reference_to};
 use super::opaque_tokens::ShardIterator;
 use super::{encryption, refusal, shards};
-use levada_service::Failure;
-use levada_service::web::memory::reserve_shard_read;
+use levada_host::Failure;
+use levada_host::web::memory::reserve_shard_read;
 
 pub(super) async fn call(
     cx: &Context<'_>,

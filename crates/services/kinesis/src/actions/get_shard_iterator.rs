@@ -5,7 +5,7 @@ use levada_wire::kinesis::{GetShardIteratorRequest, GetShardIteratorResponse};
 use super::context::{Context, end_dry_run, reference_of};
 use super::opaque_tokens::ShardIterator;
 use super::{refusal, shards, start};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

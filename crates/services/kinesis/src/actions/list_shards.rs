@@ -11,8 +11,8 @@ use levada_wire::protocol::member::EpochTime;
 use super::context::{Context, reference_of};
 use super::opaque_tokens::Kind;
 use super::{pages, shards};
-use levada_service::Failure;
-use levada_service::clock;
+use levada_host::Failure;
+use levada_host::clock;
 
 /// The most shards of a page, and the default.
 const PAGE_MAX: usize = 1_000;

@@ -7,7 +7,7 @@ use super::describe::mode_of;
 use super::opaque_tokens::Kind;
 use super::pages;
 use super::status::status_of;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The most streams of a page, and the default.
 const PAGE_MAX: usize = 100;

@@ -41,10 +41,10 @@ use levada_wire::{AwsError, Protocol};
 use context::Context;
 pub(crate) use context::is_usable;
 pub(crate) use encryption::{TO_READ, check_key};
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
-use levada_service::web::response::Frames;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
+use levada_host::web::response::Frames;
 
 /// An answer.
 #[derive(Debug)]

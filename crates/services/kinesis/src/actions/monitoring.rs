@@ -11,7 +11,7 @@ use levada_wire::kinesis::{
 
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
 use super::describe::metrics_of;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn enable(
     cx: &Context<'_>,

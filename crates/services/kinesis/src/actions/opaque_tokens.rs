@@ -3,8 +3,8 @@
 use levada_types::AccountId;
 use levada_wire::kinesis::{KinesisError, KinesisErrorKind};
 
-use levada_service::clock;
-pub(super) use levada_service::seal::{Fields, Kind, Seal};
+use levada_host::clock;
+pub(super) use levada_host::seal::{Fields, Kind, Seal};
 
 /// For how long an iterator or a page token is valid, in milliseconds.
 pub(super) const VALID_FOR_MS: u64 = 300_000;

@@ -4,7 +4,7 @@ use levada_broker::{Stream, StreamRecord, hash_of};
 use levada_wire::kinesis::{HashKey, RecordDistributionStrategy};
 
 use super::describe::distribution_of;
-use levada_service::random;
+use levada_host::random;
 
 /// Chooses the shards for the records of one request.
 pub(super) enum Placing {

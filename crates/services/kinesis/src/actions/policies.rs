@@ -13,7 +13,7 @@ use super::context::{Context, reference_to};
 use super::policy_document;
 use super::queues::queue_in;
 use super::status::status_of;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// AWS's answer for a resource without a policy.
 const NO_POLICY: &str = "{}";

@@ -9,7 +9,7 @@ use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
 use super::put_record::throttled;
 use super::{encryption, refusal, shards};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -24,8 +24,8 @@ use super::context::Context;
 use super::encryption;
 use super::opaque_tokens::{Fields, Kind, Seal};
 use super::queues;
-use levada_service::Caller;
-use levada_service::Failure;
+use levada_host::Caller;
+use levada_host::Failure;
 
 type Receiving = Result<ReceiveQueueRecordsResponse, Failure>;
 type Batch = Result<QueueRecordsBatchResponse, Failure>;
@@ -133,10 +133,7 @@ fn record(
     let find = |queue: &StreamQueue| {
         let mut shards = queue.stream.row.shards.iter();
         let shard = shards.find(|shard| shard.log == log.0)?;
-        Some(levada_service::sequence_number(
-            shard,
-            message.record.position,
-        ))
+        Some(levada_host::sequence_number(shard, message.record.position))
     };
     // A shard that was opened during the wait is only in the current row.
     let now = || find(&cx.broker.stream_queue(queue.row().queue)?);

@@ -26,7 +26,7 @@ use super::context::{Context, arn_of, must_be_active, reference_to};
 use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
 use super::pages;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The most queues of a page, and the default. AWS's model allows pages that are shorter than requested.
 const PAGE_MAX: usize = 100;

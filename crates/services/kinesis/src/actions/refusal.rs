@@ -7,7 +7,7 @@ use levada_wire::AwsError;
 use levada_wire::kinesis::{KinesisError, KinesisErrorKind, ShardId};
 use tracing::error;
 
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The error for a refused change of a stream.
 pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountId) -> Failure {

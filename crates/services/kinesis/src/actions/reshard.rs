@@ -11,7 +11,7 @@ use levada_wire::kinesis::{
 use super::account;
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
 use super::shards::id_of;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn split(cx: &Context<'_>, request: SplitShardRequest) -> Result<Empty, Failure> {
     let at = request.new_starting_hash_key()?.0;

@@ -10,7 +10,7 @@ use levada_wire::kinesis::{
 };
 
 use super::context::{Context, Edit, must_be_active, reference_of};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn increase(
     cx: &Context<'_>,

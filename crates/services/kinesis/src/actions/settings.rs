@@ -12,7 +12,7 @@ use levada_wire::kinesis::{
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
 use super::describe::warm_throughput_of;
 use super::{channels, queues::must_have_no_queues};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn mode(
     cx: &Context<'_>,

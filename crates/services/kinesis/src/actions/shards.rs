@@ -13,8 +13,8 @@ use levada_wire::protocol::member::Blob;
 
 use super::context::Context;
 use super::refusal;
-use levada_service::encryption::Encryption;
-use levada_service::{Failure, sequence_number};
+use levada_host::encryption::Encryption;
+use levada_host::{Failure, sequence_number};
 
 /// The sequence number of a record that was just stored.
 pub(super) fn number_of(shard: u32, opened_at: u64, epoch: u64, position: u64) -> SequenceNumber {

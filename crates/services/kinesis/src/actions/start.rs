@@ -9,7 +9,7 @@ use levada_wire::kinesis::{KinesisError, Position, SequenceNumber};
 use super::context::Context;
 use super::refusal;
 use super::shards::id_of;
-use levada_service::{Failure, sequence_number};
+use levada_host::{Failure, sequence_number};
 
 /// How far a timestamp may lie in the future, in milliseconds, because the caller's clock may be ahead.
 const CLOCK_AHEAD_MS: u64 = 1_000;

@@ -19,9 +19,9 @@ use tracing::debug;
 use super::access::{Attached, check_access};
 use super::context::{Context, end_dry_run, is_usable};
 use super::{consumers, encryption, refusal, shards, start};
-use levada_service::Failure;
-use levada_service::encryption::Encryption;
-use levada_service::web::response::{self, FrameSender, Frames};
+use levada_host::Failure;
+use levada_host::encryption::Encryption;
+use levada_host::web::response::{self, FrameSender, Frames};
 
 /// For how long a subscription lasts.
 const LASTS: Duration = Duration::from_secs(300);
@@ -281,7 +281,7 @@ impl Subscription {
     ) -> SubscribeToShardEvent {
         let is_last = !children.is_empty();
         let last = self.next.saturating_sub(1);
-        let number = levada_service::sequence_number(&self.shard, last);
+        let number = levada_host::sequence_number(&self.shard, last);
         let records = read.records.into_iter();
         SubscribeToShardEvent {
             records: records

@@ -16,7 +16,7 @@ use super::consumers::{Resource, consumer_in};
 use super::context::{Context, reference_of, reference_to};
 use super::pages;
 use super::queues::queue_in;
-use levada_service::Failure;
+use levada_host::Failure;
 
 type Tags = BTreeMap<String, String>;
 

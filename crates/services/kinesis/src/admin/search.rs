@@ -3,9 +3,9 @@
 use levada_admin_model::search::{Match, SearchStep};
 use levada_broker::{RouteError, Stream};
 use levada_engine::proto::{Record, ShardRow};
-use levada_service::admin::{AdminCall, Request, ViewError};
-use levada_service::search::{Matcher, Search};
-use levada_service::web::memory::reserve_shard_read;
+use levada_host::admin::{AdminCall, Request, ViewError};
+use levada_host::search::{Matcher, Search};
+use levada_host::web::memory::reserve_shard_read;
 
 use crate::actions::{TO_READ, check_key};
 
@@ -67,7 +67,7 @@ pub(super) async fn step(
 fn examine(matcher: &Matcher, shard: &ShardRow, record: &Record) -> Option<Match> {
     let is_match =
         matcher.matches_body(&record.payload) || matcher.matches_metadata(record.group.as_bytes());
-    let number = levada_service::sequence_number(shard, record.position);
+    let number = levada_host::sequence_number(shard, record.position);
     is_match.then(|| Match {
         partition: shard.number,
         position: record.position,

@@ -1,7 +1,7 @@
 //! `AWS::Kinesis::StreamConsumer`.
 
-use levada_service::Failure;
-use levada_service::stacks::{Output, Physical, ResourceType, Schema, StackContext, TagList};
+use levada_host::Failure;
+use levada_host::stacks::{Output, Physical, ResourceType, Schema, StackContext, TagList};
 use levada_wire::kinesis::API;
 use serde::Deserialize;
 use serde_json::json;

@@ -7,7 +7,7 @@ mod queue;
 mod stream;
 mod wait;
 
-use levada_service::stacks::Provider;
+use levada_host::stacks::Provider;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[

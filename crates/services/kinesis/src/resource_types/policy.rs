@@ -1,7 +1,7 @@
 //! `AWS::Kinesis::ResourcePolicy`.
 
-use levada_service::Failure;
-use levada_service::stacks::{JsonText, Physical, ResourceType, Schema, StackContext};
+use levada_host::Failure;
+use levada_host::stacks::{JsonText, Physical, ResourceType, Schema, StackContext};
 use levada_wire::kinesis::API;
 use serde::Deserialize;
 use serde_json::json;

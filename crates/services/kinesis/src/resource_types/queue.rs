@@ -1,7 +1,7 @@
 //! `AWS::Kinesis::Queue`.
 
-use levada_service::Failure;
-use levada_service::stacks::{Physical, ResourceType, Schema, StackContext, TagList, invalid};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, ResourceType, Schema, StackContext, TagList, invalid};
 use levada_types::calendar::rfc3339_ms;
 use levada_types::limits::{STREAM_QUEUE_RECEIVE_COUNT_DEFAULT, VISIBILITY_TIMEOUT_SECS_DEFAULT};
 use levada_wire::kinesis::API;

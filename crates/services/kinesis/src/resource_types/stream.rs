@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 
 use levada_engine::proto::StreamRow;
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Findings, Physical, ResourceType, Retention, Schema, StackContext, TagList, invalid,
 };
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, SHARD_COUNT_MAX, STREAM_RETENTION_HOURS_MIN};

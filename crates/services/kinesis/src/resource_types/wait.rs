@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use levada_broker::{RouteError, Stream};
 use levada_engine::proto::StreamStatus;
-use levada_service::Failure;
-use levada_service::stacks::StackContext;
+use levada_host::Failure;
+use levada_host::stacks::StackContext;
 use levada_wire::kinesis::KinesisError;
 
 /// After this time the step fails with a retryable error.

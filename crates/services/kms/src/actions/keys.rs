@@ -1,8 +1,8 @@
 //! The life cycle of keys: creation, replication, state and deletion.
 
+use levada_host::random;
 use levada_identity::Page;
 use levada_keys::Mac;
-use levada_service::random;
 use levada_types::Timestamp;
 
 use super::{aliases, tags};

@@ -10,7 +10,7 @@ mod rotation;
 mod signing;
 mod tags;
 
-use levada_service::{Context, Pending};
+use levada_host::{Context, Pending};
 
 use crate::call::Call;
 use crate::shapes::{Request, Response};
@@ -23,7 +23,7 @@ macro_rules! handlers {
             match request {
                 $(Request::$action(input) => Box::pin(async move {
                     let output = Response::$action($handler(call, input).await?);
-                    Ok(levada_service::Response::Encoded(output.encode(cx.protocol, cx.request_id)))
+                    Ok(levada_host::Response::Encoded(output.encode(cx.protocol, cx.request_id)))
                 }),)*
             }
         }

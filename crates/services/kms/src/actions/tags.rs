@@ -1,7 +1,7 @@
 //! Tags of keys.
 
+use levada_host::tags::{self, Tags};
 use levada_identity::Page;
-use levada_service::tags::{self, Tags};
 
 use crate::call::{Call, Result, paging};
 use crate::shapes::{self, ErrorKind, Tag};

@@ -1,6 +1,6 @@
 //! Aliases.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Page};

@@ -1,8 +1,8 @@
 //! Authorizes an action, and the roles, sources and destinations that its request names.
 
 use levada_broker::{Queue, Stream};
-use levada_service::auth::access::{AccessRequest, denial};
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::{AccessRequest, denial};
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::LATEST;
 

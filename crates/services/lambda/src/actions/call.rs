@@ -1,8 +1,8 @@
 //! The state of one API call, and the lookups and writes that handlers share.
 
 use levada_broker::{Broker, Document};
-use levada_service::tags::Tags;
-use levada_service::{Caller, Context, Failure, Host, tags};
+use levada_host::tags::Tags;
+use levada_host::{Caller, Context, Failure, Host, tags};
 use levada_wire::AwsError;
 
 use crate::actions::authorization::Authorizer;

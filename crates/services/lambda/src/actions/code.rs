@@ -1,9 +1,9 @@
 //! Uploads and downloads deployment packages.
 
 use bytes::Bytes;
-use levada_service::Failure;
-use levada_service::buckets::{BucketActor, ObjectLocation};
-use levada_service::web::memory::{Full, reserve_working};
+use levada_host::Failure;
+use levada_host::buckets::{BucketActor, ObjectLocation};
+use levada_host::web::memory::{Full, reserve_working};
 use levada_wire::AwsError;
 use levada_wire::lambda::package::ZIP_BYTES_MAX;
 use tokio::sync::SemaphorePermit;

@@ -1,6 +1,6 @@
 //! Reserved concurrency, provisioned concurrency and account limits.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Convert as _;
 use levada_wire::lambda::LATEST;
 

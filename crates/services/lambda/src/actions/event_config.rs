@@ -1,6 +1,6 @@
 //! Event invoke configurations: the retries, maximum age and destinations of asynchronous invocations.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 use levada_wire::lambda::LATEST;
 

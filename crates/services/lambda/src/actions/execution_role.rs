@@ -1,7 +1,7 @@
 //! Sessions of a function's execution role.
 
+use levada_host::{Caller, Failure, Host};
 use levada_identity::{Actor, AuthMode, IdentityError, ServiceSession, Session, unverified_token};
-use levada_service::{Caller, Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::SESSION_USE_SECS_MAX;
 

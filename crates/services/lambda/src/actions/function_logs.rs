@@ -1,7 +1,7 @@
 //! Stores the output of a function's processes in CloudWatch Logs.
 
-use levada_service::ports::{LogEvent, LogWrite};
-use levada_service::{Caller, Failure};
+use levada_host::ports::{LogEvent, LogWrite};
+use levada_host::{Caller, Failure};
 
 use crate::actions::call::Call;
 use crate::actions::execution_role;

@@ -3,7 +3,7 @@
 //! Changes take effect at once. Their responses still report a change in progress under a transient revision, as AWS's do.
 
 use levada_broker::Document as _;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Convert as _;
 use levada_wire::lambda::LATEST;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use levada_broker::Admission;
-use levada_service::Failure;
+use levada_host::Failure;
 use tokio::time::{Instant, sleep};
 
 use crate::actions::call::Call;

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use bytes::Bytes;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::AwsError;
 use serde::de::IgnoredAny;
 

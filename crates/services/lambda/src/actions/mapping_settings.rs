@@ -1,6 +1,6 @@
 //! Validates, updates and describes the settings of an event source mapping.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::Timestamp;
 
 use crate::error::invalid;

@@ -1,7 +1,7 @@
 //! Event source mappings.
 
-use levada_service::Failure;
-use levada_service::auth::cross_account::requester;
+use levada_host::Failure;
+use levada_host::auth::cross_account::requester;
 use levada_shapes::Convert as _;
 use levada_types::QueueArn;
 use levada_wire::kinesis::{ConsumerArn, StreamArn};

@@ -25,7 +25,7 @@ pub(crate) mod tags;
 mod urls;
 mod versions;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::{Encoded, Protocol};
 
 use crate::actions::call::Call;
@@ -131,7 +131,7 @@ pub(crate) async fn execute(call: &Call<'_>, request: Request) -> Result<Encoded
 fn boxed<'a, T: 'a, F>(
     handler: impl FnOnce() -> F,
     respond: fn(T) -> Response,
-) -> levada_service::Pending<'a, Response>
+) -> levada_host::Pending<'a, Response>
 where
     F: Future<Output = Result<T, Failure>> + Send + 'a,
 {

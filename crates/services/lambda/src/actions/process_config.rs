@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::Host;
+use levada_host::Host;
 use levada_wire::lambda::LATEST;
 use sha2::{Digest as _, Sha256};
 

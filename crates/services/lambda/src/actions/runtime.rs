@@ -1,6 +1,6 @@
 //! Runtime management and recursion settings, which are stored without effect.
 
-use levada_service::Failure;
+use levada_host::Failure;
 
 use crate::actions::call::Call;
 use crate::error::invalid;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Convert as _;
 use levada_wire::lambda::LATEST;
 use sha2::{Digest as _, Sha256};

@@ -1,6 +1,6 @@
 //! Code signing configurations. They are stored for deployment tools; no signature is verified.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Convert as _;
 
 use crate::actions::call::{Call, Page};

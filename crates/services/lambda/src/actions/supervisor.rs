@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 use levada_broker::Broker;
-use levada_service::Failure;
+use levada_host::Failure;
 
 use crate::actions::authorization::Authorizer;
 use crate::actions::call::Call;

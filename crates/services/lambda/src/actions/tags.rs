@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use levada_service::auth::resource::Arn;
-use levada_service::tags::{TagChange, Taggable, Tagged, Tags};
-use levada_service::{Caller, Failure, Host, Pending};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::{TagChange, Taggable, Tagged, Tags};
+use levada_host::{Caller, Failure, Host, Pending};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::actions::call::{Call, Edit};

@@ -1,6 +1,6 @@
 //! The configuration of function URLs. As on AWS, Create and Update return `InvokeMode` only if the request has it.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_shapes::Convert as _;
 use levada_wire::lambda::LATEST;
 

@@ -1,7 +1,7 @@
 //! Publishes, lists and deletes versions.
 
 use levada_broker::Broker;
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::lambda::LATEST;
 
 use crate::actions::call::{Call, Page};

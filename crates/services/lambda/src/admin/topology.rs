@@ -2,9 +2,9 @@
 
 use futures::future::{BoxFuture, join_all};
 use levada_broker::Broker;
-use levada_service::Host;
-use levada_service::admin::{ViewError, whole};
-use levada_service::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_host::Host;
+use levada_host::admin::{ViewError, whole};
+use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
 use super::backlog;

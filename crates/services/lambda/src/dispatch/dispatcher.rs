@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::{Broker, HomeKind, RouteError};
-use levada_service::Host;
+use levada_host::Host;
 use levada_types::AccountId;
 use levada_wire::lambda::COLD_START_MAX;
 use prost::Message as _;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use levada_delivery::{Client, Endpoint, Invocation};
+use levada_outbound::{Client, Endpoint, Invocation};
 
 use crate::dispatch::outcome::Outcome;
 use crate::model::name::{FunctionRef, ResourceKey};

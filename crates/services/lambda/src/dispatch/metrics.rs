@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use levada_service::Host;
+use levada_host::Host;
 
 use crate::dispatch::dispatcher::Dispatcher;
 use crate::dispatch::pool::{Pool, Stats};

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http::header::{COOKIE, HOST, HeaderName, USER_AGENT};
 use http::request::Parts;
-use levada_service::Caller;
+use levada_host::Caller;
 use serde::Serialize;
 
 use crate::format::to_json;

@@ -7,7 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http::StatusCode;
 use http::header::{CONTENT_SECURITY_POLICY, HeaderName, HeaderValue, SET_COOKIE};
-use levada_service::web::response::{HttpResponse, page};
+use levada_host::web::response::{HttpResponse, page};
 use serde_json::Value;
 
 use crate::format::to_json;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Broker, Document};
-use levada_service::tags::Tags;
+use levada_host::tags::Tags;
 use serde::{Deserialize, Serialize};
 
 use crate::format::new_id;

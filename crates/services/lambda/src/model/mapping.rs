@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use levada_broker::{Broker, Document, RouteError};
-use levada_service::auth::cross_account::Requester;
-use levada_service::tags::Tags;
+use levada_host::auth::cross_account::Requester;
+use levada_host::tags::Tags;
 use levada_types::Timestamp;
 use levada_wire::lambda::LATEST;
 use serde::{Deserialize, Serialize};

@@ -1,6 +1,6 @@
 //! Resource keys, ARNs, and the forms in which a request can name a function.
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
 use levada_wire::lambda::LATEST;

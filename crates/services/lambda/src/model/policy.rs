@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::Failure;
+use levada_host::Failure;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;

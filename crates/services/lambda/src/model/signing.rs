@@ -1,7 +1,7 @@
 //! The row of a code signing configuration.
 
 use levada_broker::Document;
-use levada_service::tags::Tags;
+use levada_host::tags::Tags;
 use serde::{Deserialize, Serialize};
 
 use crate::shapes::SigningSettings;

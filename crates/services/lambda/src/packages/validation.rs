@@ -2,7 +2,7 @@
 
 use std::io::{self, Cursor, Read as _};
 
-use levada_service::Failure;
+use levada_host::Failure;
 use levada_wire::lambda::package::{
     Directories, ENTRIES_MAX, PATH_BYTES_MAX, UNZIPPED_BYTES_MAX, entry_path, is_contained_link,
 };

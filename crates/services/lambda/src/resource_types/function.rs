@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Findings, Physical, ResourceType, Schema, Shape, StackContext, TagList, UNRESOLVED, encode,
     invalid,
 };

@@ -1,7 +1,7 @@
 //! The types that control how a function is invoked: `Permission`, `EventInvokeConfig` and `Url`.
 
-use levada_service::Failure;
-use levada_service::stacks::{Physical, ResourceType, Schema, Shape, StackContext, encode};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, ResourceType, Schema, Shape, StackContext, encode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

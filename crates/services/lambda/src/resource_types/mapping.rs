@@ -1,7 +1,7 @@
 //! `AWS::Lambda::EventSourceMapping`.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     JsonText, Physical, ResourceType, Schema, Shape, StackContext, TagList, encode,
 };
 use serde::{Deserialize, Serialize};

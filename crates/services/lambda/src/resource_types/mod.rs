@@ -7,7 +7,7 @@ mod mapping;
 mod requests;
 mod versions;
 
-use levada_service::stacks::Provider;
+use levada_host::stacks::Provider;
 
 /// The resource types of Lambda.
 pub static RESOURCE_TYPES: &[Provider] = &[

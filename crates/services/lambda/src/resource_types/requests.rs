@@ -1,6 +1,6 @@
 //! Builds the paths and bodies of requests to Lambda's API.
 
-use levada_service::stacks::encode;
+use levada_host::stacks::encode;
 use serde_json::Value;
 
 /// A path below a function, which is specified by its name or ARN.

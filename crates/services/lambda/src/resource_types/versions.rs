@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::Failure;
-use levada_service::stacks::{Output, Physical, ResourceType, Schema, StackContext, encode};
+use levada_host::Failure;
+use levada_host::stacks::{Output, Physical, ResourceType, Schema, StackContext, encode};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError, decode_row};
-use levada_pipeline::Settled;
+use levada_worker::Settled;
 use serde::{Deserialize, Serialize};
 
 use crate::model::mapping::Mapping;

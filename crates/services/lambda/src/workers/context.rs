@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Broker, Document, DropReason};
-use levada_pipeline::{ConfigSource, Settled};
-use levada_service::Host;
+use levada_host::Host;
+use levada_worker::{ConfigSource, Settled};
 use tokio::sync::watch;
 
 use crate::cross_account::authorize_source;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{Broker, Queue, WorkGuard};
-use levada_pipeline::Settled;
 use levada_types::{QueueId, Receipt};
+use levada_worker::Settled;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tracing::warn;
@@ -62,7 +62,7 @@ async fn run(broker: Broker, queue: QueueId, mut done: mpsc::Receiver<Batch>) {
 
 async fn delete(broker: &Broker, queue: &Arc<Queue>, receipts: &[Receipt], settled: Settled) {
     for _ in 0..ATTEMPTS_MAX {
-        match levada_pipeline::delete(broker, queue, receipts, settled).await {
+        match levada_worker::delete(broker, queue, receipts, settled).await {
             Ok(()) => return,
             Err(error) => {
                 warn!(%error, queue = &*queue.arn, "failed to delete processed messages")

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError};
-use levada_pipeline::{Settled, Worker, with_lease};
 use levada_wire::lambda::LATEST;
+use levada_worker::{Settled, Worker, with_lease};
 use tokio::sync::watch;
 use tracing::{debug, warn};
 
@@ -76,7 +76,7 @@ pub(crate) async fn run(
         key,
         was_empty: false,
     };
-    let _ = levada_pipeline::run(broker.shutdown(), &functions, &mut retrier).await;
+    let _ = levada_worker::run(broker.shutdown(), &functions, &mut retrier).await;
 }
 
 struct Retrier {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_pipeline::{Worker, with_lease};
+use levada_worker::{Worker, with_lease};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -59,7 +59,7 @@ pub(crate) async fn run(
         running: JoinSet::new(),
         was_empty: false,
     };
-    let _ = levada_pipeline::run(broker.shutdown(), &functions, &mut poller).await;
+    let _ = levada_worker::run(broker.shutdown(), &functions, &mut poller).await;
     while poller.running.join_next().await.is_some() {}
 }
 

@@ -10,9 +10,9 @@ use levada_broker::{
     UNDELIVERED_EVENTS_SUFFIX,
 };
 use levada_engine::proto::{CreateQueue, NewMessage};
-use levada_pipeline::{LEASE, Settled, delete};
 use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use levada_types::{AccountId, QueueName, Receipt, Region};
+use levada_worker::{LEASE, Settled, delete};
 use prost::Message;
 
 use crate::format::{millis, new_id};

@@ -1,7 +1,7 @@
 //! Evaluates a mapping's `FilterCriteria`.
 
+use levada_host::expressions::Budget;
 use levada_policy::pattern::Pattern;
-use levada_service::expressions::Budget;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 

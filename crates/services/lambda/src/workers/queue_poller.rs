@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use levada_broker::{Queue, ReceiveOptions, RouteError};
-use levada_pipeline::{LEASE, Worker};
 use levada_types::QueueId;
 use levada_types::limits::RECEIVE_MESSAGES_MAX;
+use levada_worker::{LEASE, Worker};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::debug;
@@ -49,7 +49,7 @@ pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
     };
     // A mapping can be disabled and enabled again before the reconciler notices.
     while updates.borrow_and_update().is_some() {
-        let _ = levada_pipeline::run(watch.0.broker.shutdown(), &watch, &mut poller).await;
+        let _ = levada_worker::run(watch.0.broker.shutdown(), &watch, &mut poller).await;
         updated(&mut updates).await;
     }
     while poller.running.join_next().await.is_some() {}

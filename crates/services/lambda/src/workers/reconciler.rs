@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use levada_service::Host;
+use levada_host::Host;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_broker::{DropReason, RouteError, ShardRead};
 use levada_engine::proto::{Record, ShardRow};
-use levada_pipeline::{BatchLimit, ConfigSource as _, Settled, ShardReader, Worker};
 use levada_wire::kinesis::ShardId;
+use levada_worker::{BatchLimit, ConfigSource as _, Settled, ShardReader, Worker};
 use tokio::sync::Mutex;
 use tracing::warn;
 
@@ -87,7 +87,7 @@ pub(crate) async fn run(
     if let Err(exit) = enter_epoch(&shard).await {
         return exit;
     }
-    let result = levada_pipeline::run(shard.cx.broker.shutdown(), &shard.watch, &mut &shard).await;
+    let result = levada_worker::run(shard.cx.broker.shutdown(), &shard.watch, &mut &shard).await;
     result.err().unwrap_or(Exit::Stopped)
 }
 

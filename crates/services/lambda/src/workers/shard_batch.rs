@@ -10,9 +10,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use levada_engine::proto::{self, ShardRow};
-use levada_pipeline::Backoff;
-use levada_service::expressions::{Budget, Expressions};
+use levada_host::expressions::{Budget, Expressions};
 use levada_wire::kinesis::{ShardId, aggregated};
+use levada_worker::Backoff;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -129,7 +129,7 @@ impl Batcher {
         let is_consumer = config.mapping.source == SourceKind::Consumer;
         let records = records.into_iter().flat_map(move |record| {
             let (position, at_ms) = (record.position, record.sent_at);
-            let number: Arc<str> = levada_service::sequence_number(&row, position)
+            let number: Arc<str> = levada_host::sequence_number(&row, position)
                 .to_string()
                 .into();
             let parts = is_consumer.then(|| aggregated::user_records(&record.payload));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError, Stream, decode_row};
 use levada_engine::proto::ShardRow;
-use levada_pipeline::ClosedShards;
+use levada_worker::ClosedShards;
 use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 

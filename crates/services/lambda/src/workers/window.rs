@@ -2,7 +2,7 @@
 //!
 //! Records are assigned by arrival time. The state is part of the checkpoint, so no record is counted twice.
 
-use levada_pipeline::{ConfigSource as _, Settled};
+use levada_worker::{ConfigSource as _, Settled};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use levada_service::auth::on_behalf::Writer;
-use levada_service::{Failure, random};
+use levada_host::auth::on_behalf::Writer;
+use levada_host::{Failure, random};
 
 use super::call::{Call, Paging, invalid, limit_exceeded, not_found};
 use crate::destination::{Destination, FUNCTION_ERROR, Kind};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use levada_service::encryption::{KeyOperation, NO_MASTER_KEY};
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
-use levada_service::{Failure, tags};
+use levada_host::encryption::{KeyOperation, NO_MASTER_KEY};
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::{Failure, tags};
 use tokio::time::timeout;
 use tracing::warn;
 

@@ -9,7 +9,7 @@ mod read;
 mod streams;
 mod tags;
 
-use levada_service::{Context, Failure};
+use levada_host::{Context, Failure};
 
 use self::call::Call;
 pub(crate) use self::policies::combined_policy;

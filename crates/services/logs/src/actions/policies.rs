@@ -1,8 +1,8 @@
 //! Resource policies, which allow services such as EventBridge to write to an account's log groups.
 
 use levada_broker::{Broker, DocumentError};
+use levada_host::Failure;
 use levada_policy::iam;
-use levada_service::Failure;
 use levada_types::{AccountId, Region};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

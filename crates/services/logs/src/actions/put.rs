@@ -1,8 +1,8 @@
 //! Stores log events, for `PutLogEvents` and for other services.
 
-use levada_pipeline::BatchLimit;
-use levada_service::ports::{LogEvent, LogWrite};
-use levada_service::{Caller, Failure, Host};
+use levada_host::ports::{LogEvent, LogWrite};
+use levada_host::{Caller, Failure, Host};
+use levada_worker::BatchLimit;
 
 use super::call::{Call, invalid, map_deleted_group};
 use super::{groups, streams};
@@ -83,7 +83,7 @@ fn validate(
     Ok(rejected)
 }
 
-/// Implements [`levada_service::ports::Logs::put`].
+/// Implements [`levada_host::ports::Logs::put`].
 pub(crate) async fn put_for_service(
     host: &Host,
     caller: &Caller,

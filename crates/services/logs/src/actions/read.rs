@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use levada_service::Failure;
+use levada_host::Failure;
 
 use super::call::{Call, identifier, invalid, invalid_token, reserve_search};
 use super::streams;

@@ -1,7 +1,7 @@
 //! Creates, lists and deletes log streams.
 
 use levada_broker::ShelfPut;
-use levada_service::Failure;
+use levada_host::Failure;
 
 use super::call::{
     Call, Paging, already_exists, identifier, invalid, limit_exceeded, not_found, reserve_search,

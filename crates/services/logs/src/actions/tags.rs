@@ -1,7 +1,7 @@
 //! The tags of a log group, which is identified by its name or ARN.
 
-use levada_service::Failure;
-use levada_service::tags::{self, Tags};
+use levada_host::Failure;
+use levada_host::tags::{self, Tags};
 
 use super::call::Call;
 use crate::limits::TAGS_MAX;

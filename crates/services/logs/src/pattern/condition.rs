@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use levada_service::expressions::{Budget, Regex};
+use levada_host::expressions::{Budget, Regex};
 
 use super::scanner::Scanner;
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use levada_service::expressions::Budget;
+use levada_host::expressions::Budget;
 
 use super::condition::{Comparison, Condition, PARSE_BYTE_COST};
 use super::scanner::Scanner;

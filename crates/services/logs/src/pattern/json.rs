@@ -1,6 +1,6 @@
 //! Patterns for JSON events, such as `{ $.level = "ERROR" && $.items[0].price > 10 }`.
 
-use levada_service::expressions::Budget;
+use levada_host::expressions::Budget;
 use levada_wire::protocol::tree;
 use serde_json::Value;
 

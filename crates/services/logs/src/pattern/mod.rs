@@ -8,7 +8,7 @@ mod terms;
 #[cfg(test)]
 mod tests;
 
-use levada_service::expressions::Budget;
+use levada_host::expressions::Budget;
 
 use self::scanner::Scanner;
 

@@ -1,6 +1,6 @@
 //! Reads the tokens that all kinds of filter patterns share. Whitespace before a token is skipped.
 
-use levada_service::expressions::{Budget, Regex};
+use levada_host::expressions::{Budget, Regex};
 
 /// Regular expressions in a pattern, as on AWS.
 const REGEXES_MAX: usize = 2;

@@ -1,6 +1,6 @@
 //! Patterns for unstructured text, such as `ERROR -"retry later"` and `?ERROR ?WARN`.
 
-use levada_service::expressions::{Budget, Regex};
+use levada_host::expressions::{Budget, Regex};
 
 use super::condition::TEST_COST;
 use super::scanner::Scanner;

@@ -1,7 +1,7 @@
 //! Examples and properties of filter patterns.
 #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
 
-use levada_service::expressions::Budget;
+use levada_host::expressions::Budget;
 use proptest::prelude::*;
 
 use super::Pattern;

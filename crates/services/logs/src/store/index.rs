@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use levada_broker::{Broker, RouteError};
 use levada_engine::proto::Record;
-use levada_pipeline::{BatchLimit, ShardReader};
 use levada_types::Timestamp;
+use levada_worker::{BatchLimit, ShardReader};
 use prost::Message;
 use tokio::time::timeout;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
-use levada_pipeline::Settled;
+use levada_worker::Settled;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Filter, Group};

@@ -8,9 +8,9 @@ use std::ops::Range;
 
 use levada_broker::RouteError;
 use levada_engine::proto::Record;
-use levada_pipeline::ShardReader;
-use levada_service::Host;
-use levada_service::expressions::{Budget, WorkLimitExceeded};
+use levada_host::Host;
+use levada_host::expressions::{Budget, WorkLimitExceeded};
+use levada_worker::ShardReader;
 
 use super::index::{self, SEGMENT, Span, Summary};
 use super::records::{Entry, Event, EventId, decode};

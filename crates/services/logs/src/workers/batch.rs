@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use levada_engine::proto::Record;
-use levada_pipeline::BatchLimit;
-use levada_service::{Host, random};
+use levada_host::{Host, random};
 use levada_wire::kinesis::HashKey;
+use levada_worker::BatchLimit;
 
 use crate::destination::{Destination, Message, MessageEvent};
 use crate::model::{Filter, Group};

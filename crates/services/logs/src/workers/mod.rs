@@ -8,7 +8,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_service::Host;
+use levada_host::Host;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::model::Group;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use levada_broker::{Broker, DropReason};
-use levada_pipeline::{Backoff, ConfigSource, Settled, ShardReader, Worker, compute};
-use levada_service::Host;
+use levada_host::Host;
+use levada_worker::{Backoff, ConfigSource, Settled, ShardReader, Worker, compute};
 use tracing::warn;
 
 use super::batch::{self, Payload};
@@ -100,7 +100,7 @@ pub(super) async fn run(host: Arc<Host>, group_id: u64, filter_id: String) {
         failed: None,
     };
     // `report` never returns an error.
-    let _ = levada_pipeline::run(host.broker().shutdown(), &source, &mut worker).await;
+    let _ = levada_worker::run(host.broker().shutdown(), &source, &mut worker).await;
 }
 
 impl Subscription<'_> {

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use http::StatusCode;
 use levada_engine::proto::{BlobCondition, BlobWrite, ListBlobs};
-use levada_service::clock::iso_ms;
-use levada_service::tags;
-use levada_service::web::response::{self, HttpResponse};
+use levada_host::clock::iso_ms;
+use levada_host::tags;
+use levada_host::web::response::{self, HttpResponse};
 use levada_types::Region;
 use levada_wire::s3::XML;
 use serde::Deserialize;

@@ -1,10 +1,10 @@
 //! The context of one request, and the steps that handlers share.
 
 use levada_engine::proto::BlobCondition;
-use levada_service::auth::access::AccessRequest;
-use levada_service::buckets::BucketActor;
-use levada_service::limits::ANSWER_ROOM_WAIT_MAX;
-use levada_service::{Caller, Context};
+use levada_host::auth::access::AccessRequest;
+use levada_host::buckets::BucketActor;
+use levada_host::limits::ANSWER_ROOM_WAIT_MAX;
+use levada_host::{Caller, Context};
 use levada_wire::AwsError;
 use tokio::time::timeout;
 

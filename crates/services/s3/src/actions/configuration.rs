@@ -1,8 +1,8 @@
 //! The subresources of a bucket that are stored as the client sent them.
 
 use http::StatusCode;
+use levada_host::web::response::{self, HttpResponse};
 use levada_policy::iam::Policy;
-use levada_service::web::response::{self, HttpResponse};
 use levada_wire::AwsError;
 use levada_wire::s3::XML;
 use serde::Deserialize;

@@ -1,7 +1,7 @@
 //! `DeleteObject` and `DeleteObjects`.
 
 use http::StatusCode;
-use levada_service::web::response::HttpResponse;
+use levada_host::web::response::HttpResponse;
 use serde::Deserialize;
 
 use super::call::Call;

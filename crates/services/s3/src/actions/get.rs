@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use futures::TryStreamExt as _;
 use http::{Method, StatusCode};
-use levada_service::limits::SMALL_BYTES_MAX;
-use levada_service::web::response::{self, FrameSender, HttpResponse, ResponseBody};
+use levada_host::limits::SMALL_BYTES_MAX;
+use levada_host::web::response::{self, FrameSender, HttpResponse, ResponseBody};
 use tokio::time::{Instant, timeout_at};
 
 use super::call::Call;

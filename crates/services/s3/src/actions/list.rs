@@ -1,8 +1,8 @@
 //! Lists objects and multipart uploads.
 
 use levada_engine::proto::{BlobPage, ListBlobs};
-use levada_service::clock::iso_ms;
-use levada_service::web::response::HttpResponse;
+use levada_host::clock::iso_ms;
+use levada_host::web::response::HttpResponse;
 use levada_types::{from_hex, hex};
 use levada_wire::protocol::xml::XmlWriter;
 

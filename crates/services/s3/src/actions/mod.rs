@@ -12,8 +12,8 @@ mod put;
 mod tags;
 
 use futures::FutureExt as _;
-use levada_service::Context;
-use levada_service::web::response::HttpResponse;
+use levada_host::Context;
+use levada_host::web::response::HttpResponse;
 
 use self::call::Call;
 use crate::error::Result;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use http::StatusCode;
 use levada_engine::proto::{BlobCondition, BlobWrite, ListBlobs};
-use levada_service::web::response::HttpResponse;
+use levada_host::web::response::HttpResponse;
 use levada_types::{from_hex, hex};
 use md5::{Digest as _, Md5};
 use serde::Deserialize;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use http::StatusCode;
-use levada_service::clock::iso_ms;
-use levada_service::web::response::HttpResponse;
+use levada_host::clock::iso_ms;
+use levada_host::web::response::HttpResponse;
 use serde_json::json;
 
 use super::call::Call;

@@ -1,8 +1,8 @@
 //! `PutObject` and `CopyObject`.
 
 use http::StatusCode;
-use levada_service::clock::iso_ms;
-use levada_service::web::response::HttpResponse;
+use levada_host::clock::iso_ms;
+use levada_host::web::response::HttpResponse;
 use levada_wire::protocol::xml::XmlWriter;
 
 use super::call::Call;

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use http::StatusCode;
-use levada_service::auth::resource::Arn;
-use levada_service::tags::{self, TagChange, Taggable, Tagged, Tags};
-use levada_service::web::response::HttpResponse;
-use levada_service::{Caller, Host, Pending};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::{self, TagChange, Taggable, Tagged, Tags};
+use levada_host::web::response::HttpResponse;
+use levada_host::{Caller, Host, Pending};
 use levada_wire::protocol::xml::XmlWriter;
 use levada_wire::s3::SERVICE_HEADER;
 use serde::Deserialize;

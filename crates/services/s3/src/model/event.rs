@@ -1,7 +1,7 @@
 //! A change of an object, and the messages that report it.
 
-use levada_service::clock::iso_ms;
-use levada_service::{Caller, random};
+use levada_host::clock::iso_ms;
+use levada_host::{Caller, random};
 use levada_types::{AccountId, Region};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

@@ -57,5 +57,5 @@ pub(crate) fn name(stored: &str) -> &str {
 
 /// A unique id that sorts by time.
 pub(crate) fn new_id(now_ms: u64) -> String {
-    format!("{now_ms:012x}-{}", levada_service::random::uuid().text())
+    format!("{now_ms:012x}-{}", levada_host::random::uuid().text())
 }

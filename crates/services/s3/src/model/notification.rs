@@ -1,7 +1,7 @@
 //! A bucket's notification configuration. The same types are parsed from XML and stored as JSON.
 
-use levada_service::auth::resource::Arn;
-use levada_service::random;
+use levada_host::auth::resource::Arn;
+use levada_host::random;
 use levada_types::Region;
 use levada_wire::protocol::xml::XmlWriter;
 use serde::{Deserialize, Serialize};

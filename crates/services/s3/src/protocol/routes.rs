@@ -1,7 +1,7 @@
 //! The actions, with their routes and IAM permissions.
 
 use http::request::Parts;
-use levada_service::web::is_read_only;
+use levada_host::web::is_read_only;
 use levada_wire::AwsError;
 use levada_wire::api::AuditParameters;
 use levada_wire::s3::{self, HostedBucket};

@@ -1,7 +1,7 @@
 //! Parses XML requests and builds responses.
 
 use http::{HeaderName, HeaderValue, StatusCode, header};
-use levada_service::web::response::{self, HttpResponse};
+use levada_host::web::response::{self, HttpResponse};
 use levada_types::AccountId;
 use levada_wire::protocol::xml::XmlWriter;
 use levada_wire::s3::XML;

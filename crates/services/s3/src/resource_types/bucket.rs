@@ -1,8 +1,8 @@
 //! `AWS::S3::Bucket`.
 
 use bytes::Bytes;
-use levada_service::Failure;
-use levada_service::stacks::{Physical, ResourceType, Schema, StackContext, TagList};
+use levada_host::Failure;
+use levada_host::stacks::{Physical, ResourceType, Schema, StackContext, TagList};
 use serde::Deserialize;
 use serde_json::{Value, json};
 

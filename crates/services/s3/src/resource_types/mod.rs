@@ -5,7 +5,7 @@ mod configuration;
 mod policy;
 mod request;
 
-use levada_service::stacks::Provider;
+use levada_host::stacks::Provider;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[

@@ -1,8 +1,8 @@
 //! `AWS::S3::BucketPolicy`.
 
 use bytes::Bytes;
-use levada_service::Failure;
-use levada_service::stacks::{JsonText, Physical, ResourceType, Schema, StackContext};
+use levada_host::Failure;
+use levada_host::stacks::{JsonText, Physical, ResourceType, Schema, StackContext};
 use serde::Deserialize;
 
 use super::request::send;

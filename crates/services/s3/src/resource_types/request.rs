@@ -1,8 +1,8 @@
 //! Sends S3 requests on behalf of a stack.
 
 use bytes::Bytes;
-use levada_service::Failure;
-use levada_service::stacks::{StackContext, encode, invalid};
+use levada_host::Failure;
+use levada_host::stacks::{StackContext, encode, invalid};
 use levada_wire::protocol::xml::XmlWriter;
 use serde_json::Value;
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use levada_broker::{BlobStore, Broker, DropReason, RouteError};
 use levada_engine::proto::{Blob, BlobCondition, BlobPage, BlobWrite, ListBlobs};
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
-use levada_service::tags::Tags;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
 
 use crate::error::{Error, Result, no_such_bucket};

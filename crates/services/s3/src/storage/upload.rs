@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use levada_broker::BLOB_CHUNK_BYTES_MAX;
 use levada_engine::proto::{BlobCondition, BlobWrite};
-use levada_service::{Caller, Host};
+use levada_host::{Caller, Host};
 use levada_wire::AwsError;
 
 use super::bucket::Bucket;

@@ -12,9 +12,9 @@ use futures::future::join_all;
 use futures::stream::FuturesUnordered;
 use levada_broker::DropReason;
 use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
-use levada_pipeline::{Backoff, ConfigSource, Settled, Worker};
-use levada_service::Host;
-use levada_service::ports::ServiceEvent;
+use levada_host::Host;
+use levada_host::ports::ServiceEvent;
+use levada_worker::{Backoff, ConfigSource, Settled, Worker};
 use tokio::time::MissedTickBehavior;
 
 use crate::destination::Destination;
@@ -81,7 +81,7 @@ async fn drain(service: &S3, host: &Host, backlog: Backlog) -> (u64, String) {
         last_error: None,
     };
     // `report` never stops the worker.
-    let _ = levada_pipeline::run(host.broker().shutdown(), &backlog, &mut notifier).await;
+    let _ = levada_worker::run(host.broker().shutdown(), &backlog, &mut notifier).await;
     (backlog.bucket.store.id(), backlog.destination)
 }
 

@@ -7,8 +7,8 @@ use crate::certificates;
 use http::StatusCode;
 use tracing::debug;
 
-use levada_service::Host;
-use levada_service::web::response::{self, HttpResponse};
+use levada_host::Host;
+use levada_host::web::response::{self, HttpResponse};
 
 pub(crate) const CERTIFICATE_PREFIX: &str = "/SimpleNotificationService-";
 const CONTENT_TYPE: &str = "application/x-pem-file";

@@ -7,7 +7,7 @@ use levada_wire::sns::{ConfirmSubscriptionRequest, ConfirmSubscriptionResponse, 
 
 use super::confirmation::token_of;
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -17,8 +17,8 @@ use levada_wire::sqs::StoredMessage;
 use super::context::Context;
 use crate::cross_account::topic_may_send;
 use crate::publisher::SENDER_ID;
-use levada_service::Failure;
-use levada_service::random;
+use levada_host::Failure;
+use levada_host::random;
 use levada_wire::message::deduplication::hash;
 
 /// The text form of a token: hexadecimal digits.

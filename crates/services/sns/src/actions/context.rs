@@ -12,11 +12,11 @@ use levada_wire::sns::{SnsError, SubscriptionArn, TopicArn, is_shared_action};
 
 use super::{policy, refusal};
 use crate::state::State;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
-use levada_service::auth::access::AccessRequest;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
+use levada_host::auth::access::AccessRequest;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {

@@ -10,8 +10,8 @@ use levada_wire::sns::{CreateTopicRequest, CreateTopicResponse, SnsError, TopicA
 
 use super::context::Context;
 use super::{encryption, policy, refusal};
-use levada_service::Failure;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -7,7 +7,7 @@ use levada_wire::sns::{
 };
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn put(
     cx: &Context<'_>,

@@ -8,7 +8,7 @@ use levada_wire::sns::{DeleteTopicRequest, NoResult, SnsError, SnsErrorKind};
 
 use super::context::Context;
 use super::refusal;
-use levada_service::Failure;
+use levada_host::Failure;
 
 const ACTION: &str = "DeleteTopic";
 

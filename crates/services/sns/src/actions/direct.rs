@@ -12,8 +12,8 @@ use super::platform_events::{Event, PushFailure, publish_event};
 use crate::deliver::{PhoneMessage, PushOutcome};
 use crate::platform_store::find_platform_endpoint;
 use crate::sms;
-use levada_service::Failure;
-use levada_service::random;
+use levada_host::Failure;
+use levada_host::random;
 use levada_wire::message::Uuid;
 
 /// Publishes to a phone, as a text message.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use levada_broker::Topic;
-use levada_service::encryption::KeyOperation;
+use levada_host::encryption::KeyOperation;
 use levada_wire::sns::{SnsError, SnsErrorKind as Kind};
 
 use super::context::Context;
-use levada_service::encryption::NO_MASTER_KEY;
-use levada_service::encryption::{KeyProblem, KeyRefusal, KeyUse};
+use levada_host::encryption::NO_MASTER_KEY;
+use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
 
 /// The attribute that names the key.
 pub(super) const ATTRIBUTE: &str = "KmsMasterKeyId";

@@ -10,7 +10,7 @@ use levada_wire::sns::{
 
 use super::context::Context;
 use super::encryption;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

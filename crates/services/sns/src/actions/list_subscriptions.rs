@@ -13,7 +13,7 @@ use levada_wire::sns::{
 
 use super::context::Context;
 use super::redaction::redact_password;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// One more than a page holds, to see whether there is another page.
 const LOOK_FOR: usize = SNS_LIST_RESULTS + 1;

@@ -5,7 +5,7 @@ use levada_wire::sns::paging::{decode_token, encode_token};
 use levada_wire::sns::{ListTopicsRequest, ListTopicsResponse};
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

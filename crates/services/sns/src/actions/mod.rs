@@ -40,9 +40,9 @@ use levada_wire::sns::{Request, Response, SnsError};
 
 use crate::state::State;
 use context::Context;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
 
 /// Answers a request.
 pub(crate) async fn call(

@@ -1,4 +1,4 @@
-//! Whether a caller may have a topic write somewhere, and hand roles to SNS. `levada_service::auth::on_behalf` decides.
+//! Whether a caller may have a topic write somewhere, and hand roles to SNS. `levada_host::auth::on_behalf` decides.
 
 use levada_broker::Topic;
 use levada_types::QueueArn;
@@ -6,8 +6,8 @@ use levada_wire::AwsError;
 use levada_wire::sns::{Request, SnsError, SnsErrorKind, SubscriptionAttributes};
 
 use super::context::Context;
-use levada_service::Failure;
-use levada_service::auth::on_behalf::Writer;
+use levada_host::Failure;
+use levada_host::auth::on_behalf::Writer;
 
 const SERVICE: &str = "sns.amazonaws.com";
 

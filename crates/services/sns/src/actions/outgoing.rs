@@ -10,8 +10,8 @@ use levada_wire::sns::{SnsError, TopicArn, sequence_number};
 
 use super::context::Context;
 use super::{encryption, refusal};
-use levada_service::Failure;
-use levada_service::limits::PUBLISH_ATTEMPTS_MAX;
+use levada_host::Failure;
+use levada_host::limits::PUBLISH_ATTEMPTS_MAX;
 
 /// What the response has for a published message: its id, and on a FIFO topic its sequence number.
 pub(super) fn answer(topic: &Topic, published: &Published) -> (String, Option<String>) {

@@ -16,8 +16,8 @@ use levada_wire::sns::{
 use super::context::Context;
 use crate::platform_store::{self, Attributes, Changed};
 use crate::sms::{KIND, name_of, settings};
-use levada_service::Failure;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 fn no_sandbox() -> Failure {
     // Levada's own message: AWS always has a sandbox.

@@ -18,7 +18,7 @@ use super::context::Context;
 use super::outgoing;
 use crate::platform_store::Attributes;
 use crate::publisher::Message;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// What became of an endpoint.
 #[derive(Clone, Copy, Debug)]

@@ -21,7 +21,7 @@ use crate::platform_store::{
     self as store, Attributes, Changed, application_name, applications_of, endpoint_id,
     endpoints_of, written,
 };
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// Endpoint ids that are tried for one token. An endpoint keeps its id when its token is changed, so the first id of a
 /// token may belong to an endpoint that has another token now.

@@ -9,7 +9,7 @@ use levada_wire::sns::{
 use tracing::info;
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The topic attribute that holds the policy.
 pub(super) const ATTRIBUTE: &str = "Policy";

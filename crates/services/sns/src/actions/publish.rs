@@ -9,9 +9,9 @@ use super::direct;
 use super::outgoing;
 use crate::publisher::Message;
 use crate::state::State;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -6,7 +6,7 @@ use levada_wire::sns::{PublishBatchRequest, PublishBatchResponse, PublishBatchRe
 use super::context::Context;
 use super::outgoing;
 use crate::publisher::Message;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -6,7 +6,7 @@ use levada_wire::AwsError;
 use levada_wire::sns::SnsError;
 use tracing::error;
 
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The error for a refused change of a topic or a subscription.
 pub(super) fn of_change(refusal: CatalogRefusal, what: &str) -> Failure {

@@ -5,7 +5,7 @@ use levada_wire::sns::{NoResult, SetTopicAttributesRequest, SnsError};
 
 use super::context::Context;
 use super::{encryption, large_messages, policy};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

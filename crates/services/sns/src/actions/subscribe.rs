@@ -16,9 +16,9 @@ use levada_wire::sns::{
 
 use super::context::Context;
 use super::{confirmation, large_messages, on_behalf, platforms, refusal, replay_policies};
-use levada_service::Failure;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
-use levada_service::random;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::random;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -13,7 +13,7 @@ use levada_wire::sns::{
 use super::context::Context;
 use super::redaction::redact_password;
 use super::{on_behalf, replay_policies};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn get(
     cx: &Context<'_>,

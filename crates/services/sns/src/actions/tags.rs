@@ -9,7 +9,7 @@ use levada_wire::sns::{
 };
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result<Empty, Failure> {
     change(cx, &request.topic()?, "TagResource", |row| {

@@ -13,8 +13,8 @@ use tracing::debug;
 
 use super::context::Context;
 use super::{confirmation, refusal, subscribe};
-use levada_service::Failure;
-use levada_service::random;
+use levada_host::Failure;
+use levada_host::random;
 
 const ACTION: &str = "Unsubscribe";
 

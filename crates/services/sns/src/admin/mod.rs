@@ -4,7 +4,7 @@ mod outbox;
 mod topics;
 pub(crate) mod topology;
 
-use levada_service::admin::{AdminCall, AdminOperation, AdminResult, Audience};
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Audience};
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("outbox/list").only_for(Audience::Operator),

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::deliver::OUTBOX_KEPT;
-use levada_service::admin::{PAGE, ViewError};
+use levada_host::admin::{PAGE, ViewError};
 
 /// What the names of its views begin with.
 pub(super) const KIND: &str = "outbox/";

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use levada_admin_model::topics as model;
 use levada_broker::{DeliveryFailure, Queue, Topic};
 use levada_engine::Subscription;
-use levada_service::expressions::{Budget, Expressions};
+use levada_host::expressions::{Budget, Expressions};
 use levada_types::QueueId;
 use serde_json::{Value, json};
 
-use levada_service::admin::{Holds, whole};
+use levada_host::admin::{Holds, whole};
 
 use crate::deliver::endpoint_shown;
 use crate::filters::Sample;
-use levada_service::admin::{PAGE, Request, Scope, ViewError};
+use levada_host::admin::{PAGE, Request, Scope, ViewError};
 
 /// Topics and subscriptions that are looked at for those that fail.
 const LOOKED_AT_MAX: usize = 20_000;

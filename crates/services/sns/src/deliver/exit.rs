@@ -4,7 +4,7 @@ use crate::platform_store::EndpointNote;
 use crate::platform_store::PlatformEndpoint;
 use crate::platform_store::note_platform_endpoint;
 use levada_broker::Broker;
-use levada_delivery::{
+use levada_outbound::{
     Courier as _, Couriers, Fate, NO_FUNCTION_HERE, Outbound, Report, Standing, Verdict,
 };
 use tracing::warn;

@@ -13,12 +13,12 @@ use levada_broker::{
     Broker, Counted, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage,
     RouteError, Topic,
 };
-use levada_delivery::limits::CLAIM_TIME_MIN;
-use levada_delivery::{ClaimResult, Claimed, GiveUp, Inbox, InboxError, Report, Verdict};
 use levada_engine::Subscription;
-use levada_pipeline::Settled;
+use levada_outbound::limits::CLAIM_TIME_MIN;
+use levada_outbound::{ClaimResult, Claimed, GiveUp, Inbox, InboxError, Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
 use levada_wire::sns::SubscriptionAttributes;
+use levada_worker::Settled;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
@@ -238,7 +238,7 @@ impl PartInbox {
     }
 
     async fn delete(&self, claim: &Claim, settled: Settled) -> Result<(), RouteError> {
-        levada_pipeline::delete(&self.broker, &self.queue, &[claim.receipt], settled).await
+        levada_worker::delete(&self.broker, &self.queue, &[claim.receipt], settled).await
     }
 
     async fn dead_letter_queue(&self) -> Result<DeadLetterQueue, RouteError> {

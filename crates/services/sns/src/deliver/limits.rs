@@ -1,4 +1,4 @@
-//! The limits of a node's workers, with their reasons. Those of sockets and attempts are in `levada-delivery`.
+//! The limits of a node's workers, with their reasons. Those of sockets and attempts are in `levada-outbound`.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Deliveries to subscriptions' endpoints: a worker for each part of a delivery queue that this node leads and in which
 //! messages wait, and the node's signature.
 //!
-//! The workers themselves, and all network protocols, are in `levada-delivery`, the queues in `levada-broker`. This
+//! The workers themselves, and all network protocols, are in `levada-outbound`, the queues in `levada-broker`. This
 //! module connects the two.
 
 mod exit;
@@ -22,8 +22,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use levada_broker::Broker;
-use levada_service::Host;
-use levada_service::prometheus::Page;
+use levada_host::Host;
+use levada_host::prometheus::Page;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
@@ -115,7 +115,7 @@ impl Deliveries {
 
 /// An endpoint as it is shown and logged: without a user name and password.
 pub(crate) fn endpoint_shown(endpoint: &str) -> String {
-    match levada_delivery::Endpoint::parse(endpoint) {
+    match levada_outbound::Endpoint::parse(endpoint) {
         Ok(url) if url.user().is_some() => url.without_user(),
         _ => endpoint.to_owned(),
     }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use levada_delivery::{Courier, NO_FUNCTION_HERE, Report, Standing};
-use levada_service::Host;
+use levada_host::Host;
+use levada_outbound::{Courier, NO_FUNCTION_HERE, Report, Standing};
 
 use super::exit::Exit;
 use super::outbound_message::OutboundMessage;

@@ -9,11 +9,11 @@ use crate::sms::text_sender;
 use crate::subscription_arn;
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Topic};
-use levada_delivery::{
+use levada_engine::Subscription;
+use levada_outbound::{
     FunctionEvent, Invocation, Mail, Outbound, Post, PostKind, PushCredentials, PushMessage,
     PushText, Report, TextMessage,
 };
-use levada_engine::Subscription;
 use levada_types::Timestamp;
 use levada_wire::sns::{
     PlatformEndpointArn, Signature, StoredNotification, SubscriptionProtocol, phone_number,

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use levada_delivery::{Fate, Outbound, Report, Standing, TextMessage, Verdict};
+use levada_outbound::{Fate, Outbound, Report, Standing, TextMessage, Verdict};
 use levada_types::Timestamp;
 use levada_wire::sns::{MessageAttributeMap, SubscriptionProtocol};
 use tracing::warn;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
 use levada_broker::Topic;
-use levada_delivery::{WorkerSettings, fixed_policy, schedule};
 use levada_engine::Subscription;
+use levada_outbound::{WorkerSettings, fixed_policy, schedule};
 use levada_wire::sns::{
     EffectiveDeliveryPolicy, RetryPolicy, SubscriptionAttributes, SubscriptionProtocol,
     TopicAttributes,
@@ -66,7 +66,7 @@ impl Settings {
         }
     }
 
-    /// The settings in the form that `levada-delivery` takes.
+    /// The settings in the form that `levada-outbound` takes.
     pub(super) fn worker(&self) -> WorkerSettings {
         WorkerSettings {
             receives_per_second: self.receives_per_second,

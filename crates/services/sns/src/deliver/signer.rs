@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::signer::MessageSigner;
-use levada_delivery::{SignatureVersion, Signer, SigningError};
+use levada_outbound::{SignatureVersion, Signer, SigningError};
 use levada_types::boxed;
 use tracing::error;
 

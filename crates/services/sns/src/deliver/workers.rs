@@ -178,5 +178,5 @@ async fn work(
     let status = statuses.of(&inbox.protocol());
     let settings = inbox.settings().worker();
     debug!(?settings, "delivery worker started");
-    levada_delivery::run(Arc::new(inbox), courier, settings, clock, status, stop).await;
+    levada_outbound::run(Arc::new(inbox), courier, settings, clock, status, stop).await;
 }

@@ -4,7 +4,7 @@ mod policy;
 mod subscription;
 mod topic;
 
-use levada_service::stacks::Provider;
+use levada_host::stacks::Provider;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[

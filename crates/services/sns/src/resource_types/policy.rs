@@ -1,9 +1,7 @@
 //! `AWS::SNS::TopicPolicy` and `AWS::SNS::TopicInlinePolicy`.
 
-use levada_service::Failure;
-use levada_service::stacks::{
-    JsonText, Optional as _, Physical, ResourceType, Schema, StackContext,
-};
+use levada_host::Failure;
+use levada_host::stacks::{JsonText, Optional as _, Physical, ResourceType, Schema, StackContext};
 use levada_wire::sns::{TopicArn, default_policy};
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
 //! `AWS::SNS::Subscription`.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     JsonText, Physical, ResourceType, Schema, StackContext, attribute_changes, attributes, entries,
 };
 use levada_wire::sns::{API, TopicArn};

@@ -1,7 +1,7 @@
 //! `AWS::SNS::Topic`.
 
-use levada_service::Failure;
-use levada_service::stacks::{
+use levada_host::Failure;
+use levada_host::stacks::{
     Attributes, Findings, JsonText, Physical, ResourceType, Retention, Schema, StackContext,
     TagList, attribute_changes, attributes, entries,
 };

@@ -5,7 +5,7 @@ use levada_wire::sqs::{CancelMessageMoveTaskRequest, CancelMessageMoveTaskRespon
 
 use super::context::Context;
 use super::refusal;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

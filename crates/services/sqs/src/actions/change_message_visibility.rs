@@ -5,7 +5,7 @@ use levada_wire::sqs::{ChangeMessageVisibilityRequest, Empty};
 
 use super::context::Context;
 use super::receipts::{self, Handles};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -8,10 +8,10 @@ use levada_types::QueueArn;
 use levada_wire::sqs::{Action, QueueAttributes, QueueFacts, SqsError, queue_url};
 
 use super::policy;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
-use levada_service::auth::access::AccessRequest;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
+use levada_host::auth::access::AccessRequest;
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {

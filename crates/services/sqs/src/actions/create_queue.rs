@@ -13,7 +13,7 @@ use levada_wire::sqs::{
 
 use super::context::{Context, attributes_of};
 use super::{encryption, policy, redrive, refusal};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

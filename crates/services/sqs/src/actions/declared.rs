@@ -8,9 +8,9 @@ use thiserror::Error;
 
 use super::context::Context;
 use super::create_queue;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
 
 /// A queue that should exist.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use levada_wire::sqs::{DeleteQueueRequest, Empty};
 
 use super::context::Context;
 use super::refusal;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;

@@ -6,7 +6,7 @@ use levada_wire::sqs::{
 
 use super::context::{Context, arn_of, attributes_of};
 use super::encryption;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// Attributes that the queue's partitions are asked for; the catalog has the others.
 const COUNTED: [Name; 3] = [

@@ -4,7 +4,7 @@ use levada_types::{AccountId, QueueName};
 use levada_wire::sqs::{GetQueueUrlRequest, GetQueueUrlResponse, SqsError};
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -4,7 +4,7 @@ use levada_wire::sqs::{ListDeadLetterSourceQueuesRequest, ListDeadLetterSourceQu
 
 use super::context::Context;
 use super::page::Page;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -8,7 +8,7 @@ use levada_wire::sqs::{
 };
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -3,7 +3,7 @@
 use levada_wire::sqs::{ListQueueTagsRequest, ListQueueTagsResponse};
 
 use super::context::Context;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -44,9 +44,9 @@ pub(crate) use shown::shown_message;
 use levada_wire::sqs::{Request, Response};
 
 use context::Context;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
 
 /// Answers a request.
 pub(crate) async fn call(

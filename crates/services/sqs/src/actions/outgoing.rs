@@ -6,7 +6,7 @@ use levada_engine::proto::{NewMessage, Sent};
 use levada_wire::sqs::paging::sequence_number;
 use levada_wire::sqs::{Md5, SendMessageResponse, StoredMessage};
 
-use levada_service::random;
+use levada_host::random;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 

@@ -7,8 +7,8 @@ use levada_wire::sqs::SqsError;
 
 use super::context::{Context, arn_of};
 use super::refusal;
-use levada_service::Failure;
-use levada_service::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 /// The queue attribute that holds the policy.
 pub(super) const ATTRIBUTE: &str = "Policy";

@@ -10,7 +10,7 @@ use levada_wire::sqs::SqsError;
 use levada_wire::sqs::receipt::{self, MARK_LEN, Proof};
 use ring::hmac;
 
-use levada_service::Host;
+use levada_host::Host;
 
 /// Knows the receipt handles of this cluster from others, and from such as were made up.
 pub(super) struct Handles {

@@ -15,9 +15,9 @@ use levada_wire::sqs::{
 use super::context::{Context, arn_of};
 use super::encryption;
 use super::receipts::Handles;
-use levada_service::Caller;
-use levada_service::Failure;
-use levada_service::Host;
+use levada_host::Caller;
+use levada_host::Failure;
+use levada_host::Host;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 
@@ -73,7 +73,7 @@ pub(crate) async fn receive_for_function(
     host: &Host,
     queue: &Arc<Queue>,
     options: ReceiveOptions,
-) -> Result<Vec<levada_service::ports::Claimed>, RouteError> {
+) -> Result<Vec<levada_host::ports::Claimed>, RouteError> {
     let caller = Caller::internal(queue.account, queue.region.clone());
     let cx = Context {
         host,
@@ -87,7 +87,7 @@ pub(crate) async fn receive_for_function(
     let stored = stored_messages(&cx, queue, &received.messages).await?;
     let selection = Selection::everything();
     let messages = received.messages.into_iter().zip(stored);
-    let messages = messages.map(|(claimed, stored)| levada_service::ports::Claimed {
+    let messages = messages.map(|(claimed, stored)| levada_host::ports::Claimed {
         receipt: claimed.receipt,
         message: message(&cx, (queue, &handles), (claimed, stored), &selection),
     });

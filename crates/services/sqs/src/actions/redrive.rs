@@ -4,7 +4,7 @@ use levada_types::QueueArn;
 use levada_wire::sqs::{QueueAttributes, RedrivePolicy};
 
 use super::context::{Context, attributes_of};
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// Checks the redrive policy among `attributes`, if there is one, of the queue `source`.
 pub(super) async fn check(

@@ -7,7 +7,7 @@ use levada_wire::sqs::paging::TaskHandle;
 use levada_wire::sqs::{SqsError, StartMessageMoveTaskRequest};
 use tracing::error;
 
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// The error for a refused change of `queue`, unless the action has one of its own.
 pub(super) fn of_queue(refusal: CatalogRefusal, queue: &QueueName) -> Failure {

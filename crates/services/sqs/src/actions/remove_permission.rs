@@ -4,7 +4,7 @@ use levada_wire::sqs::{Empty, RemovePermissionRequest};
 
 use super::context::Context;
 use super::policy;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

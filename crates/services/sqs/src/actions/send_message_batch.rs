@@ -9,7 +9,7 @@ use levada_wire::sqs::{
 
 use super::context::{Context, facts_of};
 use super::{encryption, outgoing};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

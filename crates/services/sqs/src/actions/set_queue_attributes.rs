@@ -4,7 +4,7 @@ use levada_wire::sqs::{Empty, SetQueueAttributesRequest};
 
 use super::context::{Context, arn_of, attributes_of};
 use super::{encryption, policy, redrive, refusal};
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::queues::{Attribute, Message};
 use levada_broker::{PeekedMessage, Queue};
-use levada_service::Host;
+use levada_host::Host;
 use levada_types::QueueId;
 use levada_wire::sqs::paging::sequence_number;
 use levada_wire::sqs::{StoredAttribute, StoredMessage};

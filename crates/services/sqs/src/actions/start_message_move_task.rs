@@ -8,7 +8,7 @@ use levada_wire::sqs::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTa
 use super::context::Context;
 use super::encryption::{self, TO_RECEIVE, TO_SEND};
 use super::refusal;
-use levada_service::Failure;
+use levada_host::Failure;
 
 /// What a task does to its source. Source: SQS's guide, "Configuring queue permissions for dead-letter queue redrive".
 const TO_TAKE: &[&str] = &[

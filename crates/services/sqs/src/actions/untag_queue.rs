@@ -4,7 +4,7 @@ use levada_wire::sqs::{Empty, UntagQueueRequest};
 
 use super::context::Context;
 use super::refusal;
-use levada_service::Failure;
+use levada_host::Failure;
 
 pub(super) async fn call(cx: &Context<'_>, request: UntagQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;

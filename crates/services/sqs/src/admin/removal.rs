@@ -10,9 +10,9 @@ use bytes::Bytes;
 use levada_admin_model::queues::Removed;
 use levada_broker::{Broker, PEEKED_MAX, Queue, RouteError};
 use levada_engine::proto::{Record, Removal};
-use levada_service::admin::{AdminCall, ViewError};
-use levada_service::encryption::KeyOperation;
-use levada_service::random;
+use levada_host::admin::{AdminCall, ViewError};
+use levada_host::encryption::KeyOperation;
+use levada_host::random;
 use levada_types::{PartitionId, QueueId};
 use levada_wire::message::Uuid;
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use levada_admin_model::search::{Match, SearchStep};
 use levada_broker::{Broker, PeekedMessage, Queue};
-use levada_service::admin::{Request, ViewError};
-use levada_service::search::Search;
+use levada_host::admin::{Request, ViewError};
+use levada_host::search::Search;
 use levada_wire::message::Uuid;
 use levada_wire::sqs::StoredMessage;
 

@@ -2,10 +2,10 @@
 
 use futures::future::BoxFuture;
 use levada_broker::Broker;
-use levada_service::Host;
-use levada_service::admin::{ViewError, whole};
-use levada_service::regions::is_internal;
-use levada_service::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_host::Host;
+use levada_host::admin::{ViewError, whole};
+use levada_host::regions::is_internal;
+use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
 pub(crate) struct Queues;

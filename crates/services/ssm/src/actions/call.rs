@@ -1,8 +1,8 @@
 //! Authorization and catalog access for the handlers.
 
 use levada_broker::DocumentError;
-use levada_service::auth::access::AccessRequest;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::model::{self, ParameterRow};

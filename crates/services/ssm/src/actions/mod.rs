@@ -5,7 +5,7 @@ mod read;
 mod tags;
 mod write;
 
-use levada_service::{Context, Failure};
+use levada_host::{Context, Failure};
 
 use crate::shapes::{Request, Response};
 use call::Call;

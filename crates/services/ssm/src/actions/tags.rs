@@ -1,8 +1,8 @@
 //! The tags of parameters.
 
-use levada_service::Failure;
-use levada_service::auth::caller::NamedTag;
-use levada_service::tags::{Tags, added, removed};
+use levada_host::Failure;
+use levada_host::auth::caller::NamedTag;
+use levada_host::tags::{Tags, added, removed};
 use levada_wire::AwsError;
 
 use super::call::Call;

@@ -1,8 +1,8 @@
 //! Creates, updates and deletes parameters.
 
 use levada_broker::Document as _;
-use levada_service::Failure;
-use levada_service::expressions::{Budget, Regex};
+use levada_host::Failure;
+use levada_host::expressions::{Budget, Regex};
 use levada_wire::AwsError;
 
 use super::call::{Call, not_found};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use levada_service::auth::resource::Arn;
-use levada_service::tags::TagChange;
-use levada_service::{Caller, Failure, Host, Service, random};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::TagChange;
+use levada_host::{Caller, Failure, Host, Service, random};
 
 use crate::shapes::{ErrorCode, ErrorKind, FailureInfo};
 

@@ -3,8 +3,8 @@
 mod change;
 mod search;
 
-use levada_service::tags::{TagChange, Tags};
-use levada_service::{Caller, Failure, Host, tags};
+use levada_host::tags::{TagChange, Tags};
+use levada_host::{Caller, Failure, Host, tags};
 
 use crate::shapes::{
     GetTagKeysOutput, GetTagValuesOutput, Request, Response, TagResourcesOutput,

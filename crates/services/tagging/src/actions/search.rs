@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use levada_service::tags::Tags;
-use levada_service::{Caller, Failure, Host, Service};
+use levada_host::tags::Tags;
+use levada_host::{Caller, Failure, Host, Service};
 
 use crate::shapes::{
     ErrorKind, GetResourcesInput, GetResourcesOutput, ResourceTagMapping, Tag, TagFilter,

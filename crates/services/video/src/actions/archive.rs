@@ -1,7 +1,7 @@
 //! The actions that select fragments by time: ListFragments, GetClip and GetHLSStreamingSessionURL.
 
-use levada_service::Failure;
-use levada_service::web::response::Frames;
+use levada_host::Failure;
+use levada_host::web::response::Frames;
 use levada_shapes::Timestamp;
 use levada_wire::AwsError;
 

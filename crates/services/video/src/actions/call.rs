@@ -2,8 +2,8 @@
 
 use futures::future::BoxFuture;
 use levada_broker::Broker;
-use levada_service::auth::access::AccessRequest;
-use levada_service::{Caller, Failure, Host};
+use levada_host::auth::access::AccessRequest;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 
 use crate::errors::{catalog_error, invalid_argument, not_found};

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::RouteError;
+use levada_host::Failure;
+use levada_host::web::response::{self, FrameSender, Frames};
 use levada_media::matroska::{
     CONTINUATION_TOKEN, FRAGMENT_NUMBER, MILLIS_BEHIND_NOW, PRODUCER_TIMESTAMP, SERVER_TIMESTAMP,
     tags,
 };
-use levada_service::Failure;
-use levada_service::web::response::{self, FrameSender, Frames};
 use levada_shapes::Timestamp;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tracing::debug;

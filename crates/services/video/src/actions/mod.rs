@@ -8,7 +8,7 @@ mod put_media;
 mod streams;
 mod tags;
 
-use levada_service::{Failure, Response as Reply};
+use levada_host::{Failure, Response as Reply};
 use levada_wire::{AwsError, Protocol};
 
 use crate::playback::endpoint::MP4;

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use levada_service::Failure;
+use levada_host::Failure;
 
 use crate::errors::invalid_argument;
 

@@ -1,7 +1,7 @@
 //! Creates, describes, updates and deletes video streams.
 
-use levada_service::encryption::NO_MASTER_KEY;
-use levada_service::{Failure, random, tags};
+use levada_host::encryption::NO_MASTER_KEY;
+use levada_host::{Failure, random, tags};
 use levada_shapes::Timestamp;
 
 use super::call::Call;

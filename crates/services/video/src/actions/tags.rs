@@ -1,7 +1,7 @@
 //! Tags of video streams.
 
-use levada_service::Failure;
-use levada_service::tags::{Tags, added, removed};
+use levada_host::Failure;
+use levada_host::tags::{Tags, added, removed};
 
 use super::call::Call;
 use crate::limits::TAGS_MAX;

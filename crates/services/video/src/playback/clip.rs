@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_host::limits::CONNECTION_ANSWERS_BYTES_MAX;
+use levada_host::web::memory::{Memory, Room, Share, memory};
+use levada_host::web::response::{self, FrameSender, Frames};
+use levada_host::{Failure, Host};
 use levada_media::mp4::Clip;
-use levada_service::limits::CONNECTION_ANSWERS_BYTES_MAX;
-use levada_service::web::memory::{Memory, Room, Share, memory};
-use levada_service::web::response::{self, FrameSender, Frames};
-use levada_service::{Failure, Host};
 
 use super::playlist::{
     HeaderCache, deduplicate, is_contiguous, memory_exhausted, no_fragments, read,

@@ -10,12 +10,12 @@
 
 use http::request::Parts;
 use http::{HeaderValue, StatusCode, header};
+use levada_host::seal::Kind as Token;
+use levada_host::web::memory::Room;
+use levada_host::web::response::{self, HttpResponse};
+use levada_host::{Failure, Host, clock, random};
 use levada_media::hls::master_playlist;
 use levada_media::mp4::media_segment;
-use levada_service::seal::Kind as Token;
-use levada_service::web::memory::Room;
-use levada_service::web::response::{self, HttpResponse};
-use levada_service::{Failure, Host, clock, random};
 use levada_wire::protocol::form::Form;
 
 use super::clip::clip;

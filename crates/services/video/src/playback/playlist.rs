@@ -4,11 +4,11 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use levada_host::web::memory::{Full, Room, Share};
+use levada_host::{Failure, clock};
 use levada_media::hls::{MediaPlaylist, Segment};
 use levada_media::matroska::{Frame, Header, frames};
 use levada_media::mp4::{Codecs, Unplayable, init_segment};
-use levada_service::web::memory::{Full, Room, Share};
-use levada_service::{Failure, clock};
 
 use super::session::Session;
 use crate::shapes::{ErrorKind, HLSDiscontinuityMode, HLSPlaybackMode};

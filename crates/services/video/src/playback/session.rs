@@ -1,6 +1,6 @@
 //! Stateless HLS sessions. A session is a signed token in the player's URLs, so any node can serve it.
 
-use levada_service::seal::{Fields, Kind, Seal};
+use levada_host::seal::{Fields, Kind, Seal};
 
 use crate::model::StreamKey;
 use crate::shapes::{HLSDiscontinuityMode, HLSPlaybackMode};

@@ -1,0 +1,320 @@
+//! A node as its services see it.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use bytes::Bytes;
+use levada_broker::Broker;
+use levada_identity::{AuthMode, Identity};
+use levada_outbound::Couriers;
+use levada_wire::{Api, AwsError, Encoded, Route};
+use tokio::sync::watch;
+
+use crate::admin::{AdminCall, AdminOperation, AdminResult};
+use crate::auth::access::Access;
+use crate::auth::caller::Caller;
+use crate::auth::resource::{Arn, Resource};
+use crate::encryption::{Encryption, KeyProblem, KeyRefusal, KeyUse};
+use crate::expressions::Expressions;
+use crate::failure::Failure;
+use crate::limits::{ANSWERS_BYTES_MAX, BODIES_BYTES_MAX, CONNECTION_ANSWERS_BYTES_MAX};
+use crate::options::Options;
+use crate::ports::Ports;
+use crate::quotas::Quotas;
+use crate::random;
+use crate::service::{Context, Pending, Response, Service};
+use crate::web::memory::{Memory, Room, memory};
+
+/// State that the gateway and the services share, and that exists before the node has joined its cluster.
+#[derive(Clone, Debug)]
+pub struct Process {
+    /// The memory budget for request bodies.
+    pub bodies: Memory,
+    /// The memory budget for responses.
+    pub responses: Memory,
+    draining: watch::Sender<bool>,
+}
+
+impl Default for Process {
+    fn default() -> Self {
+        Self {
+            bodies: memory(BODIES_BYTES_MAX),
+            responses: memory(ANSWERS_BYTES_MAX),
+            draining: watch::Sender::new(false),
+        }
+    }
+}
+
+impl Process {
+    /// Ends long polls and streams, and keeps later ones from waiting.
+    pub fn begin_draining(&self) {
+        self.draining.send_replace(true);
+    }
+
+    /// Whether the process is shutting down.
+    pub fn is_draining(&self) -> bool {
+        *self.draining.borrow()
+    }
+
+    /// The same, for tasks that outlive their request handler.
+    pub fn watch_draining(&self) -> watch::Receiver<bool> {
+        self.draining.subscribe()
+    }
+
+    /// Resolves when the process begins to shut down.
+    pub async fn drained(&self) {
+        // Cannot fail, because `self` holds the sender.
+        let _ = self.watch_draining().wait_for(|draining| *draining).await;
+    }
+}
+
+/// The gateway's audit log.
+pub trait Auditor: Send + Sync {
+    /// Executes [`Host::call`] and audits it like a client's request.
+    fn call<'a>(
+        self: Arc<Self>,
+        host: &'a Host,
+        caller: &'a Caller,
+        request: http::Request<Bytes>,
+    ) -> Pending<'a, Encoded>;
+}
+
+/// The services of one node, and everything that they may use.
+pub struct Host {
+    /// The node's settings.
+    pub options: Options,
+    /// Authorization.
+    pub access: Access,
+    /// Quotas per account.
+    pub quotas: Quotas,
+    /// Runs users' patterns, templates and queries.
+    pub expressions: Expressions,
+    /// Other services.
+    pub ports: Ports,
+    /// Outbound transports.
+    pub outbound: Couriers,
+    /// Memory budgets and the shutdown signal.
+    pub process: Process,
+    /// The audit log, if one is configured.
+    pub auditor: OnceLock<Arc<dyn Auditor>>,
+    broker: Broker,
+    identity: Identity,
+    services: Vec<Arc<dyn Service>>,
+    handle: Weak<Self>,
+}
+
+impl Host {
+    /// Connects `services` to each other and [starts](Service::start) them. The caller [runs](Service::run) their workers.
+    pub fn new(
+        options: Options,
+        process: Process,
+        broker: Broker,
+        identity: Identity,
+        mut outbound: Couriers,
+        services: Vec<Arc<dyn Service>>,
+    ) -> Arc<Self> {
+        let mut ports = Ports::default();
+        for service in &services {
+            Arc::clone(service).provide(&mut ports);
+        }
+        outbound.client.set_clock(broker.clock());
+        outbound.streams = ports.delivery_streams.as_ref().map(|port| port.intake());
+        outbound.functions.here = ports.functions.as_ref().map(|port| port.invoker());
+        let condition_keys = services
+            .iter()
+            .flat_map(|service| service.condition_keys())
+            .copied()
+            .collect();
+        let host = Arc::new_cyclic(|handle| Self {
+            options,
+            access: Access::new(broker.clock(), condition_keys),
+            quotas: Quotas::new(&broker),
+            expressions: Expressions::new(),
+            ports,
+            outbound,
+            process,
+            auditor: OnceLock::new(),
+            broker,
+            identity,
+            services,
+            handle: handle.clone(),
+        });
+        for service in &host.services {
+            service.start(&host);
+        }
+        host
+    }
+
+    /// The cluster's data.
+    pub const fn broker(&self) -> &Broker {
+        &self.broker
+    }
+
+    /// Users, roles and keys.
+    pub const fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
+    /// Cluster time in milliseconds since the epoch.
+    pub fn now_ms(&self) -> u64 {
+        self.broker.now_ms()
+    }
+
+    /// A reference for tasks that outlive their request handler.
+    pub fn handle(&self) -> Weak<Self> {
+        self.handle.clone()
+    }
+
+    /// All services, in the order of their registration.
+    pub fn services(&self) -> impl Iterator<Item = &dyn Service> {
+        self.services.iter().map(Arc::as_ref)
+    }
+
+    /// The service that implements an API.
+    ///
+    /// # Errors
+    /// It is not registered.
+    pub fn service_of(&self, api: &Api) -> Result<&dyn Service, AwsError> {
+        let found = self.services().find(|service| service.api() == api);
+        found.ok_or_else(AwsError::unknown_operation)
+    }
+
+    /// The admin operation with this name, and its service.
+    pub fn admin_operation(&self, name: &str) -> Option<(&dyn Service, &'static AdminOperation)> {
+        self.services().find_map(|service| {
+            let mut operations = service.admin_operations().iter();
+            Some((
+                service,
+                operations.find(|operation| operation.name == name)?,
+            ))
+        })
+    }
+
+    /// Executes an authorized admin operation.
+    pub async fn admin(&self, name: &str, caller: Option<&Caller>, body: &[u8]) -> AdminResult {
+        let call = AdminCall {
+            host: self,
+            caller,
+            name,
+            body,
+        };
+        let (service, _) = self.admin_operation(name).ok_or_else(|| call.unknown())?;
+        service.admin(call).await
+    }
+
+    /// The policy and tags of any service's resource, if it exists.
+    ///
+    /// # Errors
+    /// The catalog is unavailable.
+    pub async fn resource(&self, arn: &Arn<'_>) -> Result<Option<Resource>, Failure> {
+        match self
+            .services()
+            .find(|service| service.api().signing_name == arn.service)
+        {
+            Some(service) => service.resource(self, arn).await,
+            None => Ok(None),
+        }
+    }
+
+    /// Executes an API request inside the node. It is validated and authorized like any other of `caller`, but not audited.
+    ///
+    /// # Errors
+    /// The action's own, or its response is a stream.
+    pub async fn call(
+        &self,
+        caller: &Caller,
+        request: http::Request<Bytes>,
+    ) -> Result<Encoded, Failure> {
+        let apis: Vec<_> = self.services().map(|service| service.api()).collect();
+        let (head, body) = request.into_parts();
+        let mut route = Route::of(&apis, &head);
+        let request = route.read(&apis, &head, &body)?;
+        let (request_id, budget) = (random::uuid().text(), memory(CONNECTION_ANSWERS_BYTES_MAX));
+        let cx = Context {
+            host: self,
+            caller,
+            protocol: route.protocol,
+            request_id: request_id.as_str(),
+            room: Room::new(
+                &budget,
+                &self.process.responses,
+                CONNECTION_ANSWERS_BYTES_MAX,
+                false,
+            ),
+        };
+        match self.service_of(route.api)?.call(cx, request)?.await? {
+            Response::Encoded(encoded) | Response::Reserved(encoded, _) => Ok(encoded),
+            Response::Stream(..) => Err(AwsError::unknown_operation().into()),
+        }
+    }
+
+    /// Like [`Self::call`], but audited.
+    pub fn call_audited<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: http::Request<Bytes>,
+    ) -> Pending<'a, Encoded> {
+        match self.auditor.get() {
+            Some(auditor) => Arc::clone(auditor).call(self, caller, request),
+            None => Box::pin(self.call(caller, request)),
+        }
+    }
+
+    /// What encryption settings currently mean. The cluster's mode can change at any time.
+    pub fn encryption(&self) -> Encryption {
+        match self.identity.mode() {
+            AuthMode::Enforce if self.options.has_master_key => Encryption::Present,
+            AuthMode::Enforce => Encryption::Absent,
+            AuthMode::Open | AuthMode::Report => Encryption::AsTold,
+        }
+    }
+
+    /// Checks that no stranger can deploy code, which a function host would then run.
+    ///
+    /// # Errors
+    /// The node is exposed and does not enforce authentication.
+    pub fn check_code_may_run(&self) -> Result<(), AwsError> {
+        match (self.options.exposure, self.identity.mode()) {
+            (None, _) | (_, AuthMode::Enforce) => Ok(()),
+            (Some(exposure), mode) => Err(AwsError::access_denied(format!(
+                "Refusing to run uploaded code: the auth mode is {mode}, and {exposure}. Run `levada auth mode enforce`, or restrict the node to this machine."
+            ))),
+        }
+    }
+
+    /// Checks the KMS key that a resource names.
+    ///
+    /// # Errors
+    /// Keys are enforced, and this one is unusable or denied to the caller.
+    pub fn check_key(&self, caller: &Caller, key_use: &KeyUse<'_>) -> Result<(), KeyRefusal> {
+        match &self.ports.keys {
+            _ if self.encryption() != Encryption::Present => Ok(()),
+            Some(keys) => keys.check(self, caller, key_use),
+            None => Err(KeyProblem::NotFound.with(AwsError::unknown_service("kms"))),
+        }
+    }
+
+    /// Waits, up to [`Options::start_wait_max`], until a starting node has learned the cluster's authentication mode.
+    pub async fn started(&self) {
+        if !self.identity.is_settled() {
+            tokio::select! {
+                () = self.identity.settled() => {}
+                () = self.process.drained() => {}
+                () = tokio::time::sleep(self.options.start_wait_max) => {}
+            }
+        }
+    }
+
+    /// Whether the cluster enforces authentication, for endpoints that authorize requests themselves.
+    ///
+    /// # Errors
+    /// This node has not confirmed the mode with a majority recently.
+    pub async fn is_auth_enforced(&self) -> Result<bool, AwsError> {
+        self.started().await;
+        let is_settled = self.identity.is_settled();
+        let is_enforced = self.identity.mode() == AuthMode::Enforce;
+        if !is_settled || (is_enforced && !self.identity.confirm_current().await) {
+            return Err(AwsError::service_unavailable());
+        }
+        Ok(is_enforced)
+    }
+}

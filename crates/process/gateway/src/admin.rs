@@ -1,0 +1,80 @@
+//! What the management pages say and operations do. The server knows the node; the gateway only carries the
+//! words.
+
+use std::future::Future;
+use std::pin::Pin;
+
+use bytes::Bytes;
+use levada_host::admin::AdminResult;
+use serde_json::{Value, json};
+
+/// What becomes of an operation.
+pub type Operation = Pin<Box<dyn Future<Output = AdminAnswer> + Send>>;
+
+/// The answer to an operation.
+#[derive(Debug)]
+pub struct AdminAnswer {
+    /// The HTTP status.
+    pub status: u16,
+    /// The body's media type.
+    pub content_type: &'static str,
+    /// The body.
+    pub body: Bytes,
+}
+
+impl AdminAnswer {
+    /// A document.
+    pub fn json(status: u16, document: &Value) -> Self {
+        Self {
+            status,
+            content_type: "application/json",
+            body: document.to_string().into(),
+        }
+    }
+
+    /// Why it was not carried out.
+    pub fn failed(status: u16, why: &str) -> Self {
+        Self::json(status, &json!({ "error": why }))
+    }
+
+    /// The node does not belong to a cluster yet.
+    pub fn no_cluster_yet() -> Self {
+        Self::failed(
+            503,
+            "the node is waiting for the other nodes of its cluster",
+        )
+    }
+}
+
+impl From<AdminResult> for AdminAnswer {
+    fn from(result: AdminResult) -> Self {
+        match result {
+            Ok(document) => Self::json(200, &document),
+            Err(error) => Self::failed(error.status(), &error.to_string()),
+        }
+    }
+}
+
+/// Implemented by the server, called by the front for `GET /health/*`, `/metrics` and `/_levada/status`, and
+/// for `POST /_levada/...`.
+pub trait Admin: Send + Sync + 'static {
+    /// Whether clients can be served here, else why not.
+    fn ready(&self) -> Result<(), String>;
+
+    /// Whether a load balancer should send requests to the node, or else why not.
+    fn serving(&self) -> Result<(), String> {
+        self.ready()
+    }
+
+    /// Like [`Self::ready`] until that has succeeded once, and then like [`Self::serving`]. Kubernetes uses one probe both to
+    /// pace rollouts and to select a Service's endpoints.
+    fn ready_then_serving(&self) -> Result<(), String> {
+        self.ready()
+    }
+    /// The page of `/metrics`, in Prometheus's text format.
+    fn metrics(&self) -> String;
+    /// The document of `/_levada/status`, in JSON.
+    fn status(&self) -> String;
+    /// Carries out the operation of `POST /_levada/<name>`; `body` is JSON. Called only for those who may.
+    fn operate(&self, name: &str, body: Bytes) -> Operation;
+}

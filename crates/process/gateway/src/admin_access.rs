@@ -1,0 +1,368 @@
+//! Who may operate the cluster over HTTP: `POST /_levada/...`.
+//!
+//! Where callers must prove who they are, an operator is a user of the default account (`admin_scope.rs`) with a permission for `levada:...`, or whoever can read the
+//! token in the node's data directory; a token of the configuration is good for backups. Elsewhere being on the machine is what counts. A browser on it must not be led by a stranger's page, and a proxy on it must not lend its address
+//! to whom it serves: a body must say that it is JSON, which a page can't without asking first, and a request that
+//! says it was passed on is refused.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, StatusCode, Uri, header};
+use serde_json::{Value, json};
+
+use levada_identity::AuthMode;
+use levada_wire::AwsError;
+
+use crate::admin::AdminAnswer;
+use crate::admin_scope;
+use crate::front::Gateway;
+use crate::options::{AdminCallers, GatewayOptions};
+use levada_host::Caller;
+use levada_host::auth::secrets::is_same;
+use levada_host::web::response::{self, HttpResponse};
+
+const PREFIX: &str = "/_levada/";
+const JSON: &str = "application/json";
+const OUTBOX: &str = "/_levada/outbox";
+/// What a request has that was passed on, or that a page in a browser makes.
+const NOT_FROM_HERE: [HeaderName; 4] = [
+    HeaderName::from_static("x-real-ip"),
+    header::FORWARDED,
+    HeaderName::from_static("x-forwarded-for"),
+    header::ORIGIN,
+];
+
+/// What a caller from elsewhere sends who may make backups, and nothing else.
+pub const BACKUP_TOKEN: HeaderName = HeaderName::from_static("x-levada-backup-token");
+/// The operations that a backup is made of.
+const OF_BACKUPS: &str = "backup/";
+
+/// What a caller sends who can read the node's data directory.
+pub const OPERATOR_TOKEN: HeaderName = HeaderName::from_static("x-levada-operator-token");
+
+/// The client's address, and whether its connection uses TLS.
+pub(crate) type Source = (SocketAddr, bool);
+
+/// An operation that may be executed.
+pub(crate) struct Authorized {
+    /// None for a token, and where callers are not authenticated.
+    pub(crate) caller: Option<Caller>,
+    /// The request, restricted to the caller's account where necessary.
+    pub(crate) body: Bytes,
+}
+
+/// Authenticates and authorizes the caller of the operation `name`.
+///
+/// # Errors
+/// Why this caller may not, where callers must prove who they are.
+pub(crate) async fn operator(
+    gateway: &Gateway,
+    (peer, is_tls): Source,
+    head: &Parts,
+    body: &Bytes,
+    name: &str,
+) -> Result<Authorized, HttpResponse> {
+    let unrestricted = || Authorized {
+        caller: None,
+        body: body.clone(),
+    };
+    let is_sent = |token: &str| is_in(token, &OPERATOR_TOKEN, &head.headers);
+    let backups = gateway.options.backup_token.as_ref();
+    let is_backup = name.starts_with(OF_BACKUPS)
+        && backups.is_some_and(|token| is_in(&token.0, &BACKUP_TOKEN, &head.headers));
+    if is_backup || gateway.operator_token().is_some_and(is_sent) {
+        return Ok(unrestricted());
+    }
+    // The node can finish starting between this check and the operation, which would then run without authorization.
+    if gateway.identity().is_err() && !WITHOUT_MAJORITY.contains(&name) {
+        return Err(answered(AdminAnswer::no_cluster_yet()));
+    }
+    if must_wait_for_mode(gateway, name) {
+        gateway.started().await;
+        if must_wait_for_mode(gateway, name) {
+            return Err(response::json_error(
+                StatusCode::SERVICE_UNAVAILABLE,
+                MODE_UNCONFIRMED,
+            ));
+        }
+    }
+    match gateway.identity() {
+        Ok(identity) if identity.mode() == AuthMode::Enforce => {}
+        _ => return Ok(unrestricted()),
+    }
+    let claim = gateway.claim(head).await;
+    let proved = claim.and_then(|claim| claim.prove(gateway, head, Some(body), SIGNED_FOR));
+    let proved = proved.map_err(|error| must_prove(&error))?;
+    let principal = proved.ok_or_else(|| must_prove(&AwsError::missing_authentication_token()))?;
+    let caller = Caller::of(
+        &head.uri,
+        &head.headers,
+        None,
+        &gateway.options.shared,
+        is_tls,
+        peer.ip(),
+    );
+    let caller = caller.proved(principal, false);
+    match admin_scope::authorize(gateway, &caller, name, body) {
+        Ok(body) => Ok(Authorized {
+            caller: Some(caller),
+            body,
+        }),
+        Err(error) => Err(response::json_error(StatusCode::FORBIDDEN, &error.message)),
+    }
+}
+
+/// Operations that a node which starts without a majority must still serve.
+const WITHOUT_MAJORITY: &[&str] = &[
+    "/metrics",
+    "cluster/step-down",
+    "doctor",
+    "report",
+    "status",
+];
+/// The error for an operation that [must wait](must_wait_for_mode).
+pub(crate) const MODE_UNCONFIRMED: &str = "this node has not reached a majority of the members since it started; retry, or see `levada cluster status`";
+
+/// Whether the node would admit anybody to `name` by a mode that it has not confirmed: the cluster may have switched to `enforce`.
+pub(crate) fn must_wait_for_mode(gateway: &Gateway, name: &str) -> bool {
+    let identity = gateway.identity();
+    !WITHOUT_MAJORITY.contains(&name)
+        && identity
+            .is_ok_and(|identity| !identity.is_settled() && identity.mode() != AuthMode::Enforce)
+}
+
+/// The service for which operations are signed.
+const SIGNED_FOR: &str = "levada";
+
+fn must_prove(error: &AwsError) -> HttpResponse {
+    let why = error.message.lines().next().unwrap_or_default();
+    response::json_error(
+        StatusCode::FORBIDDEN,
+        &format!(
+            "{why} Admin operations require the access key of an authorized user (set AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY), or the operator-token file in the node's data directory (set LEVADA_DATA_DIR)"
+        ),
+    )
+}
+
+/// Whether a request brings a token. How long that takes does not tell how much of it is right.
+fn is_in(token: &str, header: &HeaderName, headers: &HeaderMap) -> bool {
+    let sent = headers.get(header);
+    is_same(token, sent.map_or(&[][..], |value| value.as_bytes()))
+}
+
+/// Who may carry out this operation, as its request stands.
+pub(crate) fn callers_of(
+    options: &GatewayOptions,
+    name: &str,
+    headers: &HeaderMap,
+) -> AdminCallers {
+    let token = options.backup_token.as_ref();
+    if name.starts_with(OF_BACKUPS)
+        && token.is_some_and(|token| is_in(&token.0, &BACKUP_TOKEN, headers))
+    {
+        AdminCallers::All
+    } else {
+        options.admin_callers
+    }
+}
+
+/// The operation that a path names.
+pub(crate) fn name_of(path: &str) -> Option<&str> {
+    path.strip_prefix(PREFIX)
+}
+
+/// The outbox, or an entry of it, if that is what is asked for by GET: for people, and for tests that look for a mail.
+pub(crate) async fn view(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
+    if let Some(page) = gateway.page(head.uri.path()) {
+        return Some(match may_not_read(gateway, source, head).await {
+            Some(refusal) => refusal,
+            None => page,
+        });
+    }
+    let (name, question) = view_of(&head.uri)?;
+    Some(
+        match who_may_not(gateway.options.admin_callers, source.0, &head.headers) {
+            Some(refusal) => response::closing(refusal),
+            None => match operator(gateway, source, head, &Bytes::new(), name).await {
+                Err(refusal) => refusal,
+                Ok(_) => answered(gateway.operate(name, None, question).await),
+            },
+        },
+    )
+}
+
+/// Why a caller may not read metrics and status, where callers must prove who they are: from this machine everybody may, from
+/// elsewhere who has the token for it, or the key of a user.
+async fn may_not_read(gateway: &Gateway, source: Source, head: &Parts) -> Option<HttpResponse> {
+    let is_here = who_may_not(AdminCallers::Loopback, source.0, &head.headers).is_none();
+    let token = gateway.options.metrics_token.as_ref();
+    let is_token = token.is_some_and(|token| {
+        is_in(
+            &format!("Bearer {}", token.0),
+            &header::AUTHORIZATION,
+            &head.headers,
+        )
+    });
+    if is_here || is_token {
+        return None;
+    }
+    let name = head.uri.path().trim_start_matches(PREFIX);
+    operator(gateway, source, head, &Bytes::new(), name)
+        .await
+        .err()
+}
+
+/// What an operation answered.
+pub(crate) fn answered(answer: AdminAnswer) -> HttpResponse {
+    let status = StatusCode::from_u16(answer.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    response::page(status, answer.content_type, answer.body)
+}
+
+/// The operation that a GET stands for, and its body.
+fn view_of(uri: &Uri) -> Option<(&'static str, Bytes)> {
+    let behind = uri.path().strip_prefix(OUTBOX)?;
+    let (name, question) = match behind.strip_prefix('/') {
+        Some(id) if !id.is_empty() => ("outbox/show", json!({ "id": id })),
+        None if !behind.is_empty() => return None,
+        _ => {
+            let pairs = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
+            let pairs = pairs.map(|(name, value)| (name.into_owned(), Value::from(value)));
+            ("outbox/list", Value::Object(pairs.collect()))
+        }
+    };
+    Some((name, question.to_string().into()))
+}
+
+/// Why this caller may not operate.
+pub(crate) fn refusal(
+    callers: AdminCallers,
+    peer: SocketAddr,
+    headers: &HeaderMap,
+) -> Option<HttpResponse> {
+    let is_json = headers
+        .get(header::CONTENT_TYPE)
+        .is_some_and(|value| value.as_bytes().starts_with(JSON.as_bytes()));
+    who_may_not(callers, peer, headers).or_else(|| {
+        (!is_json).then(|| {
+            response::json_error(
+                StatusCode::UNSUPPORTED_MEDIA_TYPE,
+                "the request body must be JSON, with Content-Type application/json",
+            )
+        })
+    })
+}
+
+/// The same of a caller that only looks, and sends no body.
+fn who_may_not(
+    callers: AdminCallers,
+    peer: SocketAddr,
+    headers: &HeaderMap,
+) -> Option<HttpResponse> {
+    let forbidden = |why: &str| Some(response::json_error(StatusCode::FORBIDDEN, why));
+    let is_here = peer.ip().to_canonical().is_loopback();
+    if callers == AdminCallers::Loopback {
+        if !is_here {
+            return forbidden(
+                "admin operations are accepted only from localhost; run the command on the node, or set admin.callers to \"all\" if only operators can reach this port",
+            );
+        }
+        if NOT_FROM_HERE.iter().any(|name| headers.contains_key(name)) {
+            return forbidden(
+                "admin requests from a proxy or a browser are not accepted; connect to the node directly",
+            );
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use http::HeaderValue;
+
+    use super::*;
+    use levada_host::Token;
+
+    fn status(callers: AdminCallers, peer: &str, headers: &[(HeaderName, &'static str)]) -> u16 {
+        let headers = headers
+            .iter()
+            .map(|(name, value)| (name.clone(), HeaderValue::from_static(value)))
+            .collect();
+        refusal(callers, peer.parse().unwrap(), &headers).map_or(200, |a| a.status().as_u16())
+    }
+
+    #[test]
+    fn only_who_is_here_and_speaks_json_may() {
+        let json = (header::CONTENT_TYPE, "application/json; charset=utf-8");
+        let passed_on = (header::FORWARDED, "for=10.0.0.9");
+        let (here, there) = ("127.0.0.1:5", "10.0.0.1:5");
+        use AdminCallers::{All, Loopback};
+        let only_json = std::slice::from_ref(&json);
+        for peer in [here, "[::1]:5", "[::ffff:127.0.0.1]:5"] {
+            assert_eq!(status(Loopback, peer, only_json), 200, "{peer}");
+        }
+        assert_eq!(status(Loopback, here, &[]), 415);
+        assert_eq!(status(Loopback, there, only_json), 403);
+        assert_eq!(
+            status(Loopback, here, &[json.clone(), passed_on.clone()]),
+            403
+        );
+        assert_eq!(
+            status(
+                Loopback,
+                here,
+                &[json.clone(), (header::ORIGIN, "http://evil")]
+            ),
+            403
+        );
+        assert_eq!(status(All, there, &[json, passed_on]), 200);
+        assert_eq!(name_of("/_levada/cluster/add"), Some("cluster/add"));
+        assert_eq!(name_of("/"), None);
+    }
+
+    #[test]
+    fn a_token_is_good_for_backups_alone() {
+        let options = |token: Option<&str>| GatewayOptions {
+            backup_token: token.map(|token| Token(token.to_owned())),
+            ..GatewayOptions::default()
+        };
+        let sent = |token: &'static str| {
+            HeaderMap::from_iter([(BACKUP_TOKEN, HeaderValue::from_static(token))])
+        };
+        use AdminCallers::{All, Loopback};
+        for (wanted, name, token, callers) in [
+            (Some("right"), "backup/begin", "right", All),
+            (Some("right"), "backup/begin", "wrong", Loopback),
+            (Some("right"), "backup/begin", "", Loopback),
+            (Some("right"), "backup/begin", "right and more", Loopback),
+            (Some("right"), "cluster/remove", "right", Loopback),
+            (None, "backup/begin", "", Loopback),
+        ] {
+            assert_eq!(
+                callers_of(&options(wanted), name, &sent(token)),
+                callers,
+                "{name} {token}"
+            );
+        }
+        assert!(!format!("{:?}", options(Some("right"))).contains("right"));
+    }
+
+    #[test]
+    fn the_outbox_has_links() {
+        let view = |uri: &'static str| {
+            let (name, body) = view_of(&Uri::from_static(uri))?;
+            Some((name, String::from_utf8(body.to_vec()).unwrap()))
+        };
+        let list = |question: &str| Some(("outbox/list", question.to_owned()));
+        assert_eq!(view("/_levada/outbox"), list("{}"));
+        assert_eq!(view("/_levada/outbox/"), list("{}"));
+        let after = list(r#"{"after":"1/a"}"#);
+        assert_eq!(view("/_levada/outbox?after=1%2Fa"), after);
+        let one = Some(("outbox/show", r#"{"id":"1f"}"#.to_owned()));
+        assert_eq!(view("/_levada/outbox/1f"), one);
+        for other in ["/", "/_levada/queues/list", "/_levada/outboxes"] {
+            assert_eq!(view(other), None, "{other}");
+        }
+    }
+}

@@ -1,0 +1,451 @@
+//! Who changed what, and who was refused: a line for each call, in the form of CloudTrail's records.
+//!
+//! Source: the CloudTrail user guide, "CloudTrail record contents". Nothing of messages, records and items is written, and of a
+//! request only what names something.
+
+mod parameters;
+mod record;
+mod service_calls;
+
+use std::borrow::Cow;
+use std::fs::OpenOptions;
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::request::Parts;
+use levada_broker::{Broker, DropReason};
+use levada_host::admin::AdminOperation;
+use levada_host::web::endpoint::Denial;
+use levada_wire::message::UuidText;
+use levada_wire::sigv4::Signature;
+use levada_wire::{AwsError, Route};
+use serde_json::json;
+use tokio::sync::mpsc;
+use tracing::{error, info};
+
+use crate::options::GatewayOptions;
+use levada_host::Caller;
+use levada_host::random;
+use levada_types::clock;
+use record::{Call, End, OPERATED, shortened};
+
+/// Bytes that wait while the file cannot be written. When they are full, what is refused is not noted any more.
+const UNWRITTEN_BYTES_MAX: usize = 1024 * 1024;
+/// Refusals that are noted in a second: strangers must not fill the disk.
+const REFUSALS_PER_SEC_MAX: u32 = 100;
+/// Events that wait for the stream that gets them.
+const EVENTS_MAX: usize = 4_096;
+/// The console's calls are audited unless their action has one of these prefixes.
+pub(crate) const READ_PREFIXES: [&str; 7] = [
+    "Describe", "Filter", "Get", "List", "Query", "Scan", "Simulate",
+];
+/// A continuous backup makes hundreds of these calls a minute. Each needs the ID from an audited `backup/start`.
+const BACKUP_FETCH: &str = "backup/fetch";
+/// The node's own operations that change something or export all data.
+const OPERATIONS: &[&str] = &["auth/", "backup/", "cluster/", "console/"];
+
+/// The file, and what waits for it.
+pub(crate) struct Audit {
+    /// Counts dropped events, once the node has joined its cluster.
+    broker: OnceLock<Broker>,
+    file: Option<PathBuf>,
+    /// To the stream that gets the same.
+    events: Option<mpsc::Sender<Bytes>>,
+    waiting: Mutex<Waiting>,
+    /// Held by who writes: a disk that takes its time keeps one thread busy, and no other call.
+    turn: tokio::sync::Mutex<()>,
+}
+
+impl std::fmt::Debug for Audit {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Audit")
+            .field("file", &self.file)
+            .finish_non_exhaustive()
+    }
+}
+
+#[derive(Debug)]
+struct Waiting {
+    lines: String,
+    /// The last attempt to write failed.
+    is_failing: bool,
+    second: Instant,
+    refusals: u32,
+    omitted: u64,
+}
+
+/// A call that is under way. If it is a change, it is written down even if its caller hangs up before the answer.
+#[derive(Debug)]
+pub(crate) struct Pending {
+    audit: Arc<Audit>,
+    call: Option<Call>,
+    caller: Option<Caller>,
+    request_id: UuidText,
+}
+
+impl Pending {
+    /// The caller, if its call may begin: changes are refused while those before them cannot be written down.
+    pub(crate) async fn admit(
+        &mut self,
+        caller: Result<Caller, AwsError>,
+    ) -> Result<Caller, AwsError> {
+        let caller = caller?;
+        if self.call.as_ref().is_some_and(|call| call.is_change) {
+            self.audit.check().await?;
+        }
+        self.caller = Some(caller.clone());
+        Ok(caller)
+    }
+
+    /// Writes down what became of it, if it is a change or was refused. `error` is its code and message.
+    pub(crate) async fn end(mut self, error: Option<(&str, &str)>) {
+        if self.note(error) {
+            self.audit.flush().await;
+        }
+    }
+
+    fn note(&mut self, error: Option<(&str, &str)>) -> bool {
+        let Some(call) = self.call.take() else {
+            return false;
+        };
+        let end = End {
+            caller: self.caller.as_ref(),
+            error,
+            request_id: self.request_id.as_str(),
+        };
+        self.audit.note(call, &end)
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        let is_made = self.caller.is_some() && self.call.as_ref().is_some_and(|c| c.is_change);
+        let why = "The client disconnected before the response was sent. The change may have been applied.";
+        if is_made
+            && self.note(Some(("Unanswered", why)))
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            let audit = Arc::clone(&self.audit);
+            runtime.spawn(async move { audit.flush().await });
+        }
+    }
+}
+
+impl Audit {
+    /// None, if it has neither a file nor a stream; and what goes to the stream.
+    pub(crate) fn new(options: &GatewayOptions) -> (Option<Self>, Option<mpsc::Receiver<Bytes>>) {
+        let (file, stream) = (options.audit_file.clone(), &options.shared.audit_stream);
+        let (events, receiver) = match stream {
+            Some(_) => {
+                let (events, receiver) = mpsc::channel(EVENTS_MAX);
+                (Some(events), Some(receiver))
+            }
+            None => (None, None),
+        };
+        let is_wanted = file.is_some() || events.is_some();
+        let audit = is_wanted.then(|| Self {
+            broker: OnceLock::new(),
+            file,
+            events,
+            waiting: Mutex::new(Waiting {
+                lines: String::new(),
+                is_failing: false,
+                second: Instant::now(),
+                refusals: 0,
+                omitted: 0,
+            }),
+            turn: tokio::sync::Mutex::new(()),
+        });
+        (audit, receiver)
+    }
+
+    /// Uses this broker's clock and drop counters from now on.
+    pub(crate) fn attach(&self, broker: Broker) {
+        let _ = self.broker.set(broker);
+    }
+
+    fn count_dropped(&self, resource: &str) {
+        if let Some(broker) = self.broker.get() {
+            broker.count_dropped("cloudtrail", resource, DropReason::Overflow, 1);
+        }
+    }
+
+    /// A call to a service begins. `claimed` is who it says it is by, and `signature` its signature, if that has been read. What is
+    /// done `by_hand` is a change, unless it only reads.
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        route: &Route,
+        (head, body): (&Parts, &[u8]),
+        claimed: Option<&Caller>,
+        signature: Option<&Signature>,
+        request_id: &UuidText,
+        by_hand: bool,
+    ) -> Pending {
+        let action = route.action_name();
+        let called = (route.api.signing_name, Cow::Borrowed(action));
+        let is_change = route.api.is_audited(action)
+            || (by_hand && !READ_PREFIXES.iter().any(|verb| action.starts_with(verb)));
+        let mut call = Call {
+            address: claimed.and_then(Caller::address),
+            region: claimed.map(|caller| caller.region.clone()),
+            ..Call::new(called, is_change, head, body, signature)
+        };
+        if is_change && let Some(rest) = &route.api.rest {
+            call.parameters = parameters::with_url(
+                call.parameters,
+                (rest.audit_parameters)(&head.method, &head.uri),
+            );
+        }
+        if let Some(rest) = &route.api.rest_xml {
+            call.parameters =
+                parameters::with_url(serde_json::Value::Null, (rest.audit_parameters)(head));
+        }
+        Pending {
+            audit: Arc::clone(self),
+            call: Some(call),
+            caller: None,
+            request_id: *request_id,
+        }
+    }
+
+    /// Records an operation before it runs (`Ok`), or its denial (`Err`). Either variant of `operator` holds the caller, if known.
+    pub(crate) async fn operated(
+        self: &Arc<Self>,
+        name: &str,
+        of_service: Option<&AdminOperation>,
+        (head, body): (&Parts, &[u8]),
+        peer: IpAddr,
+        operator: Result<Option<&Caller>, Option<&Caller>>,
+    ) {
+        let request_id = random::uuid().text();
+        let is_change = of_service.is_some_and(|operation| operation.is_change)
+            || (name != BACKUP_FETCH && OPERATIONS.iter().any(|begin| name.starts_with(begin)));
+        let called = (OPERATED, Cow::Owned(shortened(name)));
+        let call = Call {
+            address: Some(peer.to_canonical()),
+            ..Call::new(called, is_change, head, body, None)
+        };
+        let end = End {
+            caller: operator.unwrap_or_else(|denied| denied),
+            error: operator.is_err().then_some(("AccessDenied", "")),
+            request_id: request_id.as_str(),
+        };
+        if self.note(call, &end) {
+            self.flush().await;
+        }
+    }
+
+    /// Records that a service's endpoint denied a request.
+    pub(crate) async fn denied(
+        self: &Arc<Self>,
+        service: &'static str,
+        head: &Parts,
+        peer: IpAddr,
+        denial: Denial<'_>,
+    ) {
+        let request_id = random::uuid().text();
+        let called = (service, Cow::Borrowed(denial.action));
+        let call = Call {
+            address: Some(peer.to_canonical()),
+            region: Some(denial.region.clone()),
+            parameters: parameters::with_url(serde_json::Value::Null, denial.parameters),
+            ..Call::new(called, false, head, &[], None)
+        };
+        let end = End {
+            caller: denial.caller,
+            error: Some(("AccessDenied", denial.reason)),
+            request_id: request_id.as_str(),
+        };
+        if self.note(call, &end) {
+            self.flush().await;
+        }
+    }
+
+    /// Refuses changes while those before them cannot be written down.
+    async fn check(self: &Arc<Self>) -> Result<(), AwsError> {
+        let is_failing = self.lock().is_failing;
+        if !is_failing || self.flush().await {
+            Ok(())
+        } else {
+            Err(AwsError::service_unavailable())
+        }
+    }
+
+    /// Notes what became of a call, if it is a change or was refused. Says whether there is something to write.
+    fn note(&self, call: Call, end: &End<'_>) -> bool {
+        let is_refused = end.is_refused();
+        if !call.is_change && !is_refused {
+            return false;
+        }
+        let mut omitted = 0;
+        if is_refused {
+            let mut waiting = self.lock();
+            if waiting.second.elapsed() >= Duration::from_secs(1) {
+                (waiting.second, waiting.refusals) = (Instant::now(), 0);
+            }
+            waiting.refusals += 1;
+            if waiting.refusals > REFUSALS_PER_SEC_MAX {
+                waiting.omitted += 1;
+                self.count_dropped("audit.refusals");
+                return false;
+            }
+            omitted = std::mem::take(&mut waiting.omitted);
+        }
+        let now_ms = self
+            .broker
+            .get()
+            .map_or_else(|| clock::wall().as_millis(), Broker::now_ms);
+        let mut record = call.record(end, now_ms);
+        if omitted > 0 {
+            record["additionalEventData"] = json!({ "refusalsNotRecordedBefore": omitted });
+        }
+        let line = record.to_string();
+        if let Some(events) = &self.events
+            && events.try_send(line.clone().into()).is_err()
+        {
+            // The next line says how many are missing there.
+            self.lock().omitted += 1;
+            self.count_dropped("audit.stream");
+        }
+        if self.file.is_some() {
+            self.push(&format!("{line}\n"));
+        }
+        self.file.is_some()
+    }
+
+    fn push(&self, line: &str) {
+        let mut waiting = self.lock();
+        if waiting.lines.len() + line.len() <= UNWRITTEN_BYTES_MAX {
+            waiting.lines.push_str(line);
+        } else {
+            waiting.omitted += 1;
+            self.count_dropped("audit.file");
+        }
+    }
+
+    /// Writes what waits, and says whether nothing waits any more. It is done even if the caller hangs up meanwhile.
+    async fn flush(self: &Arc<Self>) -> bool {
+        let audit = Arc::clone(self);
+        let written = tokio::spawn(async move { audit.write().await });
+        written.await.unwrap_or(false)
+    }
+
+    async fn write(&self) -> bool {
+        let Some(file) = self.file.clone() else {
+            return true;
+        };
+        let _turn = self.turn.lock().await;
+        let lines = std::mem::take(&mut self.lock().lines);
+        if lines.is_empty() {
+            // Who had the turn before has written them.
+            return true;
+        }
+        let named = file.display().to_string();
+        let written = tokio::task::spawn_blocking(move || (append(&file, &lines), lines)).await;
+        let Ok((written, lines)) = written else {
+            return false;
+        };
+        let mut waiting = self.lock();
+        let was_failing = std::mem::replace(&mut waiting.is_failing, written.is_err());
+        match &written {
+            Ok(()) if was_failing => {
+                info!(file = named, "the audit log is writable again");
+            }
+            Ok(()) => {}
+            Err(error) => {
+                waiting.lines.insert_str(0, &lines);
+                if !was_failing {
+                    error!(file = named, %error, "failed to write the audit log; changes to queues, topics, streams and users are rejected until it is writable");
+                }
+            }
+        }
+        written.is_ok()
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Adds whole lines or nothing. The file is opened each time: whoever puts it aside when it is full need tell nobody.
+fn append(file: &Path, lines: &str) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    let mut file = options.append(true).create(true).mode(0o600).open(file)?;
+    let before = file.metadata()?.len();
+    let written = file.write_all(lines.as_bytes());
+    if written.is_err() {
+        let _ = file.set_len(before);
+    }
+    written
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_wire::{dynamodb, kinesis, sqs};
+
+    use super::*;
+
+    #[test]
+    fn changes_are_told_from_uses() {
+        for (service, changes, uses) in [
+            (
+                &sqs::API,
+                &[
+                    "CreateQueue",
+                    "PurgeQueue",
+                    "SetQueueAttributes",
+                    "StartMessageMoveTask",
+                ][..],
+                &[
+                    "SendMessageBatch",
+                    "DeleteMessage",
+                    "ChangeMessageVisibilityBatch",
+                    "ListQueues",
+                ][..],
+            ),
+            (
+                &kinesis::API,
+                &["SplitShard", "PutResourcePolicy", "RegisterStreamConsumer"],
+                &[
+                    "PutRecords",
+                    "GetRecords",
+                    "UpdateQueueRecordsVisibility",
+                    "SubscribeToShard",
+                ],
+            ),
+            (
+                &dynamodb::API,
+                &["UpdateTable"],
+                &["UpdateItem", "BatchWriteItem"],
+            ),
+        ] {
+            assert!(changes.iter().all(|action| service.is_audited(action)));
+            assert!(!uses.iter().any(|action| service.is_audited(action)));
+        }
+    }
+
+    #[tokio::test]
+    async fn changes_wait_for_a_file_that_cannot_be_written() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("later").join("audit.jsonl");
+        let options = GatewayOptions {
+            audit_file: Some(file.clone()),
+            ..GatewayOptions::default()
+        };
+        let audit = Arc::new(Audit::new(&options).0.unwrap());
+        assert!(audit.check().await.is_ok(), "nothing has failed yet");
+        audit.push("one\n");
+        assert!(!audit.flush().await);
+        assert!(audit.check().await.is_err());
+        std::fs::create_dir(file.parent().unwrap()).unwrap();
+        assert!(audit.check().await.is_ok());
+        audit.push("two\n");
+        assert!(audit.flush().await);
+        assert_eq!(std::fs::read_to_string(file).unwrap(), "one\ntwo\n");
+    }
+}

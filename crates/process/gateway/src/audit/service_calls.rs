@@ -1,0 +1,43 @@
+//! Audits the calls that a service makes on behalf of a user.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use levada_host::{Auditor, Caller, Host, Pending, random};
+use levada_wire::{Encoded, Route};
+
+use super::Audit;
+
+impl Auditor for Audit {
+    fn call<'a>(
+        self: Arc<Self>,
+        host: &'a Host,
+        caller: &'a Caller,
+        request: http::Request<Bytes>,
+    ) -> Pending<'a, Encoded> {
+        Box::pin(async move {
+            let apis: Vec<_> = host.services().map(|service| service.api()).collect();
+            let (head, body) = request.into_parts();
+            let mut route = Route::of(&apis, &head);
+            route.read(&apis, &head, &body)?;
+            let id = random::uuid().text();
+            let mut record = self.begin(&route, (&head, &body), Some(caller), None, &id, false);
+            record.admit(Ok(caller.clone())).await?;
+            let result = host
+                .call(caller, http::Request::from_parts(head, body))
+                .await;
+            let error = result
+                .as_ref()
+                .err()
+                .map(|failure| failure.clone().into_aws(route.action_name(), &id));
+            record
+                .end(
+                    error
+                        .as_ref()
+                        .map(|error| (error.bare_type(), &*error.message)),
+                )
+                .await;
+            result
+        })
+    }
+}

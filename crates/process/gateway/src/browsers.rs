@@ -1,0 +1,462 @@
+//! What pages in browsers may do.
+//!
+//! A browser sends what any site's page wants to any address, the machine's own too: a form or a picture is enough to send a
+//! message or to purge a queue. And a site whose name is made to point here (rebinding) may read the answer as well. So a
+//! request that a browser makes is answered only if it shows that the page is none of a stranger's:
+//!
+//! - its `Origin` is one that the operator named, or on this machine, or the address that is called itself;
+//! - or the browser says `Sec-Fetch-Site: same-origin`, or `none` where a person typed the address;
+//! - and in any case the address that is called is not a name that somebody else may own. Browsers say nothing in
+//!   `Sec-Fetch-Site` to such a name without TLS, and the page of its owner has the same `Origin` as we.
+//!
+//! No page can keep its browser from sending `Origin` with a POST or `Accept-Language` with a GET, though it may choose the
+//! language, and no page can set a header that begins with `Sec-`. Programs send none of them, but Node.js, which sends
+//! `Accept-Language: *` and `Sec-Fetch-Mode` without `Sec-Fetch-Site`: they call by whatever name they like.
+
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use levada_wire::protocol::form::Form;
+
+use levada_host::web::hostnames::{host_of, is_local};
+use levada_host::web::response::{self, HttpResponse};
+
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const FETCH_MODE: HeaderName = HeaderName::from_static("sec-fetch-mode");
+const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
+const ASKS_PRIVATE_NETWORK: HeaderName =
+    HeaderName::from_static("access-control-request-private-network");
+const ALLOW_PRIVATE_NETWORK: HeaderName =
+    HeaderName::from_static("access-control-allow-private-network");
+
+/// Headers of answers that SDKs read besides those that browsers show to any page.
+const SHOWN: &str = "content-range, date, etag, smithy-protocol, x-amz-crc32, x-amz-request-id, x-amzn-query-error, x-amzn-requestid, x-amzn-trace-id";
+
+/// A site whose pages may call: `https://app.example.com`, or `*` for all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Origin(String);
+
+/// A text is no origin.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "invalid origin: expected a scheme, a host and an optional port, such as https://app.example.com"
+)]
+pub struct NotAnOrigin;
+
+impl FromStr for Origin {
+    type Err = NotAnOrigin;
+
+    /// As browsers write it: in small letters, without a slash at the end or the scheme's own port.
+    fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
+        let text = text.trim().to_ascii_lowercase();
+        if text == "*" {
+            return Ok(Self(text));
+        }
+        let text = text.strip_suffix('/').unwrap_or(&text);
+        let (scheme, rest) = text.split_once("://").ok_or(NotAnOrigin)?;
+        let own_port = match scheme {
+            "http" => ":80",
+            "https" => ":443",
+            _ => "",
+        };
+        let rest = rest.strip_suffix(own_port).unwrap_or(rest);
+        let is_clean = !rest.contains(|c: char| c.is_whitespace() || "/?#@,*".contains(c));
+        if scheme.is_empty() || rest.is_empty() || !is_clean {
+            return Err(NotAnOrigin);
+        }
+        Ok(Self(format!("{scheme}://{rest}")))
+    }
+}
+
+/// Which pages may call, and by which names.
+#[derive(Debug)]
+pub(crate) struct Browsers {
+    origins: Vec<Origin>,
+    /// Hosts that are ours because the operator says so.
+    hosts: Vec<String>,
+}
+
+impl Browsers {
+    /// `public_url` is an address of ours.
+    pub(crate) fn new(origins: &[Origin], public_url: Option<&str>) -> Self {
+        let known = origins.iter().map(|origin| &*origin.0).chain(public_url);
+        let hosts = known.filter_map(|url| Some(url.split_once("://")?.1));
+        Self {
+            origins: origins.to_vec(),
+            hosts: hosts.map(host_of).collect(),
+        }
+    }
+
+    /// Whether a host name is local or configured, so that a third party cannot point it at this node.
+    pub(crate) fn is_trusted_host(&self, host: &str) -> bool {
+        is_local(host) || self.hosts.iter().any(|known| known == host)
+    }
+
+    /// The page's origin, if the operator named it.
+    pub(crate) fn named(&self, headers: &HeaderMap) -> Option<HeaderValue> {
+        if self.origins.is_empty() {
+            return None;
+        }
+        let origin = headers.get(header::ORIGIN)?;
+        let is_it = |named: &Origin| named.0 == "*" || named.0.as_bytes() == origin.as_bytes();
+        self.origins.iter().any(is_it).then(|| origin.clone())
+    }
+
+    /// Why this may be the doing of a page that may not call; nothing if a program asks.
+    pub(crate) fn refusal(&self, head: &Parts, is_tls: bool) -> Option<String> {
+        let headers = &head.headers;
+        if !is_browser(head) || self.named(headers).is_some() {
+            return None;
+        }
+        self.judge(head, is_tls)
+    }
+
+    #[cold]
+    fn judge(&self, head: &Parts, is_tls: bool) -> Option<String> {
+        let text = |name: HeaderName| {
+            let value = head.headers.get(name);
+            value.map(|value| value.to_str().unwrap_or("").to_ascii_lowercase())
+        };
+        let (origin, site) = (text(header::ORIGIN), text(FETCH_SITE));
+        let site = site.as_deref().unwrap_or("");
+        let authority = head.uri.authority().map(|authority| authority.to_string());
+        let address = text(header::HOST).or(authority).unwrap_or_default();
+        let host = host_of(&address);
+        // Over TLS the certificate has shown whose the name is, here or at a proxy before us.
+        let was_tls =
+            is_tls || (!site.is_empty() && text(FORWARDED_PROTO).as_deref() == Some("https"));
+        if !was_tls && !self.is_trusted_host(&host) {
+            return (!is_link(head)).then(|| {
+                format!(
+                    "Browser requests for the host {host:?} are blocked to prevent DNS rebinding. If this host name is yours, set public_url, or add the page's origin to http.cors_origins."
+                )
+            });
+        }
+        if matches!(site, "same-origin" | "none") || (site == "same-site" && is_loopback(&host)) {
+            return None;
+        }
+        if let Some(origin) = origin {
+            let page = origin.split_once("://").map_or("", |(_, page)| page);
+            let is_ours = !page.is_empty() && (page == address || is_loopback(&host_of(page)));
+            return (!is_ours).then(|| {
+                format!(
+                    "Cross-origin requests from {origin} are not allowed. To allow them, add the origin to http.cors_origins."
+                )
+            });
+        }
+        // A link that somebody followed, or a picture that a page shows. Neither can have a signature in its head.
+        let action = action(head);
+        let is_visit = action.is_none() && text(FETCH_MODE).is_none_or(|mode| mode == "navigate");
+        let reads = |action: &str| action.starts_with("List") || action.starts_with("Get");
+        let is_harmless = site.is_empty()
+            && (head.headers.contains_key(header::AUTHORIZATION)
+                || action.as_deref().is_some_and(reads));
+        (!is_visit && !is_harmless && !is_link(head)).then(|| {
+            "Cross-site browser requests are not allowed. To allow them, add the page's origin to http.cors_origins.".to_owned()
+        })
+    }
+
+    /// What a browser is told that asks whether a page may call.
+    pub(crate) fn preflight(&self, head: &Parts) -> Option<HttpResponse> {
+        if head.method != Method::OPTIONS {
+            return None;
+        }
+        let origin = head.headers.get(header::ORIGIN)?;
+        if self.named(&head.headers).is_none() {
+            let origin = String::from_utf8_lossy(origin.as_bytes());
+            let why = format!(
+                "cross-origin requests from {origin} are not allowed; to allow them, add the origin to http.cors_origins\n"
+            );
+            return Some(response::page(StatusCode::FORBIDDEN, response::TEXT, why));
+        }
+        let mut answer = response::page(StatusCode::NO_CONTENT, response::TEXT, "");
+        let headers = answer.headers_mut();
+        headers.remove(header::CONTENT_TYPE);
+        for (name, value) in [
+            (
+                header::ACCESS_CONTROL_ALLOW_METHODS,
+                "GET, HEAD, POST, PUT, DELETE",
+            ),
+            (header::ACCESS_CONTROL_MAX_AGE, "7200"),
+        ] {
+            headers.insert(name, HeaderValue::from_static(value));
+        }
+        // SDKs add headers of their own with each version.
+        if let Some(wanted) = head.headers.get(header::ACCESS_CONTROL_REQUEST_HEADERS) {
+            headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, wanted.clone());
+        }
+        if head.headers.contains_key(ASKS_PRIVATE_NETWORK) {
+            headers.insert(ALLOW_PRIVATE_NETWORK, HeaderValue::from_static("true"));
+        }
+        Some(answer)
+    }
+}
+
+/// Whether a request has headers that only browsers send.
+pub(crate) fn is_browser(head: &Parts) -> bool {
+    let headers = &head.headers;
+    headers.contains_key(header::ORIGIN)
+        || headers.contains_key(FETCH_SITE)
+        || (head.method != Method::POST
+            && headers.contains_key(header::ACCEPT_LANGUAGE)
+            && !headers.contains_key(FETCH_MODE))
+}
+
+/// Whether a form was sent by a page of ours, and by no other site's: the browser says so, or names the address that it calls.
+pub(crate) fn is_own_page(head: &Parts, public_url: Option<&str>) -> bool {
+    let text = |name: HeaderName| head.headers.get(name)?.to_str().ok();
+    if let Some(site) = text(FETCH_SITE) {
+        return site == "same-origin";
+    }
+    let Some((_, page)) = text(header::ORIGIN).and_then(|origin| origin.split_once("://")) else {
+        return false;
+    };
+    let authority = head.uri.authority().map(|authority| authority.as_str());
+    let called = text(header::HOST).or(authority);
+    let public = public_url.and_then(|url| Some(url.split_once("://")?.1));
+    let is_it = |address: &str| address.eq_ignore_ascii_case(page);
+    called.is_some_and(is_it) || public.is_some_and(is_it)
+}
+
+/// Whether a proxy before us says that its client came by TLS.
+pub(crate) fn came_by_tls(head: &Parts) -> bool {
+    let scheme = head.headers.get(FORWARDED_PROTO);
+    scheme.is_some_and(|scheme| scheme.as_bytes().eq_ignore_ascii_case(b"https"))
+}
+
+/// Shows an answer to the page of a named origin.
+pub(crate) fn show(answer: &mut HttpResponse, origin: HeaderValue) {
+    let headers = answer.headers_mut();
+    headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    headers.insert(
+        header::ACCESS_CONTROL_EXPOSE_HEADERS,
+        HeaderValue::from_static(SHOWN),
+    );
+    headers.insert(header::VARY, HeaderValue::from_static("origin"));
+}
+
+fn is_loopback(host: &str) -> bool {
+    let is_address = |address: IpAddr| address.to_canonical().is_loopback();
+    host == "localhost" || host.ends_with(".localhost") || host.parse().is_ok_and(is_address)
+}
+
+/// The action in the address.
+fn action(head: &Parts) -> Option<String> {
+    let form = Form::parse(head.uri.query()?.as_bytes(), b"").ok()?;
+    form.opt_text("Action")
+}
+
+/// Whether it is one of the links that subscribers are sent, to be followed from a mailbox. Nobody can guess them.
+fn is_link(head: &Parts) -> bool {
+    let links = ["ConfirmSubscription", "Unsubscribe"];
+    head.method == Method::GET && action(head).is_some_and(|action| links.contains(&&*action))
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Request;
+
+    use levada_host::web::hostnames::may_be_told;
+
+    use super::*;
+
+    /// Whether a request is answered: method, address, headers.
+    fn answered(method: &str, address: &str, headers: &[(&str, &str)]) -> bool {
+        let own: Vec<Origin> = vec!["https://App.example.com:443/".parse().unwrap()];
+        let browsers = Browsers::new(&own, Some("https://queues.example.com"));
+        let (scheme, rest) = address.split_once("://").unwrap();
+        let (host, target) = rest.split_at(rest.find('/').unwrap());
+        let mut request = Request::builder()
+            .method(method)
+            .uri(target)
+            .header("host", host);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let (head, ()) = request.body(()).unwrap().into_parts();
+        browsers.refusal(&head, scheme == "https").is_none()
+    }
+
+    const CROSS: (&str, &str) = ("sec-fetch-site", "cross-site");
+    const SAME: (&str, &str) = ("sec-fetch-site", "same-origin");
+    const PERSON: (&str, &str) = ("accept-language", "de,en;q=0.7");
+
+    #[test]
+    fn programs_call_by_any_name() {
+        for host in [
+            "levada:4566",
+            "127.0.0.1:4566",
+            "levada.prod.svc.cluster.local",
+            "sqs.us-east-1.localhost.localstack.cloud:4566",
+            "b1946ac9.tunnel.example",
+            "queues.corp.example:4566",
+        ] {
+            for scheme in ["http", "https"] {
+                let address = format!("{scheme}://{host}/?Action=SendMessage");
+                assert!(answered("POST", &address, &[]), "{address}");
+                // Swift's and Node.js's.
+                assert!(answered("POST", &address, &[PERSON]), "{address}");
+                let node = [("accept-language", "*"), ("sec-fetch-mode", "cors")];
+                assert!(answered("GET", &address, &node), "{address}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_page_of_a_foreign_site_does_nothing() {
+        let page = ("origin", "https://evil.example");
+        for host in ["127.0.0.1:4566", "localhost:4566", "levada:4566"] {
+            let address = format!("http://{host}/");
+            assert!(!answered("POST", &address, &[page]));
+            assert!(!answered("POST", &address, &[page, CROSS]));
+            assert!(!answered("POST", &address, &[("origin", "null"), CROSS]));
+            let picture = format!("http://{host}/?Action=PurgeQueue&QueueUrl=q");
+            assert!(!answered("GET", &picture, &[PERSON, CROSS]));
+            assert!(!answered("GET", &picture, &[PERSON]));
+            assert!(!answered("GET", &picture, &[("accept-language", "*")]));
+            let signed = ("authorization", "AWS4-HMAC-SHA256");
+            assert!(answered("GET", &picture, &[PERSON, signed]), "a program");
+            let status = format!("http://{host}/_levada/status");
+            let fetch = ("sec-fetch-mode", "cors");
+            assert!(!answered("GET", &status, &[PERSON, CROSS, fetch]));
+        }
+    }
+
+    #[test]
+    fn a_name_that_is_made_to_point_here_does_nothing() {
+        let own = ("origin", "http://evil.example:4566");
+        let address = "http://evil.example:4566/";
+        assert!(!answered("POST", address, &[own, PERSON]));
+        assert!(!answered("POST", address, &[own, SAME]));
+        assert!(!answered(
+            "GET",
+            "http://evil.example:4566/_levada/status",
+            &[PERSON]
+        ));
+        let query = "http://evil.example:4566/?Action=ListQueues";
+        assert!(!answered("GET", query, &[PERSON]));
+        assert!(!answered("GET", query, &[SAME]));
+        let disguised = [
+            ("accept-language", "*"),
+            ("user-agent", "node"),
+            ("x-forwarded-proto", "https"),
+            ("authorization", "AWS4-HMAC-SHA256"),
+        ];
+        assert!(!answered("GET", query, &disguised));
+    }
+
+    #[test]
+    fn people_and_their_own_pages_are_answered() {
+        let none = ("sec-fetch-site", "none");
+        let list = "http://localhost:4566/?Action=ListQueues";
+        assert!(answered("GET", list, &[PERSON, none]));
+        assert!(answered(
+            "GET",
+            "http://levada:4566/?Action=ListQueues",
+            &[PERSON]
+        ));
+        assert!(answered("GET", "http://10.0.0.1:4566/metrics", &[PERSON]));
+        let visit = ("sec-fetch-mode", "navigate");
+        assert!(answered(
+            "GET",
+            "http://localhost:4566/metrics",
+            &[PERSON, CROSS, visit]
+        ));
+        // Pages behind the same proxy, of a development server, and of this machine.
+        let app = ("origin", "https://shop.example");
+        let proxied = ("x-forwarded-proto", "https");
+        assert!(answered(
+            "POST",
+            "http://shop.example/",
+            &[app, SAME, proxied]
+        ));
+        assert!(answered("POST", "https://shop.example/", &[app]));
+        let development = ("origin", "http://localhost:5173");
+        assert!(answered(
+            "POST",
+            "http://levada:4566/",
+            &[development, SAME]
+        ));
+        assert!(answered("POST", "http://127.0.0.1:4566/", &[development]));
+        // Links in mails, and what the operator named.
+        let link = "http://queues.corp.example/?Action=ConfirmSubscription&Token=t";
+        assert!(answered("GET", link, &[PERSON]));
+        assert!(answered("GET", link, &[PERSON, CROSS]));
+        assert!(answered(
+            "POST",
+            "http://localhost:4566/",
+            &[("origin", "https://app.example.com"), CROSS]
+        ));
+        assert!(answered(
+            "GET",
+            "http://queues.example.com/metrics",
+            &[PERSON]
+        ));
+    }
+
+    #[test]
+    fn a_form_is_taken_from_a_page_of_ours_alone() {
+        let is_taken = |headers: &[(&str, &str)]| {
+            let mut request = Request::builder()
+                .uri("/console")
+                .header("host", "levada:4566");
+            for (name, value) in headers {
+                request = request.header(*name, *value);
+            }
+            let (head, ()) = request.body(()).unwrap().into_parts();
+            is_own_page(&head, Some("https://queues.example.com"))
+        };
+        let own = ("origin", "http://levada:4566");
+        assert!(is_taken(&[own, SAME]) && is_taken(&[own]));
+        assert!(is_taken(&[("origin", "https://queues.example.com")]));
+        for foreign in ["https://evil.example", "http://localhost:3000", "null"] {
+            assert!(!is_taken(&[("origin", foreign)]), "{foreign}");
+        }
+        assert!(!is_taken(&[]) && !is_taken(&[own, CROSS]));
+        assert!(!is_taken(&[own, ("sec-fetch-site", "same-site")]));
+    }
+
+    #[test]
+    fn others_are_not_sent_to_strangers() {
+        let local = IpAddr::from([203, 0, 113, 7]);
+        for ours in [
+            "localhost:4566",
+            "127.0.0.1:32768",
+            "[::1]:4566",
+            "levada:4566",
+            "levada.prod.svc.cluster.local",
+            "192.168.1.5:4566",
+            "203.0.113.7:4566",
+        ] {
+            assert!(may_be_told(ours, local), "{ours}");
+        }
+        for strangers in [
+            "",
+            "evil.example",
+            "evil.example:4566",
+            "203.0.113.8:4566",
+            "[2001:db8::1]:4566",
+            "localhost:80@evil.example",
+            "localhost/evil.example",
+        ] {
+            assert!(!may_be_told(strangers, local), "{strangers}");
+        }
+    }
+
+    #[test]
+    fn an_origin_is_read_as_people_write_it() {
+        for (text, expected) in [
+            ("HTTP://Localhost:80/", "http://localhost"),
+            ("https://a.example:8443", "https://a.example:8443"),
+            ("chrome-extension://abc", "chrome-extension://abc"),
+            (" * ", "*"),
+        ] {
+            assert_eq!(text.parse::<Origin>().unwrap().0, expected);
+        }
+        for text in ["", "localhost:3000", "https://a/b", "https://*.a", "null"] {
+            assert!(text.parse::<Origin>().is_err(), "{text}");
+        }
+    }
+}

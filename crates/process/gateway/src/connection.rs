@@ -1,0 +1,397 @@
+//! What is known of one open connection, and the sweep that cuts off those that overstay.
+//!
+//! No timer is set for a request: a connection notes in atomics, to the second, since when it has been
+//! in which phase, and one task looks at all of them once a second. The I/O below hyper and the front
+//! above it both report here.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::task::Waker;
+use std::time::Instant;
+
+use tokio::task::AbortHandle;
+
+use crate::limits::{
+    CONNECTION_ANSWERS_BYTES_MAX, CONNECTION_BODIES_BYTES_MAX, CONNECTIONS_MAX,
+    CONNECTIONS_PER_ADDRESS_MAX, FIRST_BYTE_SECS_MAX, HEAD_READ_SECS_MAX, IDLE_SECS_MAX,
+    WRITE_STALL_SECS_MAX,
+};
+use crate::places::payer;
+use levada_host::quotas::ConnectionPermit;
+use levada_host::web::memory::{Memory, Room, memory};
+
+/// `stalled_since` of a connection whose peer takes what is written.
+const NOT_STALLED: u32 = u32::MAX;
+/// The idle timeout of an HTTP/2 connection over its account's quota. An immediate GOAWAY would make some clients lose the error.
+const OVER_QUOTA_IDLE_SECS_MAX: u32 = 1;
+
+/// One connection's phase. Times are seconds of the table's clock.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    clock: Arc<Clock>,
+    /// A head is being read: its first byte has arrived, its last has not.
+    in_head: AtomicBool,
+    /// Since when the phase lasts.
+    since: AtomicU32,
+    /// Requests that the front has and has not answered.
+    requests: AtomicU32,
+    /// HTTP/2 frames arrive at any time, so that bytes say nothing about heads.
+    is_h2: AtomicBool,
+    stalled_since: AtomicU32,
+    /// Nothing has come yet.
+    is_silent: AtomicBool,
+    bodies: Memory,
+    answers: Memory,
+    /// Counts the connection against the account of its latest API call.
+    pub(crate) quota_permit: Mutex<Option<ConnectionPermit>>,
+    is_over_quota: AtomicBool,
+    /// `1.2` or `1.3`, after a TLS handshake.
+    pub(crate) tls_version: OnceLock<&'static str>,
+    terms: Terms,
+}
+
+/// How a client came.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Terms {
+    /// By TLS.
+    pub(crate) is_tls: bool,
+    /// Beyond the bounds: it is told about the node's health and nothing else.
+    pub(crate) is_for_health: bool,
+    /// The address of ours that it came to.
+    pub(crate) local: Option<SocketAddr>,
+}
+
+/// Seconds since the listener started, as of the last sweep.
+#[derive(Debug, Default)]
+struct Clock(AtomicU32);
+
+impl Clock {
+    fn now(&self) -> u32 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+impl Connection {
+    fn new(clock: Arc<Clock>, terms: Terms) -> Self {
+        let since = AtomicU32::new(clock.now());
+        Self {
+            clock,
+            in_head: AtomicBool::new(false),
+            since,
+            requests: AtomicU32::new(0),
+            is_h2: AtomicBool::new(false),
+            stalled_since: AtomicU32::new(NOT_STALLED),
+            is_silent: AtomicBool::new(true),
+            bodies: memory(CONNECTION_BODIES_BYTES_MAX),
+            answers: memory(CONNECTION_ANSWERS_BYTES_MAX),
+            quota_permit: Mutex::new(None),
+            tls_version: OnceLock::new(),
+            is_over_quota: AtomicBool::new(false),
+            terms,
+        }
+    }
+
+    /// How the client came.
+    pub(crate) const fn terms(&self) -> Terms {
+        self.terms
+    }
+
+    /// Room for a body, within that of all of the process.
+    pub(crate) const fn body_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
+        Room::new(&self.bodies, process, CONNECTION_BODIES_BYTES_MAX, is_h2)
+    }
+
+    /// Room for an answer, within that of all of the process.
+    pub(crate) const fn answer_room<'a>(&'a self, process: &'a Memory, is_h2: bool) -> Room<'a> {
+        Room::new(&self.answers, process, CONNECTION_ANSWERS_BYTES_MAX, is_h2)
+    }
+
+    /// Records whether the latest API call exceeded the connection quota. If so, the connection is closed when idle.
+    pub(crate) fn set_over_quota(&self, is_over: bool) {
+        self.is_over_quota.store(is_over, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_over_quota(&self) -> bool {
+        self.is_over_quota.load(Ordering::Relaxed)
+    }
+
+    /// Bytes have arrived.
+    pub(crate) fn bytes_read(&self) {
+        if self.requests.load(Ordering::Relaxed) == 0 && !self.in_head.load(Ordering::Relaxed) {
+            self.since.store(self.clock.now(), Ordering::Relaxed);
+            self.in_head.store(true, Ordering::Relaxed);
+            self.is_silent.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// The peer does not take what is written.
+    pub(crate) fn write_stalled(&self) {
+        if self.stalled_since.load(Ordering::Relaxed) == NOT_STALLED {
+            self.stalled_since
+                .store(self.clock.now(), Ordering::Relaxed);
+        }
+    }
+
+    /// The peer took something.
+    pub(crate) fn bytes_written(&self) {
+        if self.stalled_since.load(Ordering::Relaxed) != NOT_STALLED {
+            self.stalled_since.store(NOT_STALLED, Ordering::Relaxed);
+        }
+    }
+
+    /// A head is complete: a request begins. It ends when the guard is dropped.
+    pub(crate) fn begin_request(self: &Arc<Self>, is_h2: bool) -> RequestGuard {
+        if is_h2 && !self.is_h2.load(Ordering::Relaxed) {
+            self.is_h2.store(true, Ordering::Relaxed);
+        }
+        self.requests.fetch_add(1, Ordering::Relaxed);
+        self.in_head.store(false, Ordering::Relaxed);
+        RequestGuard(Arc::clone(self))
+    }
+
+    /// Whether it has been in a phase for longer than the phase may last.
+    fn is_overdue(&self, now: u32) -> bool {
+        let stalled_since = self.stalled_since.load(Ordering::Relaxed);
+        if stalled_since != NOT_STALLED && now.saturating_sub(stalled_since) > WRITE_STALL_SECS_MAX
+        {
+            return true;
+        }
+        if self.requests.load(Ordering::Relaxed) > 0 {
+            return false;
+        }
+        let in_head = self.in_head.load(Ordering::Relaxed) && !self.is_h2.load(Ordering::Relaxed);
+        let allowed = if self.is_over_quota() {
+            OVER_QUOTA_IDLE_SECS_MAX
+        } else if in_head {
+            HEAD_READ_SECS_MAX
+        } else if self.is_silent.load(Ordering::Relaxed) {
+            FIRST_BYTE_SECS_MAX
+        } else {
+            IDLE_SECS_MAX
+        };
+        now.saturating_sub(self.since.load(Ordering::Relaxed)) > allowed
+    }
+}
+
+/// One request under way on a connection.
+#[derive(Debug)]
+pub(crate) struct RequestGuard(Arc<Connection>);
+
+impl Drop for RequestGuard {
+    fn drop(&mut self) {
+        self.0.since.store(self.0.clock.now(), Ordering::Relaxed);
+        self.0.requests.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+struct Entry {
+    connection: Arc<Connection>,
+    address: IpAddr,
+    task: Option<AbortHandle>,
+    waker: Option<Waker>,
+}
+
+/// All open connections. Locked when one opens or ends, and once a second.
+pub(crate) struct Connections {
+    started: Instant,
+    clock: Arc<Clock>,
+    next: AtomicU64,
+    table: Mutex<Table>,
+}
+
+#[derive(Default)]
+struct Table {
+    open: HashMap<u64, Entry>,
+    /// How many of them each address has.
+    by_address: HashMap<IpAddr, usize>,
+}
+
+/// A connection's key in the table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Key(u64);
+
+impl Connections {
+    /// An empty table.
+    pub(crate) fn new() -> Self {
+        Self {
+            started: Instant::now(),
+            clock: Arc::new(Clock::default()),
+            next: AtomicU64::new(0),
+            table: Mutex::default(),
+        }
+    }
+
+    /// Whether one more from there is within the bounds.
+    pub(crate) fn has_room(&self, from: IpAddr) -> bool {
+        let table = self.lock();
+        let own = table.by_address.get(&payer(from)).copied().unwrap_or(0);
+        table.open.len() < CONNECTIONS_MAX && own < CONNECTIONS_PER_ADDRESS_MAX
+    }
+
+    /// A new connection. It is in the table until [`Self::leave`].
+    pub(crate) fn enter(&self, from: IpAddr, terms: Terms) -> (Key, Arc<Connection>) {
+        let key = self.next.fetch_add(1, Ordering::Relaxed);
+        let connection = Arc::new(Connection::new(Arc::clone(&self.clock), terms));
+        let address = payer(from);
+        let entry = Entry {
+            connection: Arc::clone(&connection),
+            address,
+            task: None,
+            waker: None,
+        };
+        let mut table = self.lock();
+        table.open.insert(key, entry);
+        *table.by_address.entry(address).or_default() += 1;
+        (Key(key), connection)
+    }
+
+    /// Notes the task that runs the connection, if that has not ended already.
+    pub(crate) fn set_task(&self, key: Key, task: AbortHandle) {
+        if let Some(entry) = self.lock().open.get_mut(&key.0) {
+            entry.task = Some(task);
+        }
+    }
+
+    /// Notes how to wake the connection's task when it should begin to drain.
+    pub(crate) fn set_waker(&self, key: Key, waker: &Waker) {
+        if let Some(entry) = self.lock().open.get_mut(&key.0) {
+            entry.waker = Some(waker.clone());
+        }
+    }
+
+    /// A connection has ended.
+    pub(crate) fn leave(&self, key: Key) {
+        let mut table = self.lock();
+        let Some(entry) = table.open.remove(&key.0) else {
+            return;
+        };
+        if let Some(own) = table.by_address.get_mut(&entry.address) {
+            *own -= 1;
+            if *own == 0 {
+                table.by_address.remove(&entry.address);
+            }
+        }
+        // What it holds ends outside of the lock.
+        drop(table);
+        drop(entry);
+    }
+
+    /// How many are open.
+    pub(crate) fn len(&self) -> usize {
+        self.lock().open.len()
+    }
+
+    /// Wakes every connection's task, so that it sees that it should drain.
+    pub(crate) fn wake_all(&self) {
+        for entry in self.lock().open.values() {
+            if let Some(waker) = &entry.waker {
+                waker.wake_by_ref();
+            }
+        }
+    }
+
+    /// Ends all that are still open.
+    pub(crate) fn abort_all(&self) {
+        for entry in self.lock().open.values() {
+            if let Some(task) = &entry.task {
+                task.abort();
+            }
+        }
+    }
+
+    /// Moves the clock on and cuts off the overdue; says how many.
+    pub(crate) fn sweep(&self) -> usize {
+        let now = u32::try_from(self.started.elapsed().as_secs()).unwrap_or(u32::MAX);
+        self.clock.0.store(now, Ordering::Relaxed);
+        let overdue: Vec<AbortHandle> = self
+            .lock()
+            .open
+            .values()
+            .filter(|entry| entry.connection.is_overdue(now))
+            .filter_map(|entry| entry.task.clone())
+            .collect();
+        overdue.iter().for_each(AbortHandle::abort);
+        overdue.len()
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, Table> {
+        // Nothing below panics half way through a change of the table.
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn connection() -> Arc<Connection> {
+        Arc::new(Connection::new(
+            Arc::new(Clock::default()),
+            Terms::default(),
+        ))
+    }
+
+    #[test]
+    fn a_head_that_dribbles_is_overdue_before_an_idle_connection() {
+        let slow = connection();
+        slow.bytes_read();
+        slow.clock.0.store(HEAD_READ_SECS_MAX, Ordering::Relaxed);
+        slow.bytes_read();
+        assert!(!slow.is_overdue(HEAD_READ_SECS_MAX));
+        assert!(
+            slow.is_overdue(HEAD_READ_SECS_MAX + 1),
+            "later bytes do not start the time anew"
+        );
+        let idle = connection();
+        idle.bytes_read();
+        drop(idle.begin_request(false));
+        assert!(!idle.is_overdue(IDLE_SECS_MAX));
+        assert!(idle.is_overdue(IDLE_SECS_MAX + 1));
+        let silent = connection();
+        assert!(!silent.is_overdue(FIRST_BYTE_SECS_MAX));
+        assert!(silent.is_overdue(FIRST_BYTE_SECS_MAX + 1));
+    }
+
+    #[test]
+    fn an_address_has_its_share_of_connections_and_not_all() {
+        let connections = Connections::new();
+        let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
+        let mut open = Vec::new();
+        while connections.has_room(one) {
+            open.push(connections.enter(one, Terms::default()).0);
+        }
+        assert_eq!(open.len(), CONNECTIONS_PER_ADDRESS_MAX);
+        while connections.has_room(other) {
+            open.push(connections.enter(other, Terms::default()).0);
+        }
+        assert_eq!(connections.len(), CONNECTIONS_MAX);
+        open.into_iter().for_each(|key| connections.leave(key));
+        assert!(connections.has_room(one) && connections.lock().by_address.is_empty());
+    }
+
+    #[test]
+    fn a_request_under_way_is_never_overdue_but_a_reader_that_stalls_is() {
+        let connection = connection();
+        connection.bytes_read();
+        let guard = connection.begin_request(false);
+        assert!(!connection.is_overdue(u32::MAX - 1));
+        connection.write_stalled();
+        assert!(connection.is_overdue(WRITE_STALL_SECS_MAX + 1));
+        connection.bytes_written();
+        assert!(!connection.is_overdue(WRITE_STALL_SECS_MAX + 1));
+        connection.clock.0.store(100, Ordering::Relaxed);
+        drop(guard);
+        assert!(!connection.is_overdue(100 + IDLE_SECS_MAX));
+        assert!(connection.is_overdue(101 + IDLE_SECS_MAX));
+    }
+
+    #[test]
+    fn frames_of_http2_are_not_heads() {
+        let connection = connection();
+        drop(connection.begin_request(true));
+        connection.bytes_read();
+        assert!(!connection.is_overdue(HEAD_READ_SECS_MAX + 1));
+    }
+}

@@ -1,0 +1,277 @@
+//! What the pages of the console may ask, each for who looks at it: the views of operators, and actions of AWS's API.
+
+mod requests;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderValue, Method, Request, header};
+use http_body_util::BodyExt as _;
+use levada_identity::{AuthMode, Principal};
+use levada_types::{AccountId, Region, boxed};
+use serde_json::Value;
+
+use crate::admin::AdminAnswer;
+use crate::admin_access;
+use crate::admin_scope;
+use crate::api_call;
+use crate::audit::READ_PREFIXES;
+use crate::connection::Connection;
+use crate::front::Gateway;
+use levada_host::Caller;
+
+/// The node's own operations that the console may call, besides those of services. Others change the cluster or export its data.
+const NODE_VIEWS: [&str; 3] = ["doctor", "report", "status"];
+
+/// Where a page asks.
+pub struct Desk<'a> {
+    gateway: &'a Gateway,
+    connection: &'a Connection,
+    is_h2: bool,
+    head: &'a Parts,
+    peer: SocketAddr,
+    /// Who has signed in.
+    principal: Option<Arc<Principal>>,
+    is_open: bool,
+    may_change: bool,
+}
+
+/// Why there is no answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused {
+    /// As in HTTP: 404 if there is no such thing, 403 if the visitor may not, 503 if nobody answers.
+    pub status: u16,
+    /// In words.
+    pub why: String,
+}
+
+impl Refused {
+    fn new(status: u16, why: impl Into<String>) -> Self {
+        Self {
+            status,
+            why: why.into(),
+        }
+    }
+}
+
+impl<'a> Desk<'a> {
+    /// One that answers nothing.
+    pub(super) fn closed(
+        gateway: &'a Gateway,
+        connection: &'a Connection,
+        head: &'a Parts,
+        peer: SocketAddr,
+    ) -> Self {
+        Self {
+            gateway,
+            connection,
+            is_h2: false,
+            head,
+            peer,
+            principal: None,
+            is_open: false,
+            may_change: false,
+        }
+    }
+
+    /// One for somebody who may look, and change something if a form asks for it.
+    pub(super) fn open(
+        gateway: &'a Gateway,
+        (connection, is_h2): (&'a Connection, bool),
+        head: &'a Parts,
+        peer: SocketAddr,
+        principal: Option<Arc<Principal>>,
+        may_change: bool,
+    ) -> Self {
+        Self {
+            gateway,
+            connection,
+            is_h2,
+            head,
+            peer,
+            principal,
+            is_open: true,
+            may_change,
+        }
+    }
+
+    fn caller(&self, account: AccountId, region: Region) -> Caller {
+        let caller = Caller::internal(account, region).from(self.peer.ip());
+        let caller = caller.sent_with(&self.head.headers, self.connection.terms().is_tls);
+        match &self.principal {
+            Some(principal) => caller.proved(principal.clone(), false),
+            None => caller,
+        }
+    }
+
+    /// Refuses an anonymous visitor who was admitted by an unconfirmed or outdated mode.
+    fn check_mode(&self, name: &str) -> Result<(), Refused> {
+        if admin_access::must_wait_for_mode(self.gateway, name) {
+            return Err(Refused::new(503, admin_access::MODE_UNCONFIRMED));
+        }
+        let identity = self.gateway.identity();
+        let is_enforced = identity.is_ok_and(|identity| identity.mode() == AuthMode::Enforce);
+        if is_enforced && self.principal.is_none() {
+            return Err(Refused::new(
+                403,
+                "authentication is required; reload the page and sign in",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Only a submitted form may call an action that changes something.
+    fn check_action(&self, action: &str) -> Result<(), Refused> {
+        let is_read = READ_PREFIXES.iter().any(|verb| action.starts_with(verb));
+        if !self.is_open || !(is_read || self.may_change) {
+            return Err(Refused::new(
+                403,
+                format!("the action {action} is not allowed from this console page"),
+            ));
+        }
+        self.check_mode(action)
+    }
+
+    /// What `POST /_levada/<view>` answers.
+    ///
+    /// # Errors
+    /// The view's refusal, or that the visitor may not have it.
+    #[boxed]
+    pub async fn ask(&self, view: &str, question: &Value) -> Result<Value, Refused> {
+        let operation = self.gateway.admin_operation(view);
+        let is_change = operation.is_some_and(|operation| operation.is_change);
+        let is_known = operation.is_some() || NODE_VIEWS.contains(&view);
+        if !is_known && self.gateway.host().is_err() {
+            let starting = AdminAnswer::no_cluster_yet();
+            return read(starting.status, &starting.body, "error");
+        }
+        if !self.is_open || !is_known || (is_change && !self.may_change) {
+            return Err(Refused::new(
+                403,
+                format!("the admin operation {view} is not allowed from this console page"),
+            ));
+        }
+        self.check_mode(view)?;
+        let caller = self.caller(
+            self.gateway.options.shared.default_account,
+            self.gateway.options.shared.default_region.clone(),
+        );
+        let body = Bytes::from(question.to_string());
+        let permitted = match &self.principal {
+            Some(_) => admin_scope::authorize(self.gateway, &caller, view, &body),
+            None => Ok(body.clone()),
+        };
+        if let Some(audit) = self
+            .gateway
+            .audit
+            .as_ref()
+            .filter(|_| is_change || permitted.is_err())
+        {
+            let operator = permitted
+                .as_ref()
+                .map(|_| Some(&caller))
+                .map_err(|_| Some(&caller));
+            Box::pin(audit.operated(
+                view,
+                operation,
+                (self.head, &body),
+                self.peer.ip(),
+                operator,
+            ))
+            .await;
+        }
+        let body = permitted.map_err(|error| Refused::new(403, error.message))?;
+        if view == "status" {
+            let status = serde_json::from_str(&self.gateway.admin.status());
+            return status.map_err(|error| Refused::new(500, error.to_string()));
+        }
+        let answer = self
+            .gateway
+            .operate(view, self.principal.as_ref().map(|_| &caller), body.clone())
+            .await;
+        // The service denied an operation that the gateway had authorized.
+        if let (403, Some(audit)) = (answer.status, &self.gateway.audit) {
+            let denied = Err(Some(&caller));
+            Box::pin(audit.operated(view, operation, (self.head, &body), self.peer.ip(), denied))
+                .await;
+        }
+        read(answer.status, &answer.body, "error")
+    }
+
+    /// What an action answers in AWS's JSON, such as `AmazonSQS.SendMessage`, or `/GetClip` of a service whose actions are paths, for the
+    /// visitor's account or this one.
+    ///
+    /// # Errors
+    /// AWS's refusal.
+    #[boxed]
+    pub async fn call(
+        &self,
+        target: &str,
+        (account, region): (AccountId, Region),
+        request: &Value,
+    ) -> Result<Value, Refused> {
+        let action = target.rsplit(['.', '/']).next().unwrap_or(target);
+        self.check_action(action)?;
+        // Paths begin with a small letter.
+        let path = target
+            .strip_prefix('/')
+            .and_then(|action| action.split_at_checked(1));
+        let path = path.map(|(first, rest)| format!("/{}{rest}", first.to_ascii_lowercase()));
+        let mut inner = Request::builder()
+            .method(Method::POST)
+            .uri(path.as_deref().unwrap_or("/"));
+        if let Some(headers) = inner.headers_mut() {
+            let json = HeaderValue::from_static("application/x-amz-json-1.0");
+            headers.insert(header::CONTENT_TYPE, json);
+            if let Ok(target) = HeaderValue::from_str(target)
+                && path.is_none()
+            {
+                headers.insert("x-amz-target", target);
+            }
+            for name in [header::HOST, header::USER_AGENT] {
+                if let Some(value) = self.head.headers.get(&name) {
+                    headers.insert(name, value.clone());
+                }
+            }
+        }
+        let inner = inner
+            .body(())
+            .map_err(|error| Refused::new(500, error.to_string()))?;
+        let (head, ()) = inner.into_parts();
+        let body = Bytes::from(request.to_string());
+        let room = self
+            .connection
+            .answer_room(&self.gateway.process.responses, self.is_h2);
+        let called = api_call::for_console(
+            self.gateway,
+            (&head, &body),
+            self.caller(account, region),
+            room,
+        );
+        let answer = Box::pin(called).await;
+        let status = answer.status().as_u16();
+        let body = answer.into_body().collect().await;
+        let body = body.map_err(|error| Refused::new(500, error.to_string()))?;
+        read(status, &body.to_bytes(), "message")
+    }
+}
+
+/// A document, or the member of one that says why there is none.
+fn read(status: u16, body: &[u8], why: &str) -> Result<Value, Refused> {
+    let document: Value = match body {
+        [] => Value::Null,
+        body => {
+            serde_json::from_slice(body).map_err(|error| Refused::new(500, error.to_string()))?
+        }
+    };
+    if (200..300).contains(&status) {
+        return Ok(document);
+    }
+    let said = document[why].as_str().or(document["Message"].as_str());
+    Err(Refused::new(
+        status,
+        said.unwrap_or("the request failed without an error message"),
+    ))
+}

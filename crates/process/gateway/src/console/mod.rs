@@ -1,0 +1,431 @@
+//! `/console`: who may look at it, and what its pages may ask. The pages are the server's to make ([`Console`]).
+//!
+//! Where callers need not prove who they are, it is for those who may operate: on this machine, unless `admin.callers` says
+//! otherwise. Elsewhere people sign in by a key of a user, and each page asks for them what the same user's commands would be
+//! told. A form is taken from our own pages alone: by what the browser says of its origin, and by a token that only they have.
+
+mod desk;
+mod session;
+
+use std::future::Future;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::request::Parts;
+use http::{HeaderValue, Method, StatusCode, header};
+use hyper::body::Incoming;
+use levada_identity::{AuthMode, Identity, Principal};
+use levada_types::{AccountId, Region};
+use levada_wire::BODY_BYTES_MAX;
+
+pub use self::desk::{Desk, Refused};
+use self::session::Session;
+use crate::browsers;
+use crate::connection::Connection;
+use crate::front::Gateway;
+use crate::options::AdminCallers;
+use levada_host::Caller;
+use levada_host::web::body;
+use levada_host::web::is_read_only;
+use levada_host::web::response::{self, HttpResponse, TEXT};
+
+const PATH: &str = "/console";
+/// Where the form goes by which people sign in, and the one by which they leave.
+const SIGN_IN: &str = "/sign-in";
+const SIGN_OUT: &str = "/sign-out";
+/// What pages are made of besides. It tells nothing.
+const ASSETS: &str = "/assets/";
+/// The member of a form that shows that a page of ours had it.
+const TOKEN: &str = "token";
+/// What temporary keys begin with.
+const TEMPORARY: &str = "ASIA";
+/// The most bytes of a form of somebody who has not signed in.
+const SIGN_IN_BYTES_MAX: usize = 16 * 1_024;
+/// Everything comes from here, and nothing runs that stands in a page. Video is put together by the page's own script: `blob:`.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; media-src 'self' blob:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+/// Makes the pages. Implemented by the server.
+pub trait Console: Send + Sync + 'static {
+    /// A page, or what becomes of a form. What it needs to know it asks at the `desk`.
+    fn answer<'a>(
+        &'a self,
+        visit: Visit,
+        desk: Desk<'a>,
+    ) -> Pin<Box<dyn Future<Output = ConsoleAnswer> + Send + 'a>>;
+}
+
+/// A request for a page, by somebody who may have it.
+#[derive(Debug)]
+pub struct Visit {
+    /// Cluster time, in milliseconds since the Unix epoch.
+    pub now_ms: u64,
+    /// What follows `/console` in the address.
+    pub path: String,
+    /// What follows the `?`.
+    pub query: String,
+    /// What a form brings that one of our pages had.
+    pub form: Option<Bytes>,
+    /// Who looks.
+    pub visitor: Visitor,
+    /// What forms must bring as `token`.
+    pub token: String,
+    /// The account that is looked at if nobody says another.
+    pub account: AccountId,
+    /// The region.
+    pub region: Region,
+    /// The address of this node, as the visitor has it.
+    pub endpoint: String,
+}
+
+/// Who looks at a page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Visitor {
+    /// Somebody on this machine, or whoever is let in.
+    Anybody,
+    /// A user, by the ARN.
+    User(String),
+    /// Nobody yet: all there is for it is the form to sign in, and why an earlier try was refused.
+    Stranger(Option<String>),
+}
+
+/// An answer of the console.
+#[derive(Debug)]
+pub struct ConsoleAnswer {
+    /// The HTTP status.
+    pub status: u16,
+    /// The body's media type.
+    pub content_type: &'static str,
+    /// The body.
+    pub body: Bytes,
+    /// Where to go on.
+    pub location: Option<String>,
+    /// It is the same for good, by its address.
+    pub is_constant: bool,
+}
+
+/// Whether a path is the console's.
+pub(crate) fn is_for(path: &str) -> bool {
+    behind(path).is_some()
+}
+
+fn behind(path: &str) -> Option<&str> {
+    let behind = path.strip_prefix(PATH)?;
+    (behind.is_empty() || behind.starts_with('/')).then_some(behind)
+}
+
+/// Answers a request for the console.
+pub(crate) async fn answer(
+    gateway: &Gateway,
+    (connection, is_h2): (&Connection, bool),
+    peer: SocketAddr,
+    head: &Parts,
+    body: Incoming,
+) -> HttpResponse {
+    let said = |status, why: &str| shielded(response::page(status, TEXT, format!("{why}\n")));
+    let Some(console) = gateway.console() else {
+        let why = "The console is disabled. To enable it, set console.enabled to true.";
+        return said(StatusCode::NOT_FOUND, why);
+    };
+    let is_form = head.method == Method::POST;
+    if !is_form && !is_read_only(&head.method) {
+        return said(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "Method not allowed. Use GET for pages and POST for forms.",
+        );
+    }
+    if is_form && !browsers::is_own_page(head, gateway.options.shared.public_url.as_deref()) {
+        let why = "The form was rejected because its origin is missing or is another site. Submit it from the console.";
+        return response::closing(said(StatusCode::FORBIDDEN, why));
+    }
+    let mode = gateway.identity().map(Identity::mode);
+    let mode = mode.unwrap_or_else(|_| gateway.options.auth.assumed());
+    if mode != AuthMode::Enforce
+        && let Some(why) = who_may_not(gateway.options.admin_callers, peer, head)
+    {
+        return response::closing(said(StatusCode::FORBIDDEN, why));
+    }
+    let path = behind(head.uri.path()).unwrap_or_default();
+    let is_tls = connection.terms().is_tls;
+    let found = match mode {
+        AuthMode::Enforce => who(gateway, head).await,
+        _ => Ok((Session::of(head).unwrap_or_else(Session::of_anybody), None)),
+    };
+    let room = connection.body_room(&gateway.process.bodies, is_h2);
+    let longest = if found.is_ok() {
+        BODY_BYTES_MAX
+    } else {
+        SIGN_IN_BYTES_MAX
+    };
+    let form = if is_form {
+        match body::collect(body, room, longest).await {
+            Ok(form) => Some(form.bytes.clone()),
+            Err(_) => {
+                let why = "The form data is incomplete or too large.";
+                return response::closing(said(StatusCode::BAD_REQUEST, why));
+            }
+        }
+    } else {
+        None
+    };
+    let secure = is_tls || browsers::came_by_tls(head);
+    if let (SIGN_IN, AuthMode::Enforce, Some(form)) = (path, mode, &form) {
+        return match sign_in(gateway, head, peer, form, secure).await {
+            Ok(entered) => entered,
+            Err(why) => {
+                let back = back_of(form);
+                let (path, query) = back.split_once('?').unwrap_or((&back, ""));
+                let path = behind(path).unwrap_or_default();
+                let stranger = Visitor::Stranger(Some(why));
+                let visit = Visit {
+                    query: query.to_owned(),
+                    ..visit_of(gateway, head, is_tls, path, stranger)
+                };
+                let desk = Desk::closed(gateway, connection, head, peer);
+                shielded(made(console.answer(visit, desk).await))
+            }
+        };
+    }
+    let (session, principal) = match found {
+        Ok(found) => found,
+        Err(_) if path.starts_with(ASSETS) => (Session::of_anybody(), None),
+        Err(why) => {
+            let visit = visit_of(gateway, head, is_tls, path, Visitor::Stranger(why));
+            let desk = Desk::closed(gateway, connection, head, peer);
+            return shielded(made(console.answer(visit, desk).await));
+        }
+    };
+    let token = session.form_token();
+    if let Some(form) = &form {
+        if !levada_host::auth::secrets::is_same(&token, member(form, TOKEN).as_bytes()) {
+            let why = "This form has expired. Go back, reload the page and submit it again. Cookies must be enabled.";
+            return said(StatusCode::FORBIDDEN, why);
+        }
+        if path == SIGN_OUT {
+            return with_cookie(elsewhere(PATH), &session::none());
+        }
+    }
+    let visitor = match &principal {
+        Some(principal) => {
+            Visitor::User(principal.arn(gateway.options.shared.default_region.partition()))
+        }
+        None => Visitor::Anybody,
+    };
+    let account = principal.as_ref().map(|principal| principal.account);
+    let desk = Desk::open(
+        gateway,
+        (connection, is_h2),
+        head,
+        peer,
+        principal,
+        form.is_some(),
+    );
+    let visit = Visit {
+        form,
+        token,
+        account: account.unwrap_or(gateway.options.shared.default_account),
+        ..visit_of(gateway, head, is_tls, path, visitor)
+    };
+    let page = shielded(made(console.answer(visit, desk).await));
+    match session.new_cookie(secure) {
+        Some(cookie) if !path.starts_with(ASSETS) => with_cookie(page, &cookie),
+        _ => page,
+    }
+}
+
+fn visit_of(gateway: &Gateway, head: &Parts, is_tls: bool, path: &str, visitor: Visitor) -> Visit {
+    let options = &gateway.options;
+    let (account, region) = (
+        options.shared.default_account,
+        options.shared.default_region.clone(),
+    );
+    let caller = Caller::of(
+        &head.uri,
+        &head.headers,
+        None,
+        &options.shared,
+        is_tls,
+        [0, 0, 0, 0].into(),
+    );
+    Visit {
+        now_ms: gateway.now_ms(),
+        path: path.to_owned(),
+        query: head.uri.query().unwrap_or_default().to_owned(),
+        form: None,
+        visitor,
+        token: String::new(),
+        endpoint: caller.base_url(&options.shared),
+        account,
+        region,
+    }
+}
+
+/// Why this caller may not look, where nobody proves who he is.
+fn who_may_not(callers: AdminCallers, peer: SocketAddr, head: &Parts) -> Option<&'static str> {
+    if callers == AdminCallers::All {
+        return None;
+    }
+    let was_passed_on = head.headers.contains_key(header::FORWARDED)
+        || head.headers.contains_key("x-forwarded-for");
+    if !peer.ip().to_canonical().is_loopback() {
+        return Some(
+            "The console is available only on localhost because authentication is not enforced. Forward the port (ssh -L 4566:127.0.0.1:4566 NODE) and open http://127.0.0.1:4566/console, or set auth = \"enforce\" and sign in.",
+        );
+    }
+    was_passed_on.then_some(
+        "The console rejects requests through a proxy because authentication is not enforced. Set auth to \"enforce\", or set admin.callers to \"all\" if only operators can reach the proxy.",
+    )
+}
+
+/// Who has signed in. Else why not, if there is something to say.
+async fn who(
+    gateway: &Gateway,
+    head: &Parts,
+) -> Result<(Session, Option<Arc<Principal>>), Option<String>> {
+    let session = Session::of(head).ok_or(None)?;
+    let claims = session.claims().ok_or(None)?;
+    let token = claims.token.as_deref();
+    let principal = principal(gateway, claims.key, token).await.map_err(Some)?;
+    let now_ms = gateway.now_ms();
+    let has_ended = |principal: &Arc<Principal>| principal.is_expired(now_ms);
+    if claims.until_ms <= now_ms || principal.as_ref().is_some_and(has_ended) {
+        return Err(Some("Your session has expired.".to_owned()));
+    }
+    match principal.filter(|principal| session.is_by(principal)) {
+        Some(principal) => Ok((session, Some(principal))),
+        None => Err(None),
+    }
+}
+
+/// Whom a key stands for. A temporary one is known by its token.
+async fn principal(
+    gateway: &Gateway,
+    key: &str,
+    token: Option<&str>,
+) -> Result<Option<Arc<Principal>>, String> {
+    let silent = || {
+        "This node cannot verify your credentials because it cannot reach the rest of the cluster. Open the console of another node, or run `levada cluster status` on this node.".to_owned()
+    };
+    let identity = gateway.identity().map_err(|_| silent())?;
+    if !identity.is_settled() || !identity.confirm_current().await {
+        return Err(silent());
+    }
+    let now_ms = gateway.now_ms();
+    match identity.known(key, token, now_ms) {
+        Some(known) => Ok(Some(known)),
+        None => identity
+            .look_up(key, token, now_ms)
+            .await
+            .map_err(|_| silent()),
+    }
+}
+
+/// Lets somebody in who knows the secret of a key.
+async fn sign_in(
+    gateway: &Gateway,
+    head: &Parts,
+    peer: SocketAddr,
+    form: &[u8],
+    secure: bool,
+) -> Result<HttpResponse, String> {
+    if !secure && !peer.ip().to_canonical().is_loopback() {
+        return Err("This connection is not encrypted, so your secret access key could be intercepted. Open the console over https://, or forward the port: ssh -L 4566:127.0.0.1:4566 NODE".to_owned());
+    }
+    let (key, secret) = (member(form, "access_key"), member(form, "secret_key"));
+    let token = Some(member(form, "session_token")).filter(|token| !token.is_empty());
+    let (token, now_ms) = (token.as_deref(), gateway.now_ms());
+    let found = principal(gateway, &key, token).await?;
+    let proved =
+        found.filter(|principal| principal.has_secret(&secret) && !principal.is_expired(now_ms));
+    let caller = proved.as_ref().map(|principal| {
+        let region = gateway.options.shared.default_region.clone();
+        Caller::internal(principal.account, region).proved(principal.clone(), false)
+    });
+    if let Some(audit) = &gateway.audit {
+        // The form has the secret, and is not shown to the log.
+        let operator = caller.as_ref().map(Some).ok_or(None);
+        let operated = audit.operated("console/sign-in", None, (head, &[]), peer.ip(), operator);
+        Box::pin(operated).await;
+    }
+    let principal = proved.ok_or_else(|| {
+        let why = if token.is_some() {
+            "The temporary credentials have expired, or the secret access key or session token is incorrect."
+        } else if key.starts_with(TEMPORARY) {
+            "A temporary access key also requires its session token."
+        } else {
+            "The access key ID or secret access key is incorrect."
+        };
+        why.to_owned()
+    })?;
+    let session = Session::begin(&key, token, &principal, now_ms);
+    let session = session.ok_or_else(|| {
+        "The session token is too large for a browser cookie. Use credentials with a shorter session policy.".to_owned()
+    })?;
+    Ok(with_cookie(
+        elsewhere(&back_of(form)),
+        &session.cookie(secure),
+    ))
+}
+
+/// A member of a form.
+fn member(form: &[u8], wanted: &str) -> String {
+    let mut members = form_urlencoded::parse(form);
+    let found = members.find(|(name, _)| name == wanted);
+    let value = found.map(|(_, value)| value.trim().to_owned());
+    value.unwrap_or_default()
+}
+
+/// The page that somebody wanted who had to sign in. It is one of ours.
+fn back_of(form: &[u8]) -> String {
+    let back = member(form, "back");
+    let is_ours = is_for(back.split(['?', '#']).next().unwrap_or_default());
+    if is_ours { back } else { PATH.to_owned() }
+}
+
+fn elsewhere(path: &str) -> HttpResponse {
+    shielded(made(ConsoleAnswer {
+        status: 303,
+        content_type: TEXT,
+        body: Bytes::new(),
+        location: Some(path.to_owned()),
+        is_constant: false,
+    }))
+}
+
+fn made(made: ConsoleAnswer) -> HttpResponse {
+    let status = StatusCode::from_u16(made.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+    let mut answer = response::page(status, made.content_type, made.body);
+    let headers = answer.headers_mut();
+    if let Some(Ok(location)) = made.location.map(HeaderValue::try_from) {
+        headers.insert(header::LOCATION, location);
+    }
+    if made.is_constant {
+        let for_good = HeaderValue::from_static("public, max-age=31536000, immutable");
+        headers.insert(header::CACHE_CONTROL, for_good);
+    }
+    answer
+}
+
+/// The same with what keeps browsers from doing more with it than showing it.
+fn shielded(mut answer: HttpResponse) -> HttpResponse {
+    let headers = answer.headers_mut();
+    for (name, value) in [
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::X_FRAME_OPTIONS, "DENY"),
+        (header::REFERRER_POLICY, "same-origin"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    let entry = headers.entry(header::CACHE_CONTROL);
+    entry.or_insert(HeaderValue::from_static("no-store"));
+    answer
+}
+
+fn with_cookie(mut answer: HttpResponse, cookie: &str) -> HttpResponse {
+    if let Ok(cookie) = HeaderValue::from_str(cookie) {
+        answer.headers_mut().insert(header::SET_COOKIE, cookie);
+    }
+    answer
+}

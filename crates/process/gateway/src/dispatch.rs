@@ -1,0 +1,168 @@
+//! Decides what handles a request: the gateway itself, the console, an admin operation, a service's endpoint or its API.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use http::request::Parts;
+use http::{Method, Request, StatusCode};
+use hyper::body::Incoming as IncomingBody;
+use levada_host::web::memory::Room;
+use levada_host::web::response::{self, HttpResponse};
+use levada_host::web::{body, is_read_only};
+use levada_wire::{BODY_BYTES_MAX, s3};
+
+use crate::api_call::{self, Client};
+use crate::connection::Connection;
+use crate::front::Gateway;
+use crate::{admin_access, browsers, console, endpoints, streams};
+
+/// Handles one request.
+pub(crate) async fn handle(
+    gateway: &Gateway,
+    connection: &Arc<Connection>,
+    peer: SocketAddr,
+    request: Request<IncomingBody>,
+) -> HttpResponse {
+    let is_h2 = request.version() == http::Version::HTTP_2;
+    let in_flight = connection.begin_request(is_h2);
+    let (head, body) = request.into_parts();
+    let is_head = head.method == Method::HEAD;
+    let terms = connection.terms();
+    let is_s3 = s3::is_request(&head);
+    let is_public = !terms.is_for_health
+        && !is_s3
+        && endpoints::find(gateway, &head).is_some_and(|found| found.endpoint.allows_any_origin);
+    // A public endpoint sets its own CORS headers, and the console has none.
+    let has_cors = is_s3 || !(is_public || console::is_for(head.uri.path()));
+    let origin = has_cors
+        .then(|| gateway.browsers.named(&head.headers))
+        .flatten();
+    let mut response = match (!is_public)
+        .then(|| gateway.answer_to_head(&head, terms, is_s3))
+        .flatten()
+    {
+        Some(response) => response,
+        None => dispatch(gateway, connection, peer, head, body, is_h2, is_s3).await,
+    };
+    if let Some(origin) = origin {
+        browsers::show(&mut response, origin);
+    }
+    if is_head {
+        response = response::head_of(response);
+    }
+    if is_h2 {
+        response = response::in_frames(response, streams::note_move);
+    }
+    response::of_request(response, in_flight)
+}
+
+/// Rare handlers are boxed: otherwise every request's future would be as large as the largest.
+async fn dispatch(
+    gateway: &Gateway,
+    connection: &Connection,
+    peer: SocketAddr,
+    head: Parts,
+    body: IncomingBody,
+    is_h2: bool,
+    is_s3: bool,
+) -> HttpResponse {
+    if !is_s3 && console::is_for(head.uri.path()) {
+        let connection = (connection, is_h2);
+        return Box::pin(console::answer(gateway, connection, peer, &head, body)).await;
+    }
+    let client = Client {
+        connection,
+        address: peer.ip(),
+        terms: connection.terms(),
+        body_room: connection.body_room(&gateway.process.bodies, is_h2),
+        response_room: connection.answer_room(&gateway.process.responses, is_h2),
+    };
+    if is_s3 {
+        return Box::pin(api_call::s3::handle(gateway, client, head, body)).await;
+    }
+    let source = (peer, client.terms.is_tls);
+    if is_read_only(&head.method)
+        && let Some(view) = Box::pin(admin_access::view(gateway, source, &head)).await
+    {
+        return view;
+    }
+    if head.method == Method::POST
+        && let Some(name) = admin_access::name_of(head.uri.path())
+    {
+        let callers = admin_access::callers_of(&gateway.options, name, &head.headers);
+        return match admin_access::refusal(callers, peer, &head.headers) {
+            Some(refusal) => response::closing(refusal),
+            None => {
+                Box::pin(operate(
+                    gateway,
+                    source,
+                    &head,
+                    name,
+                    body,
+                    client.body_room,
+                ))
+                .await
+            }
+        };
+    }
+    // A starting node does not know its services' endpoints yet. Those that it knows do their own waiting.
+    let mut endpoint = endpoints::find(gateway, &head);
+    if endpoint.is_none() {
+        gateway.started().await;
+        endpoint = endpoints::find(gateway, &head);
+    }
+    match endpoint {
+        Some(endpoint) => Box::pin(endpoint.serve(gateway, client, &head, body)).await,
+        None if api_call::s3::is_unsigned_request(gateway, &head) => {
+            Box::pin(api_call::s3::handle(gateway, client, head, body)).await
+        }
+        None => api_call::handle(gateway, client, head, body).await,
+    }
+}
+
+/// Carries out an operation.
+async fn operate(
+    gateway: &Gateway,
+    source: admin_access::Source,
+    head: &Parts,
+    name: &str,
+    body: IncomingBody,
+    room: Room<'_>,
+) -> HttpResponse {
+    let Ok(body) = body::collect(body, room, BODY_BYTES_MAX).await else {
+        let refusal =
+            response::json_error(StatusCode::BAD_REQUEST, "failed to read the request body");
+        return response::closing(refusal);
+    };
+    let operator = admin_access::operator(gateway, source, head, &body.bytes, name).await;
+    if let Some(audit) = &gateway.audit {
+        let request = (head, &*body.bytes);
+        let operator = operator
+            .as_ref()
+            .map(|ok| ok.caller.as_ref())
+            .map_err(|_| None);
+        audit
+            .operated(
+                name,
+                gateway.admin_operation(name),
+                request,
+                source.0.ip(),
+                operator,
+            )
+            .await;
+    }
+    match operator {
+        Err(refusal) => refusal,
+        Ok(admin_access::Authorized { caller, body }) => {
+            let response = gateway.operate(name, caller.as_ref(), body.clone()).await;
+            // The service denied an operation that the gateway had authorized.
+            if let (403, Some(audit)) = (response.status, &gateway.audit) {
+                let operation = gateway.admin_operation(name);
+                let denied = Err(caller.as_ref());
+                Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), denied))
+                    .await;
+            }
+            admin_access::answered(response)
+        }
+    }
+}

@@ -1,0 +1,41 @@
+//! The HTTP server: connections, authentication, the audit log, and dispatch to services.
+//!
+//! One port speaks HTTP/1.1 and HTTP/2 with prior knowledge, another the same over TLS. [`listen`] accepts connections and bounds
+//! what a client can cost; [`Gateway`] handles their requests. It knows services only as [`levada_host::Service`], and the
+//! node's own admin operations only as [`Admin`].
+
+mod admin;
+mod admin_access;
+mod admin_scope;
+mod api_call;
+mod audit;
+mod authentication;
+mod browsers;
+mod connection;
+mod console;
+mod deployments;
+mod dispatch;
+mod endpoints;
+mod front;
+pub mod limits;
+mod listener;
+mod metrics;
+mod options;
+mod pages;
+mod places;
+mod quotas;
+mod streams;
+mod tls;
+mod watched_io;
+mod welcome;
+
+pub use admin::{Admin, AdminAnswer, Operation};
+pub use admin_access::{BACKUP_TOKEN, OPERATOR_TOKEN};
+pub use browsers::{NotAnOrigin, Origin};
+pub use console::{Console, ConsoleAnswer, Desk, Refused, Visit, Visitor};
+pub use front::Gateway;
+pub use levada_identity::{AuthMode, ModeSetting, RootKey};
+pub use listener::{Listening, listen};
+pub use metrics::{ActionFigures, LATENCY_BOUNDS_MICROS, Outcome, RequestMetrics};
+pub use options::{AdminCallers, GatewayOptions};
+pub use tls::{Tls, TlsError, Validity, read_authorities, read_certified};

@@ -1,0 +1,116 @@
+//! What is answered by a request's head alone: the node's health and other pages of management, and refusals.
+
+use http::StatusCode;
+use http::request::Parts;
+use levada_host::web::is_read_only;
+use levada_identity::{AuthMode, Identity};
+use levada_wire::AwsError;
+use levada_wire::Route;
+
+use crate::admin_access;
+use crate::connection::Terms;
+use crate::console;
+use crate::front::Gateway;
+use crate::welcome;
+use levada_host::random;
+use levada_host::web::response::{self, HttpResponse, TEXT};
+
+impl Gateway {
+    /// The answer to a request whose body need not be read.
+    pub(crate) fn answer_to_head(
+        &self,
+        head: &Parts,
+        terms: Terms,
+        is_s3: bool,
+    ) -> Option<HttpResponse> {
+        // A bucket can be named `health` or `metrics`.
+        let is_reading = is_read_only(&head.method) && !is_s3;
+        let path = head.uri.path();
+        let health = is_reading
+            .then(|| self.health(path, head.uri.query()))
+            .flatten();
+        if terms.is_for_health {
+            let too_many = || response::page(StatusCode::SERVICE_UNAVAILABLE, TEXT, TOO_MANY);
+            return Some(response::closing(health.unwrap_or_else(too_many)));
+        }
+        if health.is_some() {
+            return health;
+        }
+        if let Some(answer) = self.browsers.preflight(head) {
+            return Some(answer);
+        }
+        if is_reading && welcome::is_wanted(head) {
+            let ready = self.admin.ready();
+            let is_open = self.is_open_to_readers();
+            return Some(welcome::page(
+                head,
+                &self.options,
+                terms.is_tls,
+                ready,
+                is_open,
+            ));
+        }
+        if let Some(why) = self.browsers.refusal(head, terms.is_tls) {
+            return Some(response::closing(refused(self, head, why)));
+        }
+        // Where callers must prove who they are, it depends on that.
+        let is_open = self.is_open_to_readers();
+        (is_reading && is_open).then(|| self.page(path)).flatten()
+    }
+
+    fn health(&self, path: &str, query: Option<&str>) -> Option<HttpResponse> {
+        let (state, text) = match (path, query) {
+            ("/health/live", _) => (Ok(()), "live\n"),
+            ("/health/serving", _) => (self.admin.serving(), "serving\n"),
+            ("/health/ready", Some("then=serving")) => (self.admin.ready_then_serving(), "ready\n"),
+            ("/health/ready", _) => (self.admin.ready(), "ready\n"),
+            _ => return None,
+        };
+        Some(match state {
+            Ok(()) => response::page(StatusCode::OK, TEXT, text),
+            Err(why) => response::page(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{why}\n")),
+        })
+    }
+
+    /// Whether everybody may read what is told of queues and members.
+    fn is_open_to_readers(&self) -> bool {
+        let mode = self.identity().map(Identity::mode);
+        mode.unwrap_or_else(|_| self.options.auth.assumed()) != AuthMode::Enforce
+    }
+
+    /// Another page of management.
+    pub(crate) fn page(&self, path: &str) -> Option<HttpResponse> {
+        const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+        match path {
+            "/metrics" => Some(response::page(
+                StatusCode::OK,
+                PROMETHEUS,
+                self.admin.metrics(),
+            )),
+            "/_levada/status" => Some(response::page(
+                StatusCode::OK,
+                "application/json",
+                self.admin.status(),
+            )),
+            _ => None,
+        }
+    }
+}
+
+/// What a client is told that came when there were too many.
+const TOO_MANY: &str =
+    "too many connections, in total or from this address; only /health is available\n";
+
+/// A refusal in the caller's own protocol.
+fn refused(gateway: &Gateway, head: &Parts, why: String) -> HttpResponse {
+    if admin_access::name_of(head.uri.path()).is_some() {
+        return response::json_error(StatusCode::FORBIDDEN, &why);
+    }
+    if console::is_for(head.uri.path()) {
+        return response::page(StatusCode::FORBIDDEN, TEXT, format!("{why}\n"));
+    }
+    let request_id = random::uuid().text();
+    let error = AwsError::access_denied(why);
+    let encoded = Route::of(&gateway.apis, head).encode_error(&error, request_id.as_str());
+    response::encoded(encoded, &request_id)
+}

@@ -1,0 +1,91 @@
+//! The page for who opens the endpoint in a browser: what runs here, whether it works, and the first commands.
+
+use http::request::Parts;
+use http::{HeaderValue, StatusCode, header};
+
+use crate::options::GatewayOptions;
+use levada_host::web::response::{self, HttpResponse};
+
+const PAGE: &str = include_str!("welcome.html");
+/// Nothing is loaded and nothing runs.
+const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+/// Whether a person asks: a program that wants something has an action in the address, and does not want HTML.
+pub(crate) fn is_wanted(head: &Parts) -> bool {
+    let accepts = head.headers.get(header::ACCEPT);
+    head.uri.path() == "/"
+        && head.uri.query().is_none_or(str::is_empty)
+        && accepts.is_some_and(|types| types.to_str().unwrap_or("").contains("text/html"))
+}
+
+/// The page.
+pub(crate) fn page(
+    head: &Parts,
+    options: &GatewayOptions,
+    is_tls: bool,
+    ready: Result<(), String>,
+    is_open: bool,
+) -> HttpResponse {
+    let host = head.headers.get(header::HOST);
+    let host = host.and_then(|host| host.to_str().ok());
+    let host = host.or(head.uri.authority().map(|authority| authority.as_str()));
+    let scheme = if is_tls { "https" } else { "http" };
+    let endpoint = match &options.shared.public_url {
+        Some(url) => url.clone(),
+        None => format!("{scheme}://{}", host.unwrap_or("localhost:4566")),
+    };
+    let (state, told) = match ready {
+        Ok(()) => ("ready", "This node is ready.".to_owned()),
+        Err(why) => ("waiting", format!("This node is not ready yet: {why}.")),
+    };
+    let (credentials, keys) = if is_open {
+        (
+            "Any credentials are accepted.",
+            "AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any",
+        )
+    } else {
+        (
+            "They require the access key of an IAM user in this cluster.",
+            "AWS_ACCESS_KEY_ID=... AWS_SECRET_ACCESS_KEY=...",
+        )
+    };
+    let html = PAGE
+        .replace("{credentials}", credentials)
+        .replace("{keys}", keys)
+        .replace("{version}", env!("CARGO_PKG_VERSION"))
+        .replace("{account}", &options.shared.default_account.to_string())
+        .replace("{region}", options.shared.default_region.as_str())
+        .replace("{state}", state)
+        .replace("{told}", &escaped(&told))
+        .replace("{endpoint}", &escaped(&endpoint));
+    let mut answer = response::page(StatusCode::OK, "text/html; charset=utf-8", html);
+    let headers = answer.headers_mut();
+    for (name, value) in [
+        (header::CONTENT_SECURITY_POLICY, POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::CACHE_CONTROL, "no-store"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    answer
+}
+
+fn escaped(text: &str) -> String {
+    text.replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_caller_says_is_text() {
+        assert_eq!(
+            escaped("<script src=\"//a?b&c\">"),
+            "&lt;script src=&quot;//a?b&amp;c&quot;&gt;"
+        );
+    }
+}

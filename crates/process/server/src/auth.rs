@@ -1,0 +1,215 @@
+//! Whether callers must prove who they are: the cluster's own word, and the first key.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_admin_model::auth::{Issuer, Mode, RootKey};
+use levada_broker::Broker;
+use levada_gateway::{AdminAnswer, AuthMode, Gateway, ModeSetting, Operation};
+use levada_host::Host;
+use levada_identity::{Identity, IdentityError, Transaction, provider_arn};
+use levada_types::AccountId;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tracing::{info, warn};
+
+use crate::config::Config;
+use crate::files;
+
+/// Where a node puts the root key that it had to make, in the form that AWS's tools read.
+pub(crate) const ROOT_KEY_FILE: &str = "root-key";
+/// Where a node leaves a token for operators on its machine: whoever may read its data may operate it.
+pub const OPERATOR_TOKEN_FILE: &str = "operator-token";
+/// How often a cluster that is being upgraded is asked whether it can keep a mode.
+const KEEP_AGAIN: Duration = Duration::from_secs(60);
+/// What operations here begin with.
+const PREFIX: &str = "auth/";
+
+/// Makes a token for operators, another one at each start.
+pub(crate) fn let_operators_in(gateway: &Gateway, config: &Config) {
+    let token = levada_types::hex(&rand::random::<[u8; 32]>());
+    let file = config.data_dir.join(OPERATOR_TOKEN_FILE);
+    match write_private(&file, &format!("{token}\n")) {
+        Ok(()) => gateway.trust_operators_with(token),
+        Err(error) => {
+            warn!(file = %file.display(), %error, "failed to write the admin token file; admin commands will need an access key")
+        }
+    }
+}
+
+/// Finds out whether callers must prove who they are, and has the first key made where they must. The cluster's own mode counts;
+/// where it has none, the configuration's becomes it, so that no node's file can open what was closed. Answers whether the cluster
+/// keeps it.
+pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
+    let identity = host.identity();
+    let is_kept = identity.settle(host.now_ms()).await;
+    let mode = identity.mode();
+    if let Some(configured) = config.auth.filter(|configured| *configured != mode) {
+        warn!(cluster = %mode, %configured, "ignoring the auth setting because the cluster has a stored auth mode; change the mode with `levada auth mode`");
+    }
+    match (mode, config.is_reachable) {
+        (AuthMode::Open, false) => {
+            info!("auth mode is open: requests are not authenticated");
+        }
+        (AuthMode::Open, true) => warn!(
+            "auth mode is open and this node is reachable from other machines: anyone who can connect can read, change and delete all data"
+        ),
+        (AuthMode::Report, _) => warn!(
+            "auth mode is report: all requests are allowed, and those that enforce mode would reject are logged; give clients access keys, then run `levada auth mode enforce`"
+        ),
+        (AuthMode::Enforce, _) => info!(
+            "auth mode is enforce: clients need an access key and IAM permissions; to disable authentication, run `levada auth mode open` on this machine"
+        ),
+    }
+    if mode == AuthMode::Enforce
+        && config.root_key.is_none()
+        && let Err(error) = make_first_key(host, config).await
+    {
+        warn!(%error, "failed to create the initial root access key; run `levada auth root-key` on this machine to create one");
+    }
+    is_kept
+}
+
+/// Has a cluster that is being upgraded keep its mode as soon as it can.
+pub(crate) async fn keep(host: &Host) {
+    while !host.identity().settle(host.now_ms()).await {
+        tokio::time::sleep(KEEP_AGAIN).await;
+    }
+}
+
+/// Makes the first key, if the root of the default account has none.
+async fn make_first_key(host: &Host, config: &Config) -> Result<(), IdentityError> {
+    let made = host
+        .identity()
+        .change(config.account, host.now_ms(), |of| {
+            let has_none = of.keys(None)?.is_empty();
+            has_none.then(|| of.create_key(None)).transpose()
+        })
+        .await?;
+    let Some(made) = made else {
+        return Ok(());
+    };
+    let text = format!(
+        "[default]\naws_access_key_id = {}\naws_secret_access_key = {}\n",
+        made.id, made.key.secret
+    );
+    let file = config.data_dir.join(ROOT_KEY_FILE);
+    match write_private(&file, &text) {
+        Ok(()) => info!(
+            file = %file.display(),
+            "wrote the initial root access key to this file; use it with AWS_SHARED_CREDENTIALS_FILE. Store the key somewhere safe, then delete the file"
+        ),
+        Err(error) => warn!(
+            file = %file.display(), %error,
+            "failed to write the initial root access key; run `levada auth root-key` on this machine to create a new one"
+        ),
+    }
+    Ok(())
+}
+
+/// Writes a file that is its user's alone, whoever could read the one before it.
+fn write_private(file: &Path, text: &str) -> io::Result<()> {
+    match std::fs::remove_file(file) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    files::create(file, text, 0o600)
+}
+
+/// Whether an operation is one of these.
+pub(crate) fn is_operation(name: &str) -> bool {
+    name.starts_with(PREFIX)
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Request {
+    mode: Option<String>,
+    account: Option<String>,
+    url: Option<String>,
+    /// As an identity provider publishes them.
+    keys: Option<String>,
+    audiences: Vec<String>,
+}
+
+/// Carries out `auth/mode` or `auth/root-key`.
+pub(crate) fn operate(
+    broker: Option<Broker>,
+    account: AccountId,
+    name: &str,
+    body: Bytes,
+) -> Operation {
+    let name = name.to_owned();
+    Box::pin(async move {
+        let Some(broker) = broker else {
+            return AdminAnswer::no_cluster_yet();
+        };
+        let now_ms = broker.now_ms();
+        let identity = Identity::new(broker, ModeSetting::default(), None, account);
+        match run(&identity, account, &name, &body, now_ms).await {
+            Ok(document) => AdminAnswer::json(200, &document),
+            Err(why) => AdminAnswer::failed(400, &why),
+        }
+    })
+}
+
+async fn run(
+    identity: &Identity,
+    default: AccountId,
+    name: &str,
+    body: &Bytes,
+    now_ms: u64,
+) -> Result<Value, String> {
+    let request: Request = serde_json::from_slice(body)
+        .map_err(|e| format!("invalid request body for {name}: {e}"))?;
+    match name {
+        "auth/mode" => {
+            if let Some(mode) = &request.mode {
+                let mode = mode.parse::<AuthMode>();
+                let mode =
+                    mode.map_err(|()| "the auth mode must be open, report or enforce".to_owned())?;
+                identity
+                    .set_mode(mode, now_ms)
+                    .await
+                    .map_err(|e| e.to_string())?;
+            }
+            let mode = identity
+                .mode_of_cluster()
+                .map(|mode| mode.as_str().to_owned());
+            Ok(json!(Mode { mode }))
+        }
+        "auth/root-key" => {
+            let account = match &request.account {
+                None => default,
+                Some(account) => account
+                    .parse()
+                    .map_err(|_| format!("invalid account ID {account:?}: expected 12 digits"))?,
+            };
+            let made = identity
+                .change(account, now_ms, |of| of.create_key(None))
+                .await;
+            let made = made.map_err(|e| e.to_string())?;
+            Ok(json!(RootKey {
+                account: account.to_string(),
+                access_key_id: made.id,
+                secret_access_key: made.key.secret
+            }))
+        }
+        "auth/issuer" => {
+            let missing = |what: &str| format!("operation {name} requires {what}");
+            let url = request.url.as_deref().ok_or_else(|| missing("a url"))?;
+            let keys = request.keys.as_deref().ok_or_else(|| missing("keys"))?;
+            let trust = |of: &mut Transaction<'_>| {
+                let provider = of.trust_provider(url, keys, request.audiences.clone())?;
+                Ok::<_, IdentityError>(provider_arn("aws", default, &provider.url()))
+            };
+            let arn = identity.change(default, now_ms, trust).await;
+            Ok(json!(Issuer {
+                arn: arn.map_err(|e| e.to_string())?
+            }))
+        }
+        _ => Err(format!("unknown admin operation {name}")),
+    }
+}

@@ -1,0 +1,471 @@
+//! The configuration of a node: a TOML file, what the environment sets instead, and the defaults.
+//!
+//! `docs/reference/settings.md` describes every key. Errors report the line number and the expected value.
+
+mod delivery;
+mod encryption;
+mod environment;
+mod file;
+mod listen;
+mod read;
+#[cfg(test)]
+mod reference_tests;
+mod s3;
+#[cfg(test)]
+mod tests;
+mod tiering;
+mod tls;
+mod values;
+#[cfg(test)]
+mod variable_tests;
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use levada_gateway::{AdminCallers, AuthMode, Origin, RootKey};
+use levada_host::Token;
+use levada_node::RepairOptions;
+use levada_types::{AccountId, Region};
+use thiserror::Error;
+
+pub use delivery::{Delivery, Mail, Secret, Sms, SmsBody};
+pub use encryption::{Encryption, MasterKeySource};
+pub use environment::{Spoken, unknown_variables, variables};
+use listen::Listen;
+pub use s3::S3;
+pub use tiering::Tiering;
+pub use tls::{PEER_NAME_DEFAULT, PeerTls, Tls};
+pub use values::member as member_address;
+
+/// Where clients are served by default: the port that local AWS tools expect.
+const HTTP_LISTEN_DEFAULT: SocketAddr =
+    SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 4566);
+/// What a listener for the other nodes is that says only a part: a port that Kubernetes and the examples use, on every address.
+const PEERS_LISTEN_DEFAULT: SocketAddr =
+    SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7100);
+const DATA_DIR_DEFAULT: &str = "./levada-data";
+/// Partitions of a cluster that is made anew.
+const PARTITIONS_DEFAULT: u32 = 24;
+/// More would cost memory and heartbeats without a gain on machines of today.
+const PARTITIONS_MAX: u32 = 1_024;
+/// What AWS says: a name can be taken again 60 s after its queue was deleted.
+const DELETED_NAME_WAIT_SECS_MAX: u32 = 60;
+/// Characters of a token: nobody counts how often one is tried.
+const TOKEN_BYTES_MIN: usize = 24;
+/// Characters of an access key, as AWS's tools take them.
+const ACCESS_KEY_CHARS_MIN: usize = 16;
+const ACCESS_KEY_CHARS_MAX: usize = 128;
+/// Characters of its secret: nobody counts how often one is tried.
+const SECRET_KEY_CHARS_MIN: usize = 32;
+const ON_DEMAND_WINDOW_SECS_DEFAULT: u32 = 60;
+const ON_DEMAND_WINDOW_SECS_MAX: u32 = 900;
+
+/// A node's configuration, complete and checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Config {
+    /// Where the node keeps what it must not forget.
+    pub data_dir: PathBuf,
+    /// The account of callers whose access key is not itself an account number.
+    pub account: AccountId,
+    /// The region of callers whose signature names none.
+    pub region: Region,
+    /// What queue URLs begin with; `None`: the host by which the caller came.
+    pub public_url: Option<String>,
+    /// Where clients are served in plain text.
+    pub http_listen: SocketAddr,
+    /// Whether another machine can reach one of the node's ports.
+    pub is_reachable: bool,
+    /// Sites whose pages may call from a browser.
+    pub cors_origins: Vec<Origin>,
+    /// Where and how they are served over TLS, if they are.
+    pub tls: Option<Tls>,
+    /// The other nodes; `None` for a node that is alone.
+    pub peers: Option<Peers>,
+    /// Partitions of a cluster that is made anew.
+    pub partitions: u32,
+    /// For how long a deleted queue's name stays taken, in seconds.
+    pub deleted_name_wait_secs: u32,
+    /// Whether shards of new streams take no more in a second than AWS's do.
+    pub kinesis_limits: bool,
+    /// For how long what comes to a stream in on-demand mode is counted before its shards are split or merged, in seconds.
+    pub on_demand_window_secs: u32,
+    /// What leaves the broker for subscriptions of topics.
+    pub delivery: Delivery,
+    /// Whether callers must prove who they are, if the cluster has no word of its own yet. `None`: that depends on who can reach it.
+    pub auth: Option<AuthMode>,
+    /// A key that is good for the root of the node's account.
+    pub root_key: Option<RootKey>,
+    /// Who may operate the cluster over HTTP.
+    pub admin_callers: AdminCallers,
+    /// What lets callers from elsewhere make backups.
+    pub backup_token: Option<Token>,
+    /// What lets callers from elsewhere read metrics.
+    pub metrics_token: Option<Token>,
+    /// What object stores send with their events.
+    pub store_token: Option<Token>,
+    /// Where it is written who changed what.
+    pub audit_file: Option<PathBuf>,
+    /// The stream that gets the same.
+    pub audit_stream: Option<String>,
+    /// Service workers do not run, so that an operator can remove a resource that makes them fail.
+    pub pause_workers: bool,
+    /// A CloudFormation template to deploy before the node reports ready.
+    pub template: Option<PathBuf>,
+    /// Whether to start a function host beside the node.
+    pub run_functions: bool,
+    /// Whether that host downloads an AWS SDK that the machine lacks.
+    pub download_sdks: bool,
+    /// Whether people get a console, and by what right.
+    pub console: Console,
+    /// Under which master key the node's data is encrypted, if it is.
+    pub encryption: Option<Encryption>,
+    /// The store whose buckets delivery streams write into.
+    pub s3: S3,
+    /// Tiered storage, if it is enabled.
+    pub tiering: Option<Tiering>,
+    /// What runs applications on streams.
+    pub flink: Flink,
+    /// What is logged.
+    pub log: Log,
+    /// Queues that exist once the cluster is ready.
+    pub queues: Vec<Queue>,
+}
+
+/// The nodes that make up a cluster at its beginning.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peers {
+    /// Where this node listens for the others.
+    pub listen: SocketAddr,
+    /// Where the others reach this node.
+    pub address: String,
+    /// All of them. A node that is not among them makes no cluster: it asks them to be let in.
+    pub members: Vec<String>,
+    /// A directory of a node that was taken out of the cluster is emptied, and the node asks to be let in again.
+    pub rejoin: bool,
+    /// What this node fails together with, such as a rack or a site; empty if not said.
+    pub zone: String,
+    /// Automatic repair.
+    pub repair: RepairOptions,
+    /// By which files the nodes speak TLS to each other, if they do.
+    pub tls: Option<PeerTls>,
+}
+
+/// The Flink that runs applications on streams.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Flink {
+    /// Where its REST API is.
+    pub rest: Option<levada_flink::Address>,
+    /// Where its SQL gateway is.
+    pub sql_gateway: Option<levada_flink::Address>,
+}
+
+/// The console at `/console`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Console {
+    /// There is one.
+    pub enabled: bool,
+    /// People can change something by it, and not only look.
+    pub changes: bool,
+}
+
+/// What is logged, and how.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Log {
+    /// A level, or directives such as `levada=debug,openraft=info`.
+    pub filter: String,
+    /// For people or for machines.
+    pub format: LogFormat,
+}
+
+/// The form of a line of the log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LogFormat {
+    /// For people.
+    #[default]
+    Text,
+    /// A JSON object a line.
+    Json,
+}
+
+/// A queue that should exist.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Queue {
+    /// Its name.
+    pub name: String,
+    /// The account that owns it; the default one if none is named.
+    pub account: Option<AccountId>,
+    /// Its region; the default one if none is named.
+    pub region: Option<Region>,
+    /// Attributes, in AWS's names.
+    pub attributes: BTreeMap<String, String>,
+    /// Tags.
+    pub tags: BTreeMap<String, String>,
+}
+
+/// The configuration cannot be used; each says where and what was expected.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum ConfigError {
+    /// The file cannot be read.
+    #[error("cannot read the configuration file {path}: {error}")]
+    Unreadable {
+        /// The file.
+        path: String,
+        /// What the system said.
+        error: String,
+    },
+    /// The file has a mistake.
+    #[error("invalid configuration file {path}:\n{error}")]
+    Mistake {
+        /// The file.
+        path: String,
+        /// Line, column, the line itself, and what was expected.
+        error: String,
+    },
+    /// An option of the command has a mistake.
+    #[error("{name} is {value:?}: expected {expected}")]
+    Option {
+        /// The option.
+        name: &'static str,
+        /// Its value.
+        value: String,
+        /// What was expected.
+        expected: String,
+    },
+    /// A variable of the environment has a mistake.
+    #[error("the environment variable {name} is {value:?}: expected {expected}")]
+    Variable {
+        /// The variable.
+        name: &'static str,
+        /// Its value.
+        value: String,
+        /// What was expected.
+        expected: String,
+    },
+    /// Each setting is right by itself, but not all of them together.
+    #[error("{0}")]
+    Together(String),
+}
+
+impl Config {
+    /// From a file, if there is one, and the environment, which `variable` reads.
+    pub fn load(
+        path: Option<&Path>,
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, ConfigError> {
+        Self::load_with(path, variable, &[])
+    }
+
+    /// The same, with what the options of a command say before all else.
+    pub fn load_with(
+        path: Option<&Path>,
+        variable: impl Fn(&str) -> Option<String>,
+        options: &[Spoken],
+    ) -> Result<Self, ConfigError> {
+        let mut file = match path {
+            Some(path) => read::read(path)?,
+            None => file::File::default(),
+        };
+        environment::overlay(&mut file, &variable)?;
+        environment::overlay_options(&mut file, options)?;
+        complete(file, &variable)
+    }
+}
+
+/// Fills in the defaults and checks what holds between settings.
+fn complete(
+    file: file::File,
+    variable: &impl Fn(&str) -> Option<String>,
+) -> Result<Config, ConfigError> {
+    let data_dir = file.data_dir.unwrap_or_else(|| DATA_DIR_DEFAULT.into());
+    let http_listen = listen_at(file.http.listen.as_ref(), HTTP_LISTEN_DEFAULT);
+    let tls = tls::complete(file.http.tls, http_listen, &data_dir)?;
+    let peers = peers(file.peers, variable)?;
+    // A node that is alone has forgotten a deleted queue at once. Other nodes may lag.
+    let deleted_name_wait_secs = match peers {
+        Some(_) => DELETED_NAME_WAIT_SECS_MAX,
+        None => 0,
+    };
+    let is_reachable = std::iter::once(http_listen)
+        .chain(tls.as_ref().map(|tls| tls.listen))
+        .chain(peers.as_ref().map(|peers| peers.listen))
+        .any(|address| !address.ip().is_loopback());
+    Ok(Config {
+        delivery: delivery::complete(file.sns, file.delivery, is_reachable)?,
+        is_reachable,
+        tls,
+        data_dir,
+        account: file.account.unwrap_or(AccountId::DEFAULT),
+        region: file.region.unwrap_or_else(Region::us_east_1),
+        public_url: file.public_url,
+        http_listen,
+        cors_origins: file.http.cors_origins,
+        peers,
+        partitions: file.partitions.unwrap_or(PARTITIONS_DEFAULT),
+        deleted_name_wait_secs: file
+            .sqs
+            .deleted_name_wait_secs
+            .unwrap_or(deleted_name_wait_secs),
+        kinesis_limits: file.kinesis.limits.unwrap_or(false),
+        on_demand_window_secs: file
+            .kinesis
+            .on_demand_window_secs
+            .unwrap_or(ON_DEMAND_WINDOW_SECS_DEFAULT),
+        auth: file.auth,
+        root_key: root_key(file.root)?,
+        admin_callers: file.admin.callers.unwrap_or_default(),
+        backup_token: token("admin.backup_token", file.admin.backup_token)?,
+        metrics_token: token("admin.metrics_token", file.admin.metrics_token)?,
+        store_token: token("admin.store_token", file.admin.store_token)?,
+        audit_file: file.audit.file,
+        audit_stream: file.audit.stream,
+        template: file.template,
+        run_functions: file.run_functions.unwrap_or(false),
+        download_sdks: file.download_sdks.unwrap_or(true),
+        pause_workers: file.pause_workers.unwrap_or(false),
+        console: Console {
+            enabled: file.console.enabled.unwrap_or(true),
+            changes: file.console.changes.unwrap_or(false),
+        },
+        encryption: encryption::complete(file.encryption)?,
+        s3: s3::complete(file.s3)?,
+        tiering: tiering::complete(file.tiering)?,
+        flink: Flink {
+            rest: file.flink.rest,
+            sql_gateway: file.flink.sql_gateway,
+        },
+        log: Log {
+            filter: file.log.filter.unwrap_or_else(|| "info".to_owned()),
+            format: file.log.format.unwrap_or_default(),
+        },
+        queues: file.queues,
+    })
+}
+
+/// A token that nobody guesses, and that can stand in a header. It is not repeated in a message.
+fn token(setting: &str, token: Option<String>) -> Result<Option<Token>, ConfigError> {
+    let is_fit = |token: &String| {
+        token.len() >= TOKEN_BYTES_MIN && token.bytes().all(|b| b.is_ascii_graphic())
+    };
+    if token.as_ref().is_some_and(|token| !is_fit(token)) {
+        return Err(ConfigError::Together(format!(
+            "{setting} must have at least {TOKEN_BYTES_MIN} characters, all printable ASCII without spaces; generate a token with `openssl rand -hex 32`"
+        )));
+    }
+    Ok(token.map(Token))
+}
+
+/// Both halves of a key, or none. The secret is not repeated in a message.
+fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
+    let together = |text: String| Err(ConfigError::Together(text));
+    let (access_key, secret) = match (root.access_key, root.secret_key) {
+        (None, None) => return Ok(None),
+        (Some(access_key), Some(secret)) => (access_key, secret),
+        (Some(_), None) => {
+            return together(
+                "root.access_key is set but root.secret_key is not; set both or neither".into(),
+            );
+        }
+        (None, Some(_)) => {
+            return together(
+                "root.secret_key is set but root.access_key is not; set both or neither".into(),
+            );
+        }
+    };
+    let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    if !(ACCESS_KEY_CHARS_MIN..=ACCESS_KEY_CHARS_MAX).contains(&access_key.len())
+        || !access_key.chars().all(is_name)
+    {
+        return together(format!(
+            "root.access_key must have {ACCESS_KEY_CHARS_MIN} to {ACCESS_KEY_CHARS_MAX} letters, digits and underscores"
+        ));
+    }
+    if secret.len() < SECRET_KEY_CHARS_MIN || !secret.bytes().all(|b| b.is_ascii_graphic()) {
+        return together(format!(
+            "root.secret_key must have at least {SECRET_KEY_CHARS_MIN} characters, all printable ASCII without spaces; generate a secret with `openssl rand -hex 20`"
+        ));
+    }
+    Ok(Some(RootKey { access_key, secret }))
+}
+
+/// What was written, with a default for what was left out.
+fn listen_at(written: Option<&Listen>, default: SocketAddr) -> SocketAddr {
+    written.map_or(default, |listen| listen.or(default))
+}
+
+fn peers(
+    file: file::Peers,
+    variable: &impl Fn(&str) -> Option<String>,
+) -> Result<Option<Peers>, ConfigError> {
+    let together = |text: String| Err(ConfigError::Together(text));
+    match (&file.listen, file.members.is_empty()) {
+        (None, true) if file.address.is_none() && file.zone.is_none() => return Ok(None),
+        (None, _) => return together("peers.listen is not set, but other peers settings are; set it to the address on which this node listens for other nodes, such as 0.0.0.0:7100".into()),
+        (Some(_), true) => return together("peers.listen is set but peers.members is not; list every node of the cluster, including this one, or omit both settings to run a single node".into()),
+        (Some(_), false) => {}
+    }
+    let Some(listen) = file.listen else {
+        return Ok(None);
+    };
+    if let Some(twice) = file
+        .members
+        .iter()
+        .enumerate()
+        .find(|(n, member)| file.members[..*n].contains(member))
+    {
+        return together(format!("peers.members lists {} twice", twice.1));
+    }
+    let own = match file.address {
+        Some(address) => Some(address),
+        None => own_address(&file.members, &listen, variable("HOSTNAME").as_deref()),
+    };
+    match own {
+        Some(address) => Ok(Some(Peers {
+            listen: listen.or(PEERS_LISTEN_DEFAULT),
+            address,
+            members: file.members,
+            rejoin: file.rejoin.unwrap_or(false),
+            zone: file.zone.unwrap_or_default(),
+            repair: RepairOptions {
+                after_secs: file
+                    .repair_after_secs
+                    .unwrap_or(RepairOptions::default().after_secs),
+                mib_per_sec: file
+                    .repair_mib_per_sec
+                    .unwrap_or(RepairOptions::default().mib_per_sec),
+            },
+            tls: tls::complete_peers(file.tls)?,
+        })),
+        None => together(format!(
+            "cannot determine which of peers.members ({}) is this node. Set peers.address or LEVADA_PEERS_ADDRESS to this node's entry, or to an unlisted address if the node is joining an existing cluster",
+            file.members.join(", ")
+        )),
+    }
+}
+
+/// The member that is this node: the one with the address that it listens on, else the only one whose
+/// host is this machine's name or begins with it, as a StatefulSet's pods are named.
+fn own_address(members: &[String], listen: &Listen, hostname: Option<&str>) -> Option<String> {
+    let address = listen.or(PEERS_LISTEN_DEFAULT).to_string();
+    let is_listener = |member: &&String| {
+        let is_localhost = member
+            .strip_prefix("localhost:")
+            .map(|port| format!("127.0.0.1:{port}"));
+        **member == listen.written || **member == address || is_localhost.as_ref() == Some(&address)
+    };
+    if let Some(exact) = members.iter().find(is_listener) {
+        return Some(exact.clone());
+    }
+    let hostname = hostname.filter(|name| !name.is_empty())?;
+    let is_this = |member: &&String| {
+        let host = member
+            .rsplit_once(':')
+            .map_or(member.as_str(), |(host, _)| host);
+        host == hostname
+            || host
+                .strip_prefix(hostname)
+                .is_some_and(|rest| rest.starts_with('.'))
+    };
+    let mut named = members.iter().filter(is_this);
+    named.next().filter(|_| named.next().is_none()).cloned()
+}

@@ -1,0 +1,268 @@
+//! The pages of management, as the gateway asks for them.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::time::Instant;
+
+use bytes::Bytes;
+use levada_admin_model::status::{Readiness, Status};
+use levada_cluster::master::MasterKeys;
+use levada_gateway::{Admin, AdminAnswer, AuthMode, Operation, RequestMetrics};
+use levada_host::Host;
+use levada_node::{Node, StartPhase};
+use levada_types::AccountId;
+use serde_json::json;
+
+use crate::config::Config;
+use crate::{auth, doctor, operations, prometheus, status, tiering};
+
+/// What the pages are made of.
+pub(crate) struct Pages {
+    /// Put in when it has joined its cluster, taken out when the process stops.
+    node: RwLock<Option<Node>>,
+    /// The reason for not being ready until `node` is set.
+    start_phase: RwLock<StartPhase>,
+    /// Set with the node.
+    host: OnceLock<Arc<Host>>,
+    /// Set once the auth mode is confirmed and the initial root key exists.
+    admits_callers: AtomicBool,
+    is_template_pending: AtomicBool,
+    stopping: AtomicBool,
+    was_ready: AtomicBool,
+    requests: Arc<RequestMetrics>,
+    /// Of callers whose access key is no account.
+    account: AccountId,
+    /// Under which keys backups are encrypted, if they are.
+    master_keys: Option<MasterKeys>,
+    plaintext_peers: bool,
+    started: Instant,
+}
+
+impl Pages {
+    /// Pages of a process that has just started.
+    pub(crate) fn new(
+        requests: Arc<RequestMetrics>,
+        config: &Config,
+        master_keys: Option<MasterKeys>,
+    ) -> Self {
+        Self {
+            node: RwLock::new(None),
+            start_phase: RwLock::new(StartPhase::Loading),
+            host: OnceLock::new(),
+            admits_callers: AtomicBool::new(false),
+            is_template_pending: AtomicBool::new(false),
+            stopping: AtomicBool::new(false),
+            was_ready: AtomicBool::new(false),
+            requests,
+            account: config.account,
+            plaintext_peers: config.peers.as_ref().is_some_and(|peers| {
+                !peers.listen.ip().is_loopback()
+                    && peers.tls.as_ref().is_none_or(|tls| tls.allow_plain)
+            }),
+            master_keys,
+            started: Instant::now(),
+        }
+    }
+
+    pub(crate) fn start_phase(&self) -> StartPhase {
+        *self
+            .start_phase
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_start_phase(&self, phase: StartPhase) {
+        *self
+            .start_phase
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = phase;
+    }
+
+    /// The node is there.
+    pub(crate) fn put_node(&self, node: Node, host: Arc<Host>) {
+        let _ = self.host.set(host);
+        *self.node.write().unwrap_or_else(PoisonError::into_inner) = Some(node);
+    }
+
+    /// Where the members' peers reach them.
+    pub(crate) fn peer_addresses(&self) -> Vec<String> {
+        let members = self.with_node(|node| node.status().members);
+        let members = members.into_iter().flatten();
+        members.map(|member| member.peer_address).collect()
+    }
+
+    /// It is known who may call.
+    pub(crate) fn let_callers_in(&self) {
+        self.admits_callers.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn host(&self) -> Option<&Arc<Host>> {
+        self.host.get()
+    }
+
+    /// From now on the node is not ready, so that nobody sends it new clients.
+    pub(crate) fn begin_stopping(&self) {
+        self.stopping.store(true, Ordering::SeqCst);
+    }
+
+    /// See [`Node::finish_work`].
+    pub(crate) async fn finish_work(&self) {
+        if let Some(finishing) = self.with_node(Node::finish_work) {
+            finishing.await;
+        }
+    }
+
+    /// The node, to shut it down.
+    pub(crate) fn take_node(&self) -> Option<Node> {
+        self.node
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+    }
+
+    /// Whether callers must prove who they are.
+    fn mode(&self) -> AuthMode {
+        self.host()
+            .map_or(AuthMode::Enforce, |host| host.identity().mode())
+    }
+
+    pub(crate) fn set_template_pending(&self, is_pending: bool) {
+        self.is_template_pending.store(is_pending, Ordering::SeqCst);
+    }
+
+    /// Readiness, regardless of the startup template.
+    pub(crate) fn can_serve(&self) -> Result<(), String> {
+        self.check(Node::ready)
+    }
+
+    fn check_template(&self) -> Result<(), String> {
+        if self.is_template_pending.load(Ordering::SeqCst) {
+            return Err("deploying the startup template".to_owned());
+        }
+        Ok(())
+    }
+
+    fn check(&self, probe: fn(&Node) -> Result<(), String>) -> Result<(), String> {
+        if self.stopping.load(Ordering::SeqCst) {
+            return Err("stopping".to_owned());
+        }
+        self.with_node(probe)
+            .unwrap_or_else(|| Err(self.start_phase().to_string()))?;
+        if self.admits_callers.load(Ordering::SeqCst) {
+            Ok(())
+        } else {
+            Err("loading the auth mode from the cluster".to_owned())
+        }
+    }
+
+    fn readiness(&self) -> Readiness {
+        let reason = self.ready().err();
+        Readiness {
+            ready: reason.is_none(),
+            reason,
+        }
+    }
+
+    /// None until the node has joined its cluster.
+    fn cluster_status(&self) -> Option<Status> {
+        let cluster = self.with_node(Node::status)?;
+        Some(status::document(
+            cluster,
+            self.readiness(),
+            self.mode(),
+            self.master_keys.is_some(),
+            self.plaintext_peers,
+        ))
+    }
+
+    fn with_node<T>(&self, look: impl FnOnce(&Node) -> T) -> Option<T> {
+        self.node
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .map(look)
+    }
+}
+
+impl Admin for Pages {
+    fn operate(&self, name: &str, body: Bytes) -> Operation {
+        if name == "doctor" {
+            let status = self.cluster_status().unwrap_or_else(|| Status {
+                readiness: self.readiness(),
+                ..Status::default()
+            });
+            let host = self.host().cloned();
+            let outbox = Box::pin(async move {
+                match host {
+                    Some(host) => host.admin("outbox/list", None, b"{}").await.into(),
+                    None => AdminAnswer::no_cluster_yet(),
+                }
+            });
+            let host = self.host().filter(|host| host.quotas.is_enabled()).cloned();
+            let quotas = Box::pin(async move {
+                match host {
+                    Some(host) => host.admin("quotas/list", None, b"{}").await.into(),
+                    None => AdminAnswer::json(200, &json!({})),
+                }
+            });
+            let report = self.operate("report", Bytes::from_static(b"{}"));
+            let tiering = self.operate("tiering/status", Bytes::new());
+            return Box::pin(doctor::examine(status, report, outbox, quotas, tiering));
+        }
+        if name == "tiering/status" {
+            return Box::pin(tiering::status(self.with_node(Node::broker)));
+        }
+        if auth::is_operation(name) {
+            return auth::operate(self.with_node(Node::broker), self.account, name, body);
+        }
+        let operator = self.with_node(|node| (node.operator(), node.status()));
+        operations::operate(operator, self.master_keys.clone(), name, body)
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        self.can_serve()?;
+        self.check_template()?;
+        self.was_ready.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+
+    fn serving(&self) -> Result<(), String> {
+        self.check(Node::serving)?;
+        self.check_template()
+    }
+
+    fn ready_then_serving(&self) -> Result<(), String> {
+        if !self.was_ready.load(Ordering::SeqCst) {
+            return self.ready();
+        }
+        // A paused node must count against the disruption budget.
+        self.check(|node| node.serving().and_then(|()| node.check_replication()))
+    }
+
+    fn metrics(&self) -> String {
+        let ready = self.ready().is_ok();
+        let auth = self.mode();
+        let node = self.with_node(|node| prometheus::NodeFigures {
+            status: node.status(),
+            stats: node.stats(),
+            backups: crate::backups::last(&node.operator()),
+            broker: node.broker(),
+            auth,
+        });
+        let up = self.started.elapsed();
+        prometheus::page(
+            &self.requests,
+            self.host().map(Arc::as_ref),
+            node.as_ref(),
+            ready,
+            up,
+        )
+    }
+
+    fn status(&self) -> String {
+        match self.cluster_status() {
+            Some(status) => json!(status).to_string(),
+            None => json!(self.readiness()).to_string(),
+        }
+    }
+}

@@ -1,0 +1,515 @@
+//! The life of the process: start, ready, stop.
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use std::{fmt, io};
+
+use futures::FutureExt as _;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use levada_broker::tier::TierOptions;
+use levada_cloudformation::CloudFormation;
+use levada_cluster::master::MasterKeys;
+use levada_gateway::{Admin as _, Gateway, GatewayOptions, Listening, ModeSetting, RequestMetrics};
+use levada_host::{Host, Options};
+use levada_identity::Identity;
+use levada_node::{Environment, Node, NodeOptions, StartError, StartPhase};
+use levada_sns::deliver::NodeSigner;
+use thiserror::Error;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc;
+use tracing::{info, warn};
+
+use crate::config::Config;
+use crate::console::Console;
+use crate::pages::Pages;
+use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
+use crate::resource_types::resource_types;
+use crate::tls::{self, TlsStartError};
+use crate::transports::{Transports, TransportsError};
+
+use crate::{auth, doctor, function_host, greeting, process, services, templates};
+
+/// Time for requests under way, once the process was told to stop.
+const DRAIN_MAX: Duration = Duration::from_secs(4);
+/// How often a node that has started asks whether it is ready.
+const READY_POLL: Duration = Duration::from_millis(10);
+/// For how long a start may wait for other nodes without a word.
+const WAIT_UNSAID_MAX: Duration = Duration::from_secs(5);
+/// How long a call waits for a node that is starting: as long as for a partition without a leader.
+const START_WAIT_MAX: Duration = Duration::from_secs(10);
+/// How long a removed node with `peers.rejoin` waits for its supervisor's signal. Exiting first would kill a pod's preStop hook.
+const REMOVED_LINGER: Duration = Duration::from_secs(15);
+/// Time for the stop once the workers have finished: after that the process ends, as it could have been killed at any time.
+const STOP_MAX: Duration = Duration::from_secs(9);
+
+/// Why a node did not serve.
+#[derive(Debug, Error)]
+pub enum ServeError {
+    /// The node did not start.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// A port cannot be opened.
+    #[error("{0}")]
+    Listen(ListenError),
+    /// The certificate cannot be used.
+    #[error("failed to set up TLS for clients: {0}")]
+    Tls(#[from] TlsStartError),
+    /// The certificate for the other nodes cannot be used.
+    #[error("failed to set up TLS between nodes: {0}")]
+    PeerTls(#[from] PeerTlsError),
+    /// What is to leave the broker cannot.
+    #[error(transparent)]
+    Transports(#[from] TransportsError),
+    /// The settings of tiered storage are incomplete.
+    #[error("{0}")]
+    Tiering(String),
+    /// `run_functions` is set on a node that must not run code.
+    #[error("cannot use --run-functions. {0}")]
+    RunFunctions(String),
+    /// The startup template was not deployed.
+    #[error("{0}")]
+    Template(String),
+    /// There is no key for signatures.
+    #[error("failed to set up SNS message signing: {0}")]
+    Signing(#[from] levada_outbound::SigningError),
+    /// The node was taken out of its cluster while it served.
+    #[error("{0}")]
+    Removed(String),
+    /// The system gives no threads, or no signals.
+    #[error("operating system error while starting the node: {0}")]
+    System(#[from] io::Error),
+}
+
+/// Why a node cannot listen.
+#[derive(Debug)]
+pub struct ListenError {
+    /// Where.
+    pub address: SocketAddr,
+    /// What the system said.
+    pub error: io::Error,
+    /// What can be said instead: the option, or the setting.
+    pub setting: &'static str,
+}
+
+impl fmt::Display for ListenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (address, setting) = (self.address, self.setting);
+        let (ip, port) = (address.ip(), address.port());
+        match self.error.kind() {
+            io::ErrorKind::AddrInUse => write!(
+                f,
+                "port {port} is already in use, perhaps by another node or by LocalStack; stop that process, or choose another port with {setting}"
+            ),
+            io::ErrorKind::PermissionDenied => write!(
+                f,
+                "permission denied to listen on port {port}; choose port 1024 or higher with {setting}"
+            ),
+            io::ErrorKind::AddrNotAvailable => write!(
+                f,
+                "{ip} is not an address of this machine; specify a local address with {setting}, or 0.0.0.0 for all interfaces"
+            ),
+            _ => write!(
+                f,
+                "cannot listen on {address} ({}): choose another address with {setting}",
+                self.error
+            ),
+        }
+    }
+}
+
+/// How a node came to its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// In good order.
+    Graceful,
+    /// Cut short, by a second signal or because it took too long.
+    Forced,
+}
+
+/// Runs a node until a signal ends it.
+///
+/// Its data is encrypted under the master keys, if there are any.
+///
+/// The port is open before the node has found the others, so that it can say that it lives.
+pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<Ending, ServeError> {
+    let begun = Instant::now();
+    let mut signals = Signals::new()?;
+    process::raise_file_limit();
+    let requests = Arc::new(RequestMetrics::new(&services::apis()));
+    let pages = Arc::new(Pages::new(
+        Arc::clone(&requests),
+        &config,
+        master_keys.clone(),
+    ));
+    let (gateway, audit_records) = Gateway::new(
+        gateway_options(&config),
+        services::apis(),
+        pages.clone(),
+        requests,
+    );
+    let gateway = Arc::new(gateway);
+    if config.console.enabled {
+        gateway.show(Arc::new(Console::new(config.console.changes)));
+    }
+    let certificate = certificate(&config)?;
+    let peer_tls = config.peers.as_ref().and_then(|peers| peers.tls.as_ref());
+    let peer_tls = peer_tls.map(PeerTlsFiles::load).transpose()?;
+    let tier = config
+        .tiering
+        .as_ref()
+        .map(|tiering| tiering.open(&config.s3));
+    let tier = tier.transpose().map_err(ServeError::Tiering)?;
+    let ways = Transports::open(&config).await?;
+    let listening = levada_gateway::listen(config.http_listen, Arc::clone(&gateway)).await;
+    let mut listening =
+        listening.map_err(|error| cannot_listen(config.http_listen, error, "--listen"))?;
+    if let (Some(certificate), Some(tls)) = (&certificate, &config.tls) {
+        let address = tls.listen;
+        let opened = listening.listen_tls(address, Arc::clone(certificate)).await;
+        let opened = opened.map_err(|error| cannot_listen(address, error, "--tls-listen"))?;
+        info!(https = %opened, certificate = %tls.certificate.display(), "TLS");
+    }
+    let peers = config.peers.as_ref().map_or("none", |peers| &peers.address);
+    let http = listening.local_address();
+    info!(%http, peers, data_dir = %config.data_dir.display(), "started");
+    let following = tls::follow(certificate)?;
+    let environment = environment(peer_tls.clone(), master_keys, tier, pages.clone());
+    let mut running = Box::pin(run(
+        &pages,
+        &gateway,
+        &config,
+        http,
+        (&ways, environment),
+        audit_records,
+        begun,
+    ));
+    let name = tokio::select! {
+        never = following => match never {},
+        never = follow_peers(peer_tls.clone()) => match never {},
+        failed = &mut running => {
+            if matches!(failed, ServeError::Removed(_)) {
+                stop(listening, &pages).await;
+                if config.peers.as_ref().is_some_and(|peers| peers.rejoin)
+                    && tokio::time::timeout(REMOVED_LINGER, signals.next()).await.is_ok()
+                {
+                    return Ok(Ending::Graceful);
+                }
+            }
+            return Err(failed);
+        }
+        name = signals.next() => name,
+    };
+    info!(signal = name, "stopping");
+    let stopping = async {
+        pages.begin_stopping();
+        // Workers and function hosts need the listener to deliver their results.
+        tokio::select! {
+            () = pages.finish_work() => {}
+            error = running => warn!(%error, "failed to finish the work in flight"),
+        }
+        stop(listening, &pages).await
+    };
+    let ending = tokio::select! {
+        ending = stopping => ending,
+        _ = signals.next() => Ending::Forced,
+    };
+    match ending {
+        Ending::Graceful => info!("stopped"),
+        Ending::Forced => {
+            warn!("stopped without a graceful shutdown; all acknowledged writes are on disk")
+        }
+    }
+    Ok(ending)
+}
+
+fn cannot_listen(address: SocketAddr, error: io::Error, setting: &'static str) -> ServeError {
+    ServeError::Listen(ListenError {
+        address,
+        error,
+        setting,
+    })
+}
+
+/// What TLS is spoken with, if it is.
+fn certificate(config: &Config) -> Result<Option<Arc<levada_gateway::Tls>>, TlsStartError> {
+    let started = |tls| tls::start(tls, config.public_url.as_deref()).map(Arc::new);
+    config.tls.as_ref().map(started).transpose()
+}
+
+/// Starts the node and serves. Ends only with the reason why the node did not start, or may not go on.
+async fn run(
+    pages: &Pages,
+    gateway: &Arc<Gateway>,
+    config: &Config,
+    http: SocketAddr,
+    (ways, environment): (&Transports, Environment),
+    audit_records: Option<mpsc::Receiver<Bytes>>,
+    begun: Instant,
+) -> ServeError {
+    let node = match say_if_it_waits(config, pages, start(config, environment)).await {
+        Ok(node) => node,
+        Err(StartError::Listen { address, error }) => {
+            return cannot_listen(address, error, "peers.listen");
+        }
+        Err(e) => return e.into(),
+    };
+    let broker = node.broker();
+    let removed = node.removed();
+    let clock = node.replicas().clock().clone();
+    // Neither requests nor workers may act on a wall clock that no other member has confirmed.
+    let has_time = async move { clock.wait_until_known().await };
+    let signer = match NodeSigner::open(&config.data_dir).await {
+        Ok(signer) => signer,
+        Err(e) => return e.into(),
+    };
+    let options = gateway_options(config);
+    let identity = Identity::new(
+        broker.clone(),
+        options.auth,
+        config.root_key.clone(),
+        config.account,
+    );
+    let stacks = Arc::new(CloudFormation::new(&resource_types()));
+    pages.set_template_pending(config.template.is_some());
+    let services = services::build(services::Setup {
+        config,
+        node: &node,
+        broker: broker.clone(),
+        signer,
+        stacks: stacks.clone(),
+        exit: ways.exit_settings(),
+        audit_records,
+    });
+    let host = Host::new(
+        options.shared,
+        gateway.process.clone(),
+        broker,
+        identity,
+        ways.couriers(),
+        services,
+    );
+    let may_work = if config.pause_workers {
+        warn!("service workers are paused; restart without pause_workers to resume deliveries");
+        node.report_workers_paused();
+        std::future::pending().boxed().shared()
+    } else {
+        // Workers authorize their deliveries, so they need the confirmed auth mode. It is determined after `has_time`.
+        let host = Arc::clone(&host);
+        async move { host.identity().settled().await }
+            .boxed()
+            .shared()
+    };
+    gateway.open(Arc::clone(&host));
+    // Only now: whoever reads that this node is ready may ask it at once.
+    pages.put_node(node, Arc::clone(&host));
+    // A node without a majority is the one that needs an operator.
+    auth::let_operators_in(gateway, config);
+    let supervisor = host.broker().supervisor();
+    let workers = host.services().map(|service| {
+        let worker = supervisor.run(service.api().signing_name, &host, move |host| {
+            service.run(host)
+        });
+        may_work.clone().then(|()| worker)
+    });
+    let serving = async {
+        tokio::join!(
+            has_time.then(|()| be_ready(pages, &host, config, http, begun)),
+            supervisor.run("identity", &host, |host| host.identity().stay_current()),
+            supervisor.run("quotas", &host, |host| host.quotas.run()),
+            join_all(workers),
+            ways.follow(|| pages.peer_addresses()),
+        )
+    };
+    tokio::select! {
+        farewell = removed => ServeError::Removed(farewell),
+        reason = function_host::run(&host, config, http) => ServeError::RunFunctions(reason),
+        Err(reason) = templates::deploy(&stacks, &host, pages, config, http) => ServeError::Template(reason),
+        (.., never) = serving => match never {},
+    }
+}
+
+/// Says once what a start waits for, if it takes long: a person would think that it hangs.
+async fn say_if_it_waits<T>(config: &Config, pages: &Pages, start: impl Future<Output = T>) -> T {
+    let Some(peers) = &config.peers else {
+        return start.await;
+    };
+    let mut start = std::pin::pin!(start);
+    loop {
+        if let Ok(started) = tokio::time::timeout(WAIT_UNSAID_MAX, &mut start).await {
+            return started;
+        }
+        if pages.start_phase() == StartPhase::WaitingForPeers {
+            break;
+        }
+    }
+    info!(
+        members = peers.members.join(","),
+        "waiting for the other nodes: a new cluster needs all members to start, and an existing cluster needs a majority"
+    );
+    start.await
+}
+
+/// Where the node runs: on this machine, over TLS to its peers and on encrypted files, if that is set.
+fn environment(
+    peer_tls: Option<Arc<PeerTlsFiles>>,
+    master_keys: Option<MasterKeys>,
+    tier: Option<TierOptions>,
+    pages: Arc<Pages>,
+) -> Environment {
+    Environment {
+        transport: peer_tls.map(|tls| Arc::new(TlsTransport(tls)) as _),
+        master_keys,
+        tier,
+        on_start_phase: Arc::new(move |phase| pages.set_start_phase(phase)),
+        ..Environment::default()
+    }
+}
+
+/// Has the certificate for nodes follow its files.
+async fn follow_peers(peer_tls: Option<Arc<PeerTlsFiles>>) -> Infallible {
+    match peer_tls {
+        Some(tls) => tls.follow().await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Starts the node. One that was taken out and may come back does so with an empty directory.
+async fn start(config: &Config, environment: Environment) -> Result<Node, StartError> {
+    let options = node_options(config);
+    let may_come_back = config.peers.as_ref().is_some_and(|peers| peers.rejoin);
+    match Node::start_in(environment.clone(), options.clone()).await {
+        Err(StartError::Removed(farewell)) if may_come_back => {
+            warn!("{farewell}");
+            warn!(
+                "peers.rejoin is set: clearing the data directory and requesting to rejoin the cluster"
+            );
+            levada_cluster::empty_directory(&config.data_dir)?;
+            Node::start_in(environment, options).await
+        }
+        other => other,
+    }
+}
+
+/// Waits until the node is ready, and then notifies the services.
+async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr, begun: Instant) {
+    let (broker, identity) = (host.broker(), host.identity());
+    let is_mode_kept = auth::settle(host, config).await;
+    pages.let_callers_in();
+    while pages.ready().is_err() || broker.catch_up_catalog().await.is_err() {
+        tokio::time::sleep(READY_POLL).await;
+    }
+    if config.encryption.is_none() {
+        info!("{}", doctor::IN_CLEAR);
+    }
+    info!(
+        after_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX),
+        "ready"
+    );
+    greeting::greet(config, http, identity.mode());
+    let store_mode = async {
+        if !is_mode_kept {
+            auth::keep(host).await;
+        }
+    };
+    let services = host.services().map(|service| service.on_ready(host));
+    tokio::join!(store_mode, join_all(services));
+}
+
+/// Turns new clients away, answers those that are here, ends deliveries, hands the leaders over.
+async fn stop(listening: Listening, pages: &Pages) -> Ending {
+    pages.begin_stopping();
+    let stopped = async {
+        let services = pages.host().into_iter().flat_map(|host| host.services());
+        let services = join_all(services.map(|service| service.stop()));
+        tokio::join!(listening.stop(DRAIN_MAX), services);
+        if let Some(node) = pages.take_node() {
+            node.shutdown().await;
+        }
+    };
+    match tokio::time::timeout(STOP_MAX, stopped).await {
+        Ok(()) => Ending::Graceful,
+        Err(_) => Ending::Forced,
+    }
+}
+
+fn node_options(config: &Config) -> NodeOptions {
+    let peers = config.peers.clone();
+    NodeOptions {
+        data_dir: config.data_dir.clone(),
+        peers_listen: peers.as_ref().map(|peers| peers.listen),
+        members: peers
+            .as_ref()
+            .map(|peers| peers.members.clone())
+            .unwrap_or_default(),
+        zone: peers
+            .as_ref()
+            .map(|peers| peers.zone.clone())
+            .unwrap_or_default(),
+        repair: peers.as_ref().map(|peers| peers.repair).unwrap_or_default(),
+        peers_address: peers.map(|peers| peers.address).unwrap_or_default(),
+        http_address: config
+            .public_url
+            .clone()
+            .unwrap_or_else(|| config.http_listen.to_string()),
+        partitions: config.partitions,
+        initial_values: mode_setting(config).initial_values(),
+        on_demand_window: Duration::from_secs(u64::from(config.on_demand_window_secs)),
+    }
+}
+
+fn mode_setting(config: &Config) -> ModeSetting {
+    ModeSetting {
+        said: config.auth,
+        is_reachable: config.is_reachable,
+    }
+}
+
+fn gateway_options(config: &Config) -> GatewayOptions {
+    GatewayOptions {
+        shared: Options {
+            default_account: config.account,
+            default_region: config.region.clone(),
+            public_url: config.public_url.clone(),
+            deleted_name_wait_ms: u64::from(config.deleted_name_wait_secs) * 1_000,
+            store_token: config.store_token.clone(),
+            buckets: config.s3.buckets.clone(),
+            audit_stream: config.audit_stream.clone(),
+            kinesis_limits: config.kinesis_limits,
+            has_master_key: config.encryption.is_some(),
+            exposure: function_host::exposure(config),
+            start_wait_max: START_WAIT_MAX,
+        },
+        cors_origins: config.cors_origins.clone(),
+        auth: mode_setting(config),
+        admin_callers: config.admin_callers,
+        backup_token: config.backup_token.clone(),
+        metrics_token: config.metrics_token.clone(),
+        audit_file: config.audit_file.clone(),
+    }
+}
+
+/// The signals that end the process.
+struct Signals {
+    terminate: Signal,
+    interrupt: Signal,
+}
+
+impl Signals {
+    fn new() -> io::Result<Self> {
+        Ok(Self {
+            terminate: signal(SignalKind::terminate())?,
+            interrupt: signal(SignalKind::interrupt())?,
+        })
+    }
+
+    async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.terminate.recv() => "SIGTERM",
+            _ = self.interrupt.recv() => "SIGINT",
+        }
+    }
+}

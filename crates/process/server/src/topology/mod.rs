@@ -1,0 +1,117 @@
+//! The topology of an account, and the health checks that `levada doctor` and the console derive from it.
+//!
+//! A response contains only resources that the caller may list.
+
+mod cache;
+mod checks;
+mod queues;
+mod selection;
+mod snapshot;
+
+use std::collections::BTreeSet;
+
+use futures::future::BoxFuture;
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
+use levada_host::{ConditionKey, Context, Failure, Pending, Service};
+use levada_wire::{Api, ApiRequest, AwsError};
+use serde::Deserialize;
+use serde_json::json;
+
+use self::cache::{Cache, Freshness};
+use self::snapshot::{Permission, Visible};
+
+static API: Api = Api::new("levada-topology", &[]);
+
+const OPERATIONS: &[AdminOperation] = &[
+    AdminOperation::view("topology/checks").requiring(None),
+    AdminOperation::view("topology/graph").requiring(None),
+    AdminOperation::view("topology/queues").requiring(Some("queues/list")),
+    AdminOperation::view("topology/regions").requiring(None),
+    AdminOperation::view("topology/search").requiring(None),
+];
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Request {
+    access_key: String,
+    region: String,
+    /// An ARN, or a part of a name.
+    focus: String,
+    /// Whether a large account's response may be up to a minute old.
+    allow_stale: bool,
+    #[serde(flatten)]
+    listing: queues::Listing,
+}
+
+#[derive(Default)]
+pub(crate) struct TopologyAdmin(Cache);
+
+impl Service for TopologyAdmin {
+    fn api(&self) -> &'static Api {
+        &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
+    }
+
+    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
+        Err(AwsError::unknown_operation().into())
+    }
+
+    fn admin_operations(&self) -> &'static [AdminOperation] {
+        OPERATIONS
+    }
+
+    fn admin<'a>(&'a self, call: AdminCall<'a>) -> BoxFuture<'a, AdminResult> {
+        Box::pin(async move {
+            let request: Request = serde_json::from_slice(call.body).map_err(|error| {
+                ViewError::Malformed(format!("invalid request for {}: {error}", call.name))
+            })?;
+            let account = request
+                .access_key
+                .parse()
+                .unwrap_or(call.host.options.default_account);
+            let freshness = match call.name {
+                "topology/regions" => Freshness::Names,
+                _ if request.allow_stale => Freshness::Recent,
+                _ => Freshness::Current,
+            };
+            let snapshot = self.0.get(call.host, account, freshness).await?;
+            let visible = Visible::new(&snapshot, &|permission| is_granted(call, permission));
+            Ok(match call.name {
+                "topology/checks" => json!(checks::run(&visible)),
+                "topology/graph" => json!(selection::select(
+                    &visible,
+                    &request.region,
+                    request.focus.trim()
+                )),
+                "topology/queues" => json!(queues::page(
+                    &visible,
+                    &request.region,
+                    request.focus.trim(),
+                    &request.listing
+                )),
+                "topology/search" => json!(selection::search(&visible, request.focus.trim())),
+                _ => json!({ "regions": BTreeSet::from_iter(visible.regions()) }),
+            })
+        })
+    }
+}
+
+fn is_granted(call: AdminCall<'_>, permission: &Permission) -> bool {
+    // Admin operations are authorized in the caller's region, API actions in the resource's.
+    let caller = match permission.region.parse::<levada_types::Region>() {
+        Ok(region) if !permission.action.starts_with("levada:") => call.caller_in(&region),
+        _ => call.caller.cloned(),
+    };
+    caller.is_none_or(|caller| {
+        call.host
+            .access
+            .permit_account(&caller, permission.action)
+            .is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests;

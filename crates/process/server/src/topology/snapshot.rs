@@ -1,0 +1,272 @@
+//! Joins the graphs of all services, and filters the result by a caller's permissions.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node};
+use levada_types::AccountId;
+
+/// Rates are averaged over an interval between these limits.
+const RATE_MS_MIN: u64 = 3_000;
+const RATE_MS_MAX: u64 = 90_000;
+/// The minimum interval between the samples that rates are calculated from.
+const SAMPLE_MS: u64 = 30_000;
+
+/// The permission to list one service's resources in one region.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Permission {
+    pub(super) action: &'static str,
+    pub(super) region: String,
+}
+
+pub(super) struct Vertex {
+    node: Node,
+    /// An index into the permissions. None if the node is known only as the end of an edge.
+    permission: Option<usize>,
+    links: Vec<usize>,
+}
+
+/// An edge with the indexes of its vertices.
+pub(super) struct Link {
+    pub(super) edge: Edge,
+    pub(super) from: usize,
+    pub(super) to: usize,
+    /// The end on which the edge is configured. The edge is visible if that end is.
+    pub(super) owner: usize,
+}
+
+struct Sample {
+    at_ms: u64,
+    /// Accepted and stored messages by ARN, without idle resources.
+    counts: HashMap<String, (Option<u64>, u64)>,
+}
+
+/// All resources of an account at one time.
+#[derive(Default)]
+pub(super) struct Snapshot {
+    pub(super) at_ms: u64,
+    pub(super) vertices: Vec<Vertex>,
+    /// Whether a service was unavailable, or has more resources than it reports.
+    pub(super) is_incomplete: bool,
+    links: Vec<Link>,
+    by_id: HashMap<String, usize>,
+    permissions: Vec<Permission>,
+    samples: Vec<Arc<Sample>>,
+}
+
+impl Snapshot {
+    /// Each graph comes with its service's list action, and is None if the service was unavailable.
+    pub(super) fn new(
+        account: AccountId,
+        at_ms: u64,
+        graphs: Vec<(&'static str, Option<Graph>)>,
+    ) -> Self {
+        let mut snapshot = Self {
+            at_ms,
+            ..Self::default()
+        };
+        let (mut permissions, mut edges) = (HashMap::new(), Vec::new());
+        for (action, graph) in graphs {
+            snapshot.is_incomplete |= graph
+                .as_ref()
+                .is_none_or(|graph| graph.nodes.len().max(graph.edges.len()) >= NODES_MAX);
+            let (graph, first) = (graph.unwrap_or_default(), snapshot.vertices.len());
+            for node in graph.nodes {
+                snapshot.is_incomplete |= node.kind == Kind::Queue && node.backlog.is_none();
+                let key = Permission {
+                    action,
+                    region: node.region.clone(),
+                };
+                let permission = *permissions
+                    .entry(key)
+                    .or_insert_with_key(|key: &Permission| {
+                        snapshot.permissions.push(key.clone());
+                        snapshot.permissions.len() - 1
+                    });
+                snapshot.insert(node, Some(permission));
+            }
+            edges.push((first..snapshot.vertices.len(), graph.edges));
+        }
+        let account = account.to_string();
+        for (own, edges) in edges {
+            for mut edge in edges {
+                let (from, to) = (
+                    snapshot.resolve(&account, &mut edge.from),
+                    snapshot.resolve(&account, &mut edge.to),
+                );
+                let owner = if own.contains(&from) { from } else { to };
+                if own.contains(&owner) {
+                    for end in [from, to] {
+                        snapshot.vertices[end].links.push(snapshot.links.len());
+                    }
+                    snapshot.links.push(Link {
+                        edge,
+                        from,
+                        to,
+                        owner,
+                    });
+                }
+            }
+        }
+        snapshot
+    }
+
+    fn insert(&mut self, node: Node, permission: Option<usize>) -> usize {
+        self.by_id.insert(node.id.clone(), self.vertices.len());
+        self.vertices.push(Vertex {
+            node,
+            permission,
+            links: Vec::new(),
+        });
+        self.vertices.len() - 1
+    }
+
+    /// Normalizes the end of an edge and returns its vertex, which is created if no service reported it.
+    fn resolve(&mut self, account: &str, id: &mut String) -> usize {
+        // Removes a function's qualifier and a log group's `:*`.
+        if let ["arn", _, "lambda" | "logs", _, _, _, _, suffix] =
+            id.splitn(8, ':').collect::<Vec<_>>()[..]
+        {
+            let length = id.len() - suffix.len() - 1;
+            id.truncate(length);
+        }
+        if let Some(index) = self.by_id.get(id.as_str()) {
+            return *index;
+        }
+        let mut node = placeholder(id);
+        // Functions and buckets can be hosted outside the cluster.
+        node.is_missing = !self.is_incomplete
+            && id.split(':').nth(4) == Some(account)
+            && !matches!(node.kind, Kind::Function | Kind::Bucket | Kind::External);
+        self.insert(node, None)
+    }
+
+    /// Derives rates from the counters of earlier snapshots.
+    pub(super) fn measure_rates(&mut self, previous: Option<&Self>) {
+        let at_ms = self.at_ms;
+        let age_ms = |sample: &Sample| at_ms.saturating_sub(sample.at_ms);
+        self.samples = previous
+            .map(|previous| previous.samples.clone())
+            .unwrap_or_default();
+        self.samples.retain(|sample| age_ms(sample) <= RATE_MS_MAX);
+        if let Some(base) = self
+            .samples
+            .first()
+            .filter(|sample| age_ms(sample) >= RATE_MS_MIN)
+        {
+            let seconds = age_ms(base) as f64 / 1_000.0;
+            for Vertex { node, .. } in &mut self.vertices {
+                let (accepted, stored) = base.counts.get(&node.id).copied().unwrap_or((Some(0), 0));
+                // A counter restarts when its resource is recreated.
+                if let Some(added) = node.accepted.and_then(|now| now.checked_sub(accepted?)) {
+                    node.rate = Some(added as f64 / seconds);
+                    node.growth = Some((node.stored() as f64 - stored as f64) / seconds);
+                }
+            }
+        }
+        if !self.is_incomplete
+            && self
+                .samples
+                .last()
+                .is_none_or(|sample| age_ms(sample) >= SAMPLE_MS)
+        {
+            let counts = self.vertices.iter().filter_map(|Vertex { node, .. }| {
+                let counts = (node.accepted, node.stored());
+                (counts != (Some(0), 0)).then(|| (node.id.clone(), counts))
+            });
+            self.samples.push(Arc::new(Sample {
+                at_ms,
+                counts: counts.collect(),
+            }));
+        }
+    }
+}
+
+/// A node with only the information that its ARN or address contains.
+fn placeholder(id: &str) -> Node {
+    let (kind, region, name) = match id.splitn(6, ':').collect::<Vec<_>>()[..] {
+        ["arn", _, service, region, _, resource] => {
+            match (service, resource.split_once([':', '/'])) {
+                ("sqs", None) => (Kind::Queue, region, resource),
+                ("sns", None) => (Kind::Topic, region, resource),
+                ("s3", None) => (Kind::Bucket, region, resource),
+                ("kinesis", Some(("stream", name))) => (Kind::Stream, region, name),
+                ("lambda", Some(("function", name))) => (Kind::Function, region, name),
+                ("firehose", Some(("deliverystream", name))) => {
+                    (Kind::DeliveryStream, region, name)
+                }
+                ("logs", Some(("log-group", name))) => (Kind::LogGroup, region, name),
+                _ => (Kind::External, region, resource),
+            }
+        }
+        _ => (Kind::External, "", id),
+    };
+    Node {
+        is_placeholder: true,
+        ..Node::new(kind, id.to_owned(), region, name)
+    }
+}
+
+/// The part of a snapshot that one caller may see. It is the only access to nodes and edges.
+pub(super) struct Visible<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    granted: Vec<bool>,
+}
+
+impl<'a> Visible<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot, is_granted: &dyn Fn(&Permission) -> bool) -> Self {
+        Self {
+            snapshot,
+            granted: snapshot.permissions.iter().map(is_granted).collect(),
+        }
+    }
+
+    fn is_listed(&self, index: usize) -> bool {
+        self.snapshot.vertices[index]
+            .permission
+            .is_some_and(|permission| self.granted[permission])
+    }
+
+    /// Whether the account has resources that the caller may not list.
+    pub(super) fn is_restricted(&self) -> bool {
+        self.granted.contains(&false)
+    }
+
+    pub(super) fn regions(&self) -> impl Iterator<Item = &str> {
+        let permissions = self.snapshot.permissions.iter().zip(&self.granted);
+        permissions
+            .filter(|(_, granted)| **granted)
+            .map(|(permission, _)| permission.region.as_str())
+    }
+
+    /// The resources that the caller may list, with their indexes.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = (usize, &Node)> {
+        let nodes = self
+            .snapshot
+            .vertices
+            .iter()
+            .map(|vertex| &vertex.node)
+            .enumerate();
+        nodes.filter(|(index, _)| self.is_listed(*index))
+    }
+
+    /// The end of a visible edge. It is a placeholder if the caller may not list it.
+    pub(super) fn node(&self, index: usize) -> Cow<'a, Node> {
+        let vertex = &self.snapshot.vertices[index];
+        if vertex.permission.is_none() || self.is_listed(index) {
+            Cow::Borrowed(&vertex.node)
+        } else {
+            Cow::Owned(placeholder(&vertex.node.id))
+        }
+    }
+
+    /// The visible edges from and to a vertex.
+    pub(super) fn links(&self, index: usize) -> impl Iterator<Item = &Link> {
+        let links = self.snapshot.vertices[index]
+            .links
+            .iter()
+            .map(|link| &self.snapshot.links[*link]);
+        links.filter(|link| self.is_listed(link.owner))
+    }
+}

@@ -7,10 +7,10 @@ use levada_firehose::{Firehose, Stores};
 use levada_host::{Caller, Host, Options, Process, Service};
 use levada_identity::{AuthMode, Identity, ModeSetting};
 use levada_outbound::{
-    Client, ClientSettings, Couriers, Endpoint, Functions, Guard, GuardSettings, Push,
-    PushAddresses, Roots, Sockets,
+    Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets, Transports,
 };
 use levada_sns::deliver::ExitSettings;
+use levada_sns::transport::{Push, PushAddresses, Senders};
 use levada_sns::{MessageSigner, Sns, SnsOptions};
 use levada_types::{AccountId, Region};
 
@@ -40,6 +40,7 @@ impl Services {
             };
             Stores::new(Box::new(variable)).with_connector(connector.clone())
         };
+        let senders = outbound(&destinations);
         let resource_types = [
             levada_sqs::RESOURCE_TYPES,
             levada_sns::RESOURCE_TYPES,
@@ -55,11 +56,12 @@ impl Services {
             Arc::new(levada_cloudformation::CloudFormation::new(
                 &resource_types.concat(),
             )),
-            Arc::new(Firehose::new(broker.clone(), stores)),
+            Arc::new(Firehose::new(stores)),
             Arc::new(Sns::new(SnsOptions {
                 signer: Arc::new(NoSigner),
                 signs_for_queues: false,
                 has_peers: false,
+                senders: senders.clone(),
                 exit: ExitSettings {
                     has_platforms: false,
                     keeps_copies: false,
@@ -80,7 +82,7 @@ impl Services {
             Process::default(),
             broker,
             identity,
-            outbound(&destinations),
+            senders.transports,
             services.clone(),
         );
         for service in services {
@@ -147,7 +149,7 @@ impl Drop for Services {
     }
 }
 
-fn outbound(destinations: &Destinations) -> Couriers {
+fn outbound(destinations: &Destinations) -> Senders {
     let settings = ClientSettings {
         roots: Roots::Only(Vec::new()),
         ..ClientSettings::default()
@@ -155,17 +157,15 @@ fn outbound(destinations: &Destinations) -> Couriers {
     let guard = Arc::new(Guard::new(GuardSettings::default()));
     let client = Client::new(&settings, guard, Sockets::default()).expect("the settings are valid");
     let client = client.with_transport(Arc::new(destinations.clone()));
-    Couriers {
+    Senders {
         mailer: None,
         sms: None,
-        streams: None,
+
         push: Push::new(client.clone(), &PushAddresses::default()).expect("the defaults are valid"),
-        functions: Functions {
-            here: None,
-            endpoint: Endpoint::parse(URL).ok(),
-            client: client.clone(),
+        transports: Transports {
+            client,
+            function_endpoint: Endpoint::parse(URL).ok(),
         },
-        client,
     }
 }
 

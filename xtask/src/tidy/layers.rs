@@ -34,7 +34,7 @@ const LEVELS: &[(&str, u8)] = &[
     ("levada-worker", 6),
     ("levada-node", 6),
     ("levada-identity", 6),
-    ("levada-outbound", 7),
+    ("levada-outbound", 1),
     ("levada-host", 8),
     ("levada-analytics", 9),
     ("levada-cloudtrail", 9),
@@ -160,16 +160,6 @@ const IGNORANT: &[(&str, &str, &str)] = &[
         "the gateway serves clients and does not manage the cluster",
     ),
     (
-        "levada-outbound",
-        "levada-engine",
-        "delivery reads messages only through its inbox interface",
-    ),
-    (
-        "levada-outbound",
-        "levada-router",
-        "delivery reads messages only through its inbox interface",
-    ),
-    (
         "levada-agent",
         "levada-engine",
         "the agent is a client and uses only the AWS APIs",
@@ -196,7 +186,7 @@ const IMPORTERS: &[(&str, &str)] = &[
     ("sled", "levada-storage"),
     ("tonic", "levada-rpc"),
     ("hyper", "levada-gateway"),
-    ("lettre", "levada-outbound"),
+    ("lettre", "levada-sns"),
     ("object_store", "levada-firehose"),
     ("reqwest", "levada-firehose"),
     ("rsa", "levada-keys"),
@@ -212,6 +202,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "it reads streaming request bodies",
     ),
     ("levada-sim", "object_store", "it simulates an object store"),
+    ("levada-sns", "hyper", "its tests run HTTP endpoints"),
     ("levada-video", "hyper", "it reads streaming request bodies"),
     ("levada-s3", "hyper", "it reads streaming request bodies"),
     (
@@ -225,7 +216,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "requests go to an address that was judged: a client that looks names up by itself cannot be held to it",
     ),
     (
-        "levada-outbound",
+        "levada-sns",
         "rsa",
         "signatures of topics are made some thousand times a second, with SHA-1 and a number of one length",
     ),

@@ -39,6 +39,12 @@ pub(super) async fn check(node: &NodeArgs) -> Option<Vec<Finding>> {
             "no failing deliveries, dead letters, old backlogs or active alarms in any region",
         ));
     }
+    findings.extend(
+        checks
+            .notes
+            .iter()
+            .map(|note| Finding::note(note.replace(char::is_control, " "))),
+    );
     Some(findings)
 }
 

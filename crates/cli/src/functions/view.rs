@@ -37,7 +37,7 @@ pub(crate) enum Command {
   invocations   Completed invocations
   errors        Invocations that failed
   backlog       Messages and records waiting in the function's event sources
-  last error    Error from the last batch of an event source
+  last error    Error from the last asynchronous invocation or event source batch
 
 Examples:
   levada functions list
@@ -154,6 +154,12 @@ fn page(document: &FunctionDetails) -> String {
         figure(document.function.errors),
         figure(document.function.average_ms),
     ));
+    if let Some(error) = &document.function.last_error {
+        say(format!(
+            "last asynchronous invocation: {}",
+            one_line(error, LINE_CHARS_MAX)
+        ));
+    }
     if let Some(error) = document.function.destination_error.as_deref() {
         let count = figure(document.function.undelivered_events);
         say(format!(
@@ -189,7 +195,11 @@ fn table(document: &FunctionList) -> String {
         "last error",
     ];
     table_of(columns, &document.functions, |function| {
-        let error = function.sources.iter().find_map(|source| source.error());
+        let error = function
+            .sources
+            .iter()
+            .find_map(|source| source.error())
+            .or(function.last_error.as_deref());
         [
             function.name.clone(),
             figure(function.idle),

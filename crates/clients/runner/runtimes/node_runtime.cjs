@@ -148,6 +148,7 @@ function invoke(handler, { headers, body }) {
     onEmptyLoop = () => resolve(null);
     /** @param {unknown} error @param {unknown} result */
     const done = (error, result) => (error === null || error === undefined ? resolve(result) : reject(error));
+    process.env._X_AMZN_TRACE_ID = String(headers["lambda-runtime-trace-id"] ?? "");
     const clientContext = headers["lambda-runtime-client-context"];
     const context = {
       awsRequestId: requestId,

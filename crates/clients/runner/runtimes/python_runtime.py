@@ -161,6 +161,7 @@ def main() -> None:
     while True:
         headers, event = api.request("GET", "invocation/next")
         context = LambdaContext(headers)
+        os.environ["_X_AMZN_TRACE_ID"] = headers.get("lambda-runtime-trace-id", "")
         request_id = log_handler.request_id = context.aws_request_id
         try:
             outcome, payload = "response", encode_response(handler(json.loads(event), context))

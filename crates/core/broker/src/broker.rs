@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use levada_replica::Group;
 use levada_router::{DropReason, Dropped, RouteError, Router, Supervisor, Watcher};
 use levada_types::clock::Clock;
 use levada_types::{PartitionId, QueueId, boxed};
 
+use crate::broadcast::{self, Channel, Listener, Listeners};
 use crate::counts::{Counted, CountedOf, Counts, Samples};
 use crate::metadata::state::{Admission, State as MetadataState};
 use crate::tiering::State as TieringState;
@@ -31,6 +33,7 @@ pub struct State {
     pub(crate) tiering: TieringState,
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
+    pub(crate) listeners: Listeners,
     pub(crate) counts: Counts,
     pub(crate) metadata: MetadataState,
     shutdown: Shutdown,
@@ -132,6 +135,16 @@ impl Broker {
     /// The records that this node has discarded since it started.
     pub fn dropped(&self) -> Vec<Dropped> {
         self.router.dropped().all()
+    }
+
+    /// Sends a message to the reachable peers without waiting. It can be lost.
+    pub fn broadcast(&self, channel: Channel, message: &Bytes) {
+        broadcast::send(&self.router, channel, message);
+    }
+
+    /// Passes the peers' messages to `listener`, which must not own the broker. A channel retains its first listener.
+    pub fn on_broadcast(&self, channel: Channel, listener: Listener) {
+        self.state.listeners.set(channel, listener);
     }
 
     /// Takes out what was counted since it was last taken.

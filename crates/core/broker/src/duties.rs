@@ -17,6 +17,7 @@ impl State {
         tables::add_duties(&mut duties, self);
         tiering::add_duties(&mut duties, self);
         homes::add_duties(&mut duties, &self.homes);
+        self.listeners.add_duties(&mut duties);
         local::add_duties(&mut duties, &self.usage);
         duties.watchers.push(self.clone());
         duties

@@ -4,6 +4,7 @@
 //! router send a command there or query the partition's leader. Nothing here knows how the cluster changes, HTTP, or
 //! AWS's words.
 
+mod broadcast;
 mod broker;
 mod cached;
 mod checkpoints;
@@ -28,6 +29,7 @@ mod topics;
 mod usage;
 mod values;
 
+pub use broadcast::{Channel, Listener};
 pub use broker::{Broker, State};
 pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
 pub use documents::{Document, DocumentError, decode_row};
@@ -59,4 +61,3 @@ pub use topics::{
     keep_topics,
 };
 pub use usage::StoredBytes;
-pub use usage::local::TrafficListener;

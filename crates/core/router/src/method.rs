@@ -65,6 +65,8 @@ pub const MEASURE_BLOBS: u32 = 102;
 pub const STORED_BYTES: u32 = 110;
 /// Reports a member's recent traffic by account.
 pub const TRAFFIC: u32 = 111;
+/// Reports the routes on which deliveries fail or have recovered.
+pub const DELIVERY_STATUS: u32 = 112;
 /// A replica over its limit of local bytes asks the leader to upload blocks.
 pub const TIER_LIMIT: u32 = 120;
 /// The state of tiered storage on a node.

@@ -30,6 +30,8 @@ pub struct Function {
     pub pending_events: Option<u64>,
     pub undelivered_events: Option<u64>,
     pub destination_error: Option<String>,
+    /// Why the last asynchronous invocation failed.
+    pub last_error: Option<String>,
     pub sources: Vec<EventSource>,
 }
 

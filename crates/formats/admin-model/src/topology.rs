@@ -125,6 +125,8 @@ pub struct Edge {
     pub oldest_age_ms: Option<u64>,
     /// The last error, while deliveries are failing.
     pub error: Option<String>,
+    /// Why it would not work on AWS.
+    pub note: Option<String>,
 }
 
 impl Edge {
@@ -170,6 +172,8 @@ pub struct Checks {
     pub is_incomplete: bool,
     /// Whether resources were skipped because the caller may not list them.
     pub is_restricted: bool,
+    /// Connections that work here, but would not on AWS.
+    pub notes: Vec<String>,
     pub queues: QueueTotals,
 }
 

@@ -1,6 +1,5 @@
 //! The arguments of the [`Buckets`](crate::ports::Buckets) port.
 
-use bytes::Bytes;
 use levada_types::AccountId;
 
 use crate::auth::caller::Caller;
@@ -28,19 +27,4 @@ pub struct ObjectLocation<'a> {
     pub key: &'a str,
     /// The version id. Built-in buckets accept only `null`.
     pub version: Option<&'a str>,
-}
-
-/// An object to store.
-#[derive(Clone, Debug, Default)]
-pub struct NewObject<'a> {
-    /// The bucket's name.
-    pub bucket: &'a str,
-    /// The object's key.
-    pub key: &'a str,
-    /// The content.
-    pub body: Bytes,
-    /// The `Content-Type` that readers receive.
-    pub content_type: Option<&'a str>,
-    /// The `Content-Encoding` that readers receive.
-    pub content_encoding: Option<&'a str>,
 }

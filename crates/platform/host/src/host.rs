@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 use levada_broker::Broker;
 use levada_identity::{AuthMode, Identity};
-use levada_outbound::Couriers;
+use levada_outbound::Transports;
 use levada_wire::{Api, AwsError, Encoded, Route};
 use tokio::sync::watch;
 
@@ -13,6 +13,7 @@ use crate::admin::{AdminCall, AdminOperation, AdminResult};
 use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
+use crate::delivery::Status;
 use crate::encryption::{Encryption, KeyProblem, KeyRefusal, KeyUse};
 use crate::expressions::Expressions;
 use crate::failure::Failure;
@@ -91,7 +92,9 @@ pub struct Host {
     /// Other services.
     pub ports: Ports,
     /// Outbound transports.
-    pub outbound: Couriers,
+    pub outbound: Transports,
+    /// The results of deliveries.
+    pub deliveries: Status,
     /// Memory budgets and the shutdown signal.
     pub process: Process,
     /// The audit log, if one is configured.
@@ -109,7 +112,7 @@ impl Host {
         process: Process,
         broker: Broker,
         identity: Identity,
-        mut outbound: Couriers,
+        outbound: Transports,
         services: Vec<Arc<dyn Service>>,
     ) -> Arc<Self> {
         let mut ports = Ports::default();
@@ -117,8 +120,6 @@ impl Host {
             Arc::clone(service).provide(&mut ports);
         }
         outbound.client.set_clock(broker.clock());
-        outbound.streams = ports.delivery_streams.as_ref().map(|port| port.intake());
-        outbound.functions.here = ports.functions.as_ref().map(|port| port.invoker());
         let condition_keys = services
             .iter()
             .flat_map(|service| service.condition_keys())
@@ -128,6 +129,7 @@ impl Host {
             options,
             access: Access::new(broker.clock(), condition_keys),
             quotas: Quotas::new(&broker),
+            deliveries: Status::new(&broker),
             expressions: Expressions::new(),
             ports,
             outbound,

@@ -15,26 +15,26 @@ tokio::task_local! {
 
 /// The state of one attempt.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Handover(Arc<AtomicBool>);
+pub struct Handover(Arc<AtomicBool>);
 
 impl Handover {
     /// The state of the attempt that this is a part of; a new one outside of an attempt.
-    pub(crate) fn current() -> Self {
+    pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
     /// Runs a part of the attempt. A request besides the message, such as one for a token, needs a state of its own.
-    pub(crate) async fn during<F: Future>(&self, part: F) -> F::Output {
+    pub async fn during<F: Future>(&self, part: F) -> F::Output {
         CURRENT.scope(self.clone(), part).await
     }
 
     /// Whether the endpoint may have the message.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 
     /// Corrects the attempt's report: a failure while the message is in doubt is `Unsure`.
-    pub(crate) fn judge(&self, mut report: Report) -> Report {
+    pub fn judge(&self, mut report: Report) -> Report {
         if report.verdict == Verdict::Retry && self.is_open() {
             report.verdict = Verdict::Unsure;
         }
@@ -48,12 +48,12 @@ impl Handover {
 }
 
 /// Called just before the message is sent: from now on the endpoint may have it.
-pub(crate) fn begun() {
+pub fn begun() {
     Handover::note(true);
 }
 
 /// Called when the endpoint has answered, or the message was never sent.
-pub(crate) fn settled() {
+pub fn settled() {
     Handover::note(false);
 }
 

@@ -1,13 +1,11 @@
-//! Invokes functions by `Invoke` at the configured endpoint, with SNS's event for a message.
+//! Invokes functions by `Invoke` at the configured endpoint.
 //!
 //! The request is not signed: emulators and self-hosted function runtimes do not require it.
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use levada_types::boxed;
-use levada_wire::sns::{MessageAttributeMap, Signature, timestamp};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::{Map, Value, json};
 
 use crate::client::{Answer, Call, Client, Endpoint, Version};
 use crate::guard::Origin;
@@ -15,68 +13,8 @@ use crate::limits::{DETAIL_BYTES_MAX, FUNCTION_ANSWER_BYTES_MAX, FUNCTION_TIME_M
 use crate::report::Report;
 use crate::sockets::Standing;
 
-/// A message for a function.
-#[derive(Clone, Copy, Debug)]
-pub struct FunctionEvent<'a> {
-    /// The subscription.
-    pub subscription_arn: &'a str,
-    /// The message's id.
-    pub message_id: &'a str,
-    /// The topic.
-    pub topic_arn: &'a str,
-    /// The subject, if it has one.
-    pub subject: Option<&'a str>,
-    /// The text for functions.
-    pub message: &'a str,
-    /// When it was published.
-    pub time: levada_types::Timestamp,
-    /// The same signature as for other protocols.
-    pub signature: Signature<'a>,
-    /// The link that ends the subscription.
-    pub unsubscribe_url: &'a str,
-    /// Its attributes.
-    pub attributes: &'a MessageAttributeMap,
-}
-
-impl FunctionEvent<'_> {
-    /// The event as JSON. Two of its keys end in `Url`, not in `URL` as in a notification, as AWS has them.
-    pub fn payload(&self) -> Vec<u8> {
-        let attributes: Map<String, Value> = self
-            .attributes
-            .iter()
-            .map(|(name, value)| {
-                let text = match &value.binary_value {
-                    Some(binary) if value.is_binary() => {
-                        use base64::Engine as _;
-                        base64::prelude::BASE64_STANDARD.encode(binary)
-                    }
-                    _ => value.string_value.clone().unwrap_or_default(),
-                };
-                let attribute = json!({"Type": value.data_type, "Value": text});
-                (name.clone(), attribute)
-            })
-            .collect();
-        let event = json!({"Records": [{
-            "EventSource": "aws:sns",
-            "EventVersion": "1.0",
-            "EventSubscriptionArn": self.subscription_arn,
-            "Sns": {
-                "Type": "Notification",
-                "MessageId": self.message_id,
-                "TopicArn": self.topic_arn,
-                "Subject": self.subject,
-                "Message": self.message,
-                "Timestamp": timestamp(self.time).to_string(),
-                "SignatureVersion": self.signature.version.to_string(),
-                "Signature": self.signature.signature,
-                "SigningCertUrl": self.signature.signing_cert_url,
-                "UnsubscribeUrl": self.unsubscribe_url,
-                "MessageAttributes": attributes,
-            },
-        }]});
-        event.to_string().into_bytes()
-    }
-}
+/// The error for a function that nothing can run.
+pub const NO_FUNCTION_HERE: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
 
 /// One invocation of a function.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -180,8 +118,6 @@ fn path(arn: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use levada_types::Timestamp;
-    use levada_wire::sns::MessageAttributeValue;
 
     use super::*;
 
@@ -200,48 +136,5 @@ mod tests {
         ] {
             assert_eq!(path(bad), None, "{bad}");
         }
-    }
-
-    #[test]
-    fn the_event_has_the_names_that_functions_know() {
-        let mut attributes = MessageAttributeMap::new();
-        attributes.insert("a".to_owned(), MessageAttributeValue::string("x"));
-        attributes.insert(
-            "b".to_owned(),
-            MessageAttributeValue {
-                data_type: "Binary".to_owned(),
-                binary_value: Some(Bytes::from_static(b"\0\x01")),
-                ..MessageAttributeValue::default()
-            },
-        );
-        let event = FunctionEvent {
-            subscription_arn: "arn:s",
-            message_id: "id",
-            topic_arn: "arn:t",
-            subject: None,
-            message: "hello",
-            time: Timestamp::from_millis(1_335_920_046_655),
-            signature: Signature {
-                version: 1,
-                signature: "sig",
-                signing_cert_url: "https://c",
-            },
-            unsubscribe_url: "https://u",
-            attributes: &attributes,
-        };
-        let expected = json!({"Records": [{
-            "EventSource": "aws:sns", "EventVersion": "1.0", "EventSubscriptionArn": "arn:s",
-            "Sns": {
-                "Type": "Notification", "MessageId": "id", "TopicArn": "arn:t", "Subject": null,
-                "Message": "hello", "Timestamp": "2012-05-02T00:54:06.655Z", "SignatureVersion": "1",
-                "Signature": "sig", "SigningCertUrl": "https://c", "UnsubscribeUrl": "https://u",
-                "MessageAttributes": {
-                    "a": {"Type": "String", "Value": "x"},
-                    "b": {"Type": "Binary", "Value": "AAE="},
-                },
-            },
-        }]});
-        let payload: Value = serde_json::from_slice(&event.payload()).unwrap();
-        assert_eq!(payload, expected);
     }
 }

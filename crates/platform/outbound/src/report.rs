@@ -84,7 +84,8 @@ impl Report {
         self
     }
 
-    pub(crate) fn new(verdict: Verdict, status: Option<u16>, detail: impl fmt::Display) -> Self {
+    /// Shortens `detail` and removes credentials from it.
+    pub fn new(verdict: Verdict, status: Option<u16>, detail: impl fmt::Display) -> Self {
         Self {
             verdict,
             fate: Fate::Keep,

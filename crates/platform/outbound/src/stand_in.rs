@@ -20,9 +20,9 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::client::{Client, ClientSettings, Roots};
-use crate::guard::{Guard, GuardSettings};
-use crate::sockets::Sockets;
+use levada_outbound::Sockets;
+use levada_outbound::{Client, ClientSettings, Roots};
+use levada_outbound::{Guard, GuardSettings};
 
 /// A recorded request.
 #[derive(Clone, Debug)]

@@ -59,6 +59,7 @@ pub(crate) fn page(
     write_requests(&mut page, requests);
     if let Some(host) = host {
         crate::quotas::write_metrics(&mut page, &host.quotas);
+        host.deliveries.write_metrics(&mut page);
     }
     for service in host.into_iter().flat_map(Host::services) {
         service.write_metrics(&mut page);

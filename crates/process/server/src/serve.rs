@@ -75,7 +75,7 @@ pub enum ServeError {
     Template(String),
     /// There is no key for signatures.
     #[error("failed to set up SNS message signing: {0}")]
-    Signing(#[from] levada_outbound::SigningError),
+    Signing(#[from] levada_sns::SigningError),
     /// The node was taken out of its cluster while it served.
     #[error("{0}")]
     Removed(String),
@@ -282,6 +282,7 @@ async fn run(
         signer,
         stacks: stacks.clone(),
         exit: ways.exit_settings(),
+        senders: ways.senders(),
         audit_records,
     });
     let host = Host::new(
@@ -289,7 +290,7 @@ async fn run(
         gateway.process.clone(),
         broker,
         identity,
-        ways.couriers(),
+        ways.senders().transports,
         services,
     );
     let may_work = if config.pause_workers {
@@ -320,6 +321,7 @@ async fn run(
             has_time.then(|()| be_ready(pages, &host, config, http, begun)),
             supervisor.run("identity", &host, |host| host.identity().stay_current()),
             supervisor.run("quotas", &host, |host| host.quotas.run()),
+            supervisor.run("delivery-status", &host, |host| host.deliveries.run()),
             join_all(workers),
             ways.follow(|| pages.peer_addresses()),
         )

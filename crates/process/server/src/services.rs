@@ -29,6 +29,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) signer: NodeSigner,
     pub(crate) stacks: Arc<levada_cloudformation::CloudFormation>,
     pub(crate) exit: ExitSettings,
+    pub(crate) senders: levada_sns::transport::Senders,
     pub(crate) audit_records: Option<mpsc::Receiver<Bytes>>,
 }
 
@@ -76,6 +77,7 @@ fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {
         signs_for_queues: setup.config.delivery.sign_for_queues,
         has_peers: setup.config.peers.is_some(),
         exit: setup.exit,
+        senders: setup.senders,
     }));
     // A strong reference would form a cycle through the service's broker.
     let weak = Arc::downgrade(&sns);
@@ -88,10 +90,7 @@ fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {
 
 fn firehose(setup: &mut Setup<'_>) -> Arc<dyn Service> {
     let s3 = setup.config.s3.clone();
-    Arc::new(levada_firehose::Firehose::new(
-        setup.broker.clone(),
-        move || stores(s3.clone()),
-    ))
+    Arc::new(levada_firehose::Firehose::new(move || stores(s3.clone())))
 }
 
 fn analytics(setup: &mut Setup<'_>) -> Arc<dyn Service> {

@@ -8,11 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_outbound::{
-    BadUrl, Client, ClientSettings, Couriers, Endpoint, Functions, Guard, GuardSettings,
-    MailSettings, MailSettingsError, Mailer, Push, PushAddresses, Roots, SmsBody, SmsGateway,
-    SmsSettings, SmsSettingsError, Sockets, TlsSettingsError,
+    BadUrl, Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets,
+    TlsSettingsError,
 };
 use levada_sns::deliver::ExitSettings;
+use levada_sns::transport::{
+    MailSettings, MailSettingsError, Mailer, Push, PushAddresses, Senders, SmsBody, SmsGateway,
+    SmsSettings, SmsSettingsError,
+};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use thiserror::Error;
@@ -50,7 +53,7 @@ pub enum TransportsError {
 /// All ways out.
 #[derive(Clone, Debug)]
 pub(crate) struct Transports {
-    couriers: Couriers,
+    senders: Senders,
     exit: ExitSettings,
     guard: Arc<Guard>,
 }
@@ -77,26 +80,23 @@ impl Transports {
         let mailer = mail.map(|mail| Mailer::new(&mail_settings(mail, roots), sockets));
         let sms = delivery.sms.as_ref();
         let lambda = delivery.lambda.as_deref();
-        let couriers = Couriers {
+        let senders = Senders {
             mailer: mailer.transpose()?,
             sms: sms
                 .map(|sms| SmsGateway::new(&sms_settings(sms)))
                 .transpose()?,
             push: Push::new(client.clone(), &delivery.push)?,
-            functions: Functions {
-                here: None,
-                endpoint: lambda.map(Endpoint::parse).transpose()?,
-                client: client.clone(),
+            transports: levada_outbound::Transports {
+                client,
+                function_endpoint: lambda.map(Endpoint::parse).transpose()?,
             },
-            streams: None,
-            client,
         };
         let exit = ExitSettings {
             has_platforms: delivery.push != PushAddresses::default(),
             keeps_copies: delivery.keep_copies,
         };
         Ok(Self {
-            couriers,
+            senders,
             exit,
             guard,
         })
@@ -111,8 +111,8 @@ impl Transports {
     }
 
     /// A handle on them; all share their bounds.
-    pub(crate) fn couriers(&self) -> Couriers {
-        self.couriers.clone()
+    pub(crate) fn senders(&self) -> Senders {
+        self.senders.clone()
     }
 
     /// Where messages go.

@@ -15,6 +15,7 @@ mod rules;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
+mod target;
 mod topology;
 mod workers;
 

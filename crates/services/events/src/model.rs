@@ -17,6 +17,7 @@ pub(crate) const DEFAULT_BUS: &str = "default";
 pub(crate) const SERVICE: &str = "events";
 /// The service's principal in policies.
 pub(crate) const PRINCIPAL: &str = "events.amazonaws.com";
+pub(crate) const PUT_EVENTS: &str = "events:PutEvents";
 
 /// The prefix of the row names of an account and region.
 pub(crate) fn row_prefix(account: AccountId, region: &Region) -> String {

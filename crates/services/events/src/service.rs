@@ -8,19 +8,16 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_host::admin::ViewError;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::ports::{self, Ports, ServiceEvent};
+use levada_host::ports::Ports;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::topology::{Graph, Topology};
-use levada_host::{
-    Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service, random,
-};
+use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_shapes::Source;
 use levada_types::AccountId;
 use levada_wire::{Api, ApiRequest, AwsError};
 
 use crate::delivery::dispatcher::Dispatcher;
-use crate::event::NewEvent;
-use crate::model::{BusKey, BusRow, DEFAULT_BUS, RuleKey, RuleRow, SERVICE, row_prefix};
+use crate::model::{BusKey, BusRow, RuleKey, RuleRow, SERVICE, row_prefix};
 use crate::shapes::{Action, Request};
 use crate::{actions, topology, workers};
 
@@ -45,7 +42,7 @@ fn unknown_action(action: &str) -> AwsError {
 /// Amazon EventBridge.
 #[derive(Default)]
 pub struct EventBridge {
-    dispatcher: Arc<Dispatcher>,
+    pub(crate) dispatcher: Arc<Dispatcher>,
 }
 
 impl Service for EventBridge {
@@ -105,33 +102,11 @@ impl Service for EventBridge {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
-        ports.events = Some(self);
+        ports.targets.insert(SERVICE, self);
     }
 
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
         Box::pin(workers::run(host, &self.dispatcher))
-    }
-}
-
-impl ports::Events for EventBridge {
-    fn put<'a>(&'a self, host: &'a Host, event: ServiceEvent) -> Pending<'a, ()> {
-        Box::pin(async move {
-            let bus = BusKey::new(event.account, &event.region, DEFAULT_BUS);
-            let new = NewEvent {
-                account: event.account,
-                region: &event.region,
-                source: event.source,
-                detail_type: event.detail_type,
-                resources: &event.resources,
-                time_ms: event.time_ms,
-                detail: &event.detail,
-            };
-            let event = new
-                .build(random::uuid(), host.now_ms())
-                .ok_or_else(AwsError::internal_failure)?;
-            self.dispatcher.put(host, &bus, event).await?;
-            Ok(())
-        })
     }
 }
 
@@ -181,6 +156,6 @@ impl Topology for EventBridge {
         host: &'a Host,
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
-        Box::pin(async move { Ok(topology::graph(host.broker(), account).await) })
+        Box::pin(async move { Ok(topology::graph(host, account).await) })
     }
 }

@@ -1,17 +1,17 @@
 //! Reports buses, rules and the backlogs of their targets to the topology page and the health checks.
 
-use levada_broker::{Broker, Queue};
-use levada_host::admin::{Holds, whole};
+use levada_host::Host;
+use levada_host::admin::whole;
+use levada_host::delivery::Route;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node};
 use levada_types::AccountId;
 
 use crate::delivery::retry_queue;
 use crate::model::{BusKey, BusRow, RuleRow};
+use crate::rules::target::SENDER;
 
-/// How long an error is reported after the retry queue has been emptied by dropping or dead-lettering its events.
-const ERROR_VISIBLE_MS: u64 = 60_000;
-
-pub(crate) async fn graph(broker: &Broker, account: AccountId) -> Graph {
+pub(crate) async fn graph(host: &Host, account: AccountId) -> Graph {
+    let broker = host.broker();
     let prefix = format!("{account}:");
     let mut rules = Vec::new();
     for (key, mut rule) in RuleRow::all(broker, &prefix, None).take(NODES_MAX) {
@@ -46,12 +46,23 @@ pub(crate) async fn graph(broker: &Broker, account: AccountId) -> Graph {
             ..Edge::new(&key.bus.arn(), &arn)
         });
         for target in rule.targets.values() {
+            let route = Route {
+                role: target
+                    .settings
+                    .role_arn
+                    .as_deref()
+                    .or(rule.role_arn.as_deref()),
+                ..SENDER.route(account, &arn, &target.settings.arn)
+            };
             let mut edge = Edge {
                 is_disabled,
-                ..Edge::new(&arn, target.settings.arn.trim_end_matches(":*"))
+                ..host.edge(&route)
             };
-            if let Some(queue) = retry_queue::find(broker, account, &target.uuid) {
-                add_backlog(&mut edge, &queue, &parts, broker.now_ms());
+            if let Some(queue) = retry_queue::find(broker, account, &target.uuid)
+                && let Some(total) = whole(queue.id, &parts)
+            {
+                edge.backlog = Some(total.counts.ready + total.counts.in_flight);
+                edge.oldest_age_ms = total.oldest_age_ms;
             }
             graph.edges.push(edge);
             graph.edges.extend(
@@ -62,6 +73,7 @@ pub(crate) async fn graph(broker: &Broker, account: AccountId) -> Graph {
             );
         }
         buses.push(key.bus);
+        tokio::task::coop::consume_budget().await;
     }
     buses.sort_by_cached_key(BusKey::row_name);
     buses.dedup();
@@ -71,24 +83,4 @@ pub(crate) async fn graph(broker: &Broker, account: AccountId) -> Graph {
             .map(|bus| Node::new(Kind::EventBus, bus.arn(), bus.region.as_str(), &bus.name)),
     );
     graph
-}
-
-fn add_backlog(edge: &mut Edge, queue: &Queue, parts: &Holds, now_ms: u64) {
-    let Some(total) = whole(queue.id, parts) else {
-        return;
-    };
-    let backlog = total.counts.ready + total.counts.in_flight;
-    let failure = parts
-        .get(&queue.id)
-        .into_iter()
-        .flatten()
-        .find_map(|part| part.failure.as_ref());
-    edge.backlog = Some(backlog);
-    edge.oldest_age_ms = total.oldest_age_ms;
-    edge.error = failure
-        .filter(|failure| {
-            failure.delivered_at.is_none()
-                && (backlog > 0 || now_ms < failure.at.as_millis() + ERROR_VISIBLE_MS)
-        })
-        .map(|failure| failure.detail.clone());
 }

@@ -1,14 +1,12 @@
 //! Stores directly put records in a delivery stream's buffer: an internal stream with one shard.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use levada_broker::{Admission, Broker, Counted, Put, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{StreamRow, StreamStatus};
-use levada_outbound::{RecordIntake, Report};
+
 use levada_types::Region;
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, STREAM_RETENTION_HOURS_MIN};
 use thiserror::Error;
@@ -120,31 +118,4 @@ pub(crate) async fn put(
         record_ids: record_ids.collect(),
         is_encrypted: row.encryption.is_some(),
     })
-}
-
-/// Receives the messages of SNS subscriptions.
-pub(crate) struct TopicIntake(pub(crate) Broker);
-
-impl fmt::Debug for TopicIntake {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TopicIntake")
-    }
-}
-
-impl RecordIntake for TopicIntake {
-    fn put<'a>(&'a self, arn: &'a str, data: Bytes) -> BoxFuture<'a, Report> {
-        Box::pin(async move {
-            let Some(key) = StreamKey::from_arn(arn) else {
-                return Report::never(None, "the endpoint is not the ARN of a delivery stream");
-            };
-            match put(&self.0, &key, vec![data]).await {
-                Ok(ingested) if ingested.record_ids.contains(&None) => {
-                    Report::retry(None, "the delivery stream is throttled")
-                }
-                Ok(_) => Report::delivered(None, "stored in the delivery stream"),
-                Err(error @ PutError::HasSource) => Report::never(None, error),
-                Err(error) => Report::retry(None, error),
-            }
-        })
-    }
 }

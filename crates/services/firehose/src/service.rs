@@ -5,10 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_broker::Broker;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
-use levada_host::auth::resource::{Arn, Resource, Target};
-use levada_host::ports::{self, Ports};
+use levada_host::auth::resource::Arn;
+use levada_host::ports::Ports;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::topology::Topology;
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
@@ -17,7 +16,7 @@ use levada_wire::{Api, ApiRequest};
 
 use crate::actions;
 use crate::admin;
-use crate::ingest::TopicIntake;
+
 use crate::model::{StreamHeader, StreamKey};
 use crate::shapes::{Action, Request};
 use crate::store::Stores;
@@ -32,15 +31,13 @@ pub static API: Api = Api {
 
 /// Amazon Data Firehose.
 pub struct Firehose {
-    broker: Broker,
     stores: Box<dyn Fn() -> Stores + Send + Sync>,
 }
 
 impl Firehose {
     /// Creates the service. `stores` is called each time the workers start.
-    pub fn new(broker: Broker, stores: impl Fn() -> Stores + Send + Sync + 'static) -> Self {
+    pub fn new(stores: impl Fn() -> Stores + Send + Sync + 'static) -> Self {
         Self {
-            broker,
             stores: Box::new(stores),
         }
     }
@@ -82,7 +79,7 @@ impl Service for Firehose {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
-        ports.delivery_streams = Some(self);
+        ports.targets.insert("firehose", self);
     }
 
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
@@ -91,26 +88,6 @@ impl Service for Firehose {
 
     fn taggable(&self) -> Option<&dyn Taggable> {
         Some(self)
-    }
-}
-
-impl ports::DeliveryStreams for Firehose {
-    fn intake(&self) -> Arc<dyn levada_outbound::RecordIntake> {
-        Arc::new(TopicIntake(self.broker.clone()))
-    }
-
-    fn target(&self, host: &Host, arn: &str) -> Option<Target> {
-        let stream_key = StreamKey::from_arn(arn)?;
-        let tags = StreamHeader::find(host.broker(), &stream_key).map(|row| row.tags);
-        Some(Target {
-            action: "firehose:PutRecordBatch",
-            arn: stream_key.arn(),
-            owner: stream_key.account,
-            resource: Resource {
-                policy: None,
-                tags: tags.unwrap_or_default(),
-            },
-        })
     }
 }
 

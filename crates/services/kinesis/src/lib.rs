@@ -9,6 +9,7 @@ mod authorization;
 mod resource_types;
 mod service;
 mod tagging;
+mod target;
 
 pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Kinesis};

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::Stream;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
@@ -12,7 +11,6 @@ use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
 use levada_wire::kinesis as wire;
-use levada_wire::protocol::member::Blob;
 use levada_wire::{Api, ApiRequest};
 
 use crate::actions;
@@ -74,6 +72,7 @@ impl Service for Kinesis {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.targets.insert("kinesis", self.clone());
         ports.streams = Some(self);
     }
 
@@ -112,27 +111,6 @@ impl ports::Streams for Kinesis {
             )
             .await
             .map(drop)
-        })
-    }
-
-    fn put_record<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        arn: &'a str,
-        partition_key: String,
-        data: Bytes,
-    ) -> Pending<'a, ()> {
-        let request = wire::Request::PutRecord(wire::PutRecordRequest {
-            stream_arn: Some(arn.to_owned()),
-            partition_key: Some(partition_key),
-            data: Some(Blob(data)),
-            ..wire::PutRecordRequest::default()
-        });
-        Box::pin(async move {
-            actions::call(host, caller, request, levada_wire::Protocol::Json11)
-                .await
-                .map(drop)
         })
     }
 

@@ -1678,9 +1678,10 @@ pub struct ServeFunctionResponse {
     pub timeout_ms: Option<u64>,
     pub function_arn: Option<String>,
     pub client_context: Option<String>,
+    pub trace: Option<String>,
     pub payload: Bytes,
 }
-structure!(ServeFunctionResponse { status_code "StatusCode" invocation "Invocation" config_tag "ConfigTag" timeout_ms "TimeoutMs" function_arn "FunctionArn" client_context "ClientContext" payload "Payload" });
+structure!(ServeFunctionResponse { status_code "StatusCode" invocation "Invocation" config_tag "ConfigTag" timeout_ms "TimeoutMs" function_arn "FunctionArn" client_context "ClientContext" trace "Trace" payload "Payload" });
 impl Eq for ServeFunctionResponse {}
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
@@ -2023,7 +2024,7 @@ mod schema {
         Operation { name: "RegisterFunction", method: "PUT", path: "/_functions/{FunctionName}", query: None, status: 200, input: &shape_RegisterFunctionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "RemoveLayerVersionPermission", method: "DELETE", path: "/2018-10-31/layers/{LayerName}/versions/{VersionNumber}/policy/{StatementId}", query: None, status: 204, input: &shape_RemoveLayerVersionPermissionRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "RemovePermission", method: "DELETE", path: "/2015-03-31/functions/{FunctionName}/policy/{StatementId}", query: None, status: 204, input: &shape_RemovePermissionRequest, output: None, xmlns: XMLNS, style: &style },
-        Operation { name: "ServeFunction", method: "POST", path: "/_functions/{FunctionName}/{Mode}", query: None, status: 200, input: &shape_ServeFunctionRequest, output: Some(&[("StatusCode", Status), ("Invocation", Header("levada-invocation")), ("ConfigTag", Header("levada-config")), ("TimeoutMs", Header("levada-timeout-ms")), ("FunctionArn", Header("levada-function-arn")), ("ClientContext", Header("levada-client-context")), ("Payload", Payload)]), xmlns: XMLNS, style: &style },
+        Operation { name: "ServeFunction", method: "POST", path: "/_functions/{FunctionName}/{Mode}", query: None, status: 200, input: &shape_ServeFunctionRequest, output: Some(&[("StatusCode", Status), ("Invocation", Header("levada-invocation")), ("ConfigTag", Header("levada-config")), ("TimeoutMs", Header("levada-timeout-ms")), ("FunctionArn", Header("levada-function-arn")), ("ClientContext", Header("levada-client-context")), ("Trace", Header("levada-trace")), ("Payload", Payload)]), xmlns: XMLNS, style: &style },
         Operation { name: "TagResource", method: "POST", path: "/2017-03-31/tags/{Resource}", query: None, status: 204, input: &shape_TagResourceRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "UntagResource", method: "DELETE", path: "/2017-03-31/tags/{Resource}", query: None, status: 204, input: &shape_UntagResourceRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "UpdateAlias", method: "PUT", path: "/2015-03-31/functions/{FunctionName}/aliases/{Name}", query: None, status: 200, input: &shape_UpdateAliasRequest, output: Some(&[]), xmlns: XMLNS, style: &style },

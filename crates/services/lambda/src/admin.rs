@@ -5,7 +5,9 @@ pub(crate) mod topology;
 use futures::future::join_all;
 use levada_admin_model::functions as model;
 use levada_broker::{Broker, DocumentError, RouteError};
+use levada_host::Host;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, PAGE, Request, Scope, ViewError};
+use levada_host::delivery::INVOCATION;
 use levada_types::QueueId;
 use serde_json::{Value, json};
 
@@ -30,7 +32,7 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
 pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     let (scope, request) = call.scope().await?;
     if call.name == "functions/list" {
-        return Ok(list(&scope, &request).await);
+        return Ok(list(call.host, &scope, &request).await);
     }
     let (broker, key) = (
         &scope.broker,
@@ -50,18 +52,23 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
         "functions/rewind" => rewind(&scope, &key, &request).await?,
         _ => return Err(call.unknown()),
     }
-    let function = describe(&scope, &function).await;
+    let function = describe(call.host, &scope, &function).await;
     Ok(json!(model::FunctionDetails {
         origin: scope.origin(),
         function
     }))
 }
 
-async fn list(scope: &Scope, request: &Request) -> Value {
+async fn list(host: &Host, scope: &Scope, request: &Request) -> Value {
     let mut functions: Vec<Function> = rows_in(&scope.broker, scope.account, &scope.region);
     functions.retain(|function| Some(&function.name) > request.after.as_ref());
     functions.truncate(PAGE);
-    let documents = join_all(functions.iter().map(|function| describe(scope, function))).await;
+    let documents = join_all(
+        functions
+            .iter()
+            .map(|function| describe(host, scope, function)),
+    )
+    .await;
     json!(model::FunctionList {
         origin: scope.origin(),
         functions: documents,
@@ -153,7 +160,7 @@ async fn update(
 }
 
 /// Values that an unavailable node holds are null.
-async fn describe(scope: &Scope, function: &Function) -> model::Function {
+async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Function {
     let (broker, key) = (
         &scope.broker,
         ResourceKey::new(scope.account, &scope.region, &function.name),
@@ -187,6 +194,10 @@ async fn describe(scope: &Scope, function: &Function) -> model::Function {
         errors: stats.map(|stats| stats.errors),
         average_ms: stats.and_then(|stats| stats.duration_ms.checked_div(stats.invocations)),
         pending_events: pending,
+        last_error: host
+            .deliveries
+            .failure(&key.arn(), INVOCATION)
+            .map(|failure| failure.message),
         undelivered_events: undelivered,
         destination_error: results
             .get(RESULT_KEY)

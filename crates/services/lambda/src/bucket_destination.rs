@@ -1,13 +1,10 @@
 //! Built-in buckets as on-failure destinations. Each invocation record is one object, with the key that AWS documents.
 
-use levada_host::buckets::{BucketActor, NewObject};
+use levada_host::delivery::Record;
 use levada_host::{Caller, Failure, Host, random};
 
-use crate::destination::message_of;
 use crate::error::invalid;
 use crate::format::iso_time;
-use crate::model::function::Function;
-use crate::model::name::ResourceKey;
 
 const KEY_PREFIX: &str = "aws/lambda/";
 
@@ -40,38 +37,19 @@ pub(crate) async fn check(host: &Host, caller: &Caller, bucket: &str) -> Result<
     Ok(())
 }
 
-/// Stores a record as `aws/lambda/SOURCE/YYYY/MM/DD/YYYY-MM-DDTHH.MM.SS-UUID`.
-pub(crate) async fn put(
-    host: &Host,
-    from: &ResourceKey,
-    bucket: &str,
-    source: &str,
-    record: String,
-) -> Result<(), String> {
-    let buckets = host
-        .built_in_buckets()
-        .ok_or_else(|| format!("bucket {bucket}: this node does not serve built-in buckets"))?;
-    let now = iso_time(host.now_ms());
+/// An object with the key `aws/lambda/SOURCE/YYYY/MM/DD/YYYY-MM-DDTHH.MM.SS-UUID`.
+pub(crate) fn object(source: &str, body: String, now_ms: u64) -> Record {
+    let now = iso_time(now_ms);
     let (date, time) = now.split_once('T').unwrap_or_default();
     let time = time.split('.').next().unwrap_or_default().replace(':', ".");
-    let object = NewObject {
-        bucket,
-        key: &format!(
-            "{KEY_PREFIX}{source}/{}/{date}T{time}-{}",
-            date.replace('-', "/"),
-            random::uuid().text().as_str()
-        ),
-        body: record.into(),
+    let key = format!(
+        "{KEY_PREFIX}{source}/{}/{date}T{time}-{}",
+        date.replace('-', "/"),
+        random::uuid().text().as_str()
+    );
+    Record {
+        key: Some(key),
         content_type: Some("application/json"),
-        content_encoding: None,
-    };
-    let function = Function::find(host.broker(), from);
-    let actor = BucketActor::Worker {
-        account: from.account,
-        role: function.as_ref().and_then(Function::role),
-    };
-    buckets
-        .put(host, actor, object)
-        .await
-        .map_err(|failure| format!("bucket {bucket}: {}", message_of(failure)))
+        ..Record::new(body)
+    }
 }

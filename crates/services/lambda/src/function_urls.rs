@@ -123,7 +123,7 @@ pub(crate) async fn serve(
     }
     .into_event();
     drop(body);
-    let mut response = match dispatcher.invoke(&resolved, &id, event, None).await {
+    let mut response = match dispatcher.invoke(&resolved, &id, event, None, "").await {
         Ok(outcome) if !outcome.is_error => response::from_payload(&outcome.payload),
         Ok(_) => response::error((StatusCode::BAD_GATEWAY, "Internal Server Error")),
         Err(InvokeError::Route(_)) => response::error(UNAVAILABLE),

@@ -12,8 +12,6 @@ mod admin;
 mod api;
 mod bounded_json;
 mod bucket_destination;
-mod bus_destination;
-mod cross_account;
 mod destination;
 mod dispatch;
 mod error;
@@ -24,10 +22,13 @@ mod metrics;
 mod model;
 mod packages;
 mod ports;
+mod recursion;
 mod resource_types;
 mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
+mod source_policy;
+mod target;
 mod workers;
 
 pub use api::API;

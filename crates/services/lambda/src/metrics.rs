@@ -16,6 +16,7 @@ impl Metric {
     pub(crate) const ERRORS: Self = Self("Errors", "Count");
     pub(crate) const INVOCATIONS: Self = Self("Invocations", "Count");
     pub(crate) const ITERATOR_AGE: Self = Self("IteratorAge", "Milliseconds");
+    pub(crate) const RECURSIVE_DROPPED: Self = Self("RecursiveInvocationsDropped", "Count");
     pub(crate) const THROTTLES: Self = Self("Throttles", "Count");
 
     pub(crate) fn record(self, host: &Host, function: &ResourceKey, value: u64) {

@@ -136,6 +136,9 @@ impl Service for Lambda {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports
+            .targets
+            .insert("lambda", Arc::new(self.dispatcher.clone()));
         ports.functions = Some(Arc::new(self.dispatcher.clone()));
     }
 

@@ -1,4 +1,4 @@
-//! Encodes subscription messages in AWS's format, and sends them to a stream, a delivery stream or a function.
+//! Encodes subscription messages in AWS's format, for a stream, a delivery stream or a function.
 
 use std::io;
 
@@ -7,11 +7,27 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use levada_host::Host;
 use levada_host::auth::resource::Arn;
-use levada_host::{Caller, Failure, Host};
-use levada_outbound::{Invocation, Standing, Verdict};
+use levada_host::delivery::{Record, Route, Sender};
+use levada_types::AccountId;
 use serde::Serialize;
 use serde_json::json;
+
+pub(crate) const PRINCIPAL: &str = "logs.amazonaws.com";
+
+/// The route of a subscription filter. `source` is the group's ARN with `:*`.
+pub(crate) fn route<'a>(
+    account: AccountId,
+    source: &'a str,
+    target: &'a str,
+    role: Option<&'a str>,
+) -> Route<'a> {
+    Route {
+        role,
+        ..Sender::with_principal("logs", PRINCIPAL).route(account, source, target)
+    }
+}
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -72,54 +88,32 @@ impl<'a> Destination<'a> {
         }
     }
 
-    /// Sends a compressed [`Message`]. On success, the destination has stored it.
-    pub(crate) async fn send(
-        &self,
-        host: &Host,
-        partition_key: String,
-        data: Bytes,
-    ) -> Result<(), String> {
-        let arn = self.arn.text;
-        let report = match self.kind {
-            Kind::Stream => {
-                let caller = Caller::internal(self.arn.account, self.arn.region.clone());
-                let streams = host.ports.streams().map_err(|error| error.to_string())?;
-                return streams
-                    .put_record(host, &caller, arn, partition_key, data)
-                    .await
-                    .map_err(describe);
-            }
-            Kind::DeliveryStream => {
-                let streams = host
-                    .ports
-                    .delivery_streams()
-                    .map_err(|error| error.to_string())?;
-                streams.intake().put(arn, data).await
-            }
+    /// The record for a compressed [`Message`].
+    pub(crate) fn record(&self, partition_key: &str, data: &Bytes) -> Record {
+        match self.kind {
             Kind::Function(_) => {
-                let event = json!({"awslogs": {"data": BASE64_STANDARD.encode(data)}});
-                let invocation = Invocation {
-                    function_arn: arn.to_owned(),
-                    payload: event.to_string().into(),
-                };
-                host.outbound
-                    .functions
-                    .send(&invocation, Standing::Healthy)
-                    .await
+                Record::new(json!({"awslogs": {"data": BASE64_STANDARD.encode(data)}}).to_string())
             }
-        };
-        match report.verdict {
-            Verdict::Delivered => Ok(()),
-            _ => Err(report.detail),
+            Kind::Stream | Kind::DeliveryStream => Record {
+                key: Some(partition_key.to_owned()),
+                ..Record::new(data.clone())
+            },
         }
     }
 
     /// Checks that the destination exists. As on AWS, a stream or delivery stream receives a control message.
-    pub(crate) async fn test(&self, host: &Host) -> Result<(), String> {
+    pub(crate) async fn test(&self, host: &Host, route: &Route<'_>) -> Result<(), String> {
         let (name, service) = match self.kind {
             Kind::Stream => ("Kinesis stream", "Kinesis"),
             Kind::DeliveryStream => ("Firehose", "Firehose"),
-            Kind::Function(_) if host.outbound.functions.has(self.arn.text) => return Ok(()),
+            Kind::Function(_)
+                if host
+                    .ports
+                    .functions()
+                    .is_ok_and(|functions| functions.is_invocable(host, self.arn.text)) =>
+            {
+                return Ok(());
+            }
             Kind::Function(_) => return Err(FUNCTION_ERROR.to_owned()),
         };
         let message = Message {
@@ -135,7 +129,7 @@ impl<'a> Destination<'a> {
             }],
         };
         let data = message.compress().map_err(|error| error.to_string())?;
-        self.send(host, message.owner.to_owned(), data).await.map_err(|cause| {
+        host.deliver(route, self.record(message.owner, &data)).await.map(drop).map_err(|cause| {
             format!("Could not deliver test message to specified {service} stream. Check if the given {service} stream is in ACTIVE state. Cause: {cause}")
         })
     }
@@ -143,11 +137,3 @@ impl<'a> Destination<'a> {
 
 /// AWS's message for a function that does not exist or cannot be invoked.
 pub(crate) const FUNCTION_ERROR: &str = "Could not execute the lambda function. Make sure you have given CloudWatch Logs permission to execute your function.";
-
-fn describe(failure: Failure) -> String {
-    match failure {
-        Failure::Aws(error) => error.message.into_owned(),
-        Failure::Route(error) => error.to_string(),
-        Failure::DynamoDb(error) => levada_wire::AwsError::from(*error).message.into_owned(),
-    }
-}

@@ -12,6 +12,7 @@ mod service;
 #[path = "../generated/shapes.rs"]
 mod shapes;
 mod store;
+mod target;
 mod topology;
 mod workers;
 

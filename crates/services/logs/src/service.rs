@@ -84,6 +84,7 @@ impl Service for Logs {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.targets.insert("logs", self.clone());
         ports.logs = Some(self);
     }
 

@@ -7,6 +7,7 @@ use levada_host::admin::ViewError;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
+use crate::destination::route;
 use crate::model::{Filter, Group};
 use crate::store::progress::Progress;
 
@@ -39,7 +40,7 @@ impl Topology for LogTopology {
                         &group.name,
                     ));
                     for filter in &group.settings.filters {
-                        edges.push(edge(host.broker(), group, filter));
+                        edges.push(edge(host, group, filter));
                     }
                 }
                 graph.edges.extend(join_all(edges).await);
@@ -49,9 +50,15 @@ impl Topology for LogTopology {
     }
 }
 
-async fn edge(broker: &Broker, group: &Group, filter: &Filter) -> Edge {
-    let mut edge = Edge::new(&group.arn(), &filter.destination);
-    if let Err(error) = add_status(broker, group, filter, &mut edge).await {
+async fn edge(host: &Host, group: &Group, filter: &Filter) -> Edge {
+    let source = format!("{}:*", group.arn());
+    let mut edge = host.edge(&route(
+        group.account(),
+        &source,
+        &filter.destination,
+        filter.role.as_deref(),
+    ));
+    if let Err(error) = add_status(host.broker(), group, filter, &mut edge).await {
         edge.error = Some(error.to_string());
     }
     edge

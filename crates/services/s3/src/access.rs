@@ -8,6 +8,7 @@ use levada_host::buckets::BucketActor;
 use levada_host::{Caller, Host};
 use levada_identity::AuthMode;
 use levada_policy::iam::Outcome;
+use levada_types::AccountId;
 use levada_wire::AwsError;
 
 use crate::error::Result;
@@ -16,6 +17,25 @@ use crate::storage::bucket::{Bucket, attribute};
 /// The same caller, for a request that crosses no network and therefore satisfies `aws:SecureTransport`.
 pub(crate) fn secure(caller: &Caller) -> Caller {
     caller.clone().sent_with(&http::HeaderMap::new(), true)
+}
+
+/// The bucket's policy, unless it is public and `RestrictPublicBuckets` disables it for `account`.
+pub(crate) fn effective_policy<'a>(
+    host: &Host,
+    bucket: &'a Bucket,
+    account: AccountId,
+) -> Option<&'a str> {
+    let is_public = |text| {
+        host.access
+            .policies
+            .parsed(text)
+            .is_some_and(|policy| policy.is_public())
+    };
+    bucket.attribute(attribute::POLICY).filter(|text| {
+        account == bucket.owner()
+            || !is_public(text)
+            || !bucket.public_access_block().restricts_public_buckets
+    })
 }
 
 /// Authorizes an action on an object or, without a key, on the bucket.
@@ -28,26 +48,12 @@ pub(crate) fn permit(
     keys: &[(&str, &str)],
 ) -> Result<()> {
     let resource = key.map_or_else(|| bucket.arn(), |key| format!("{}/{key}", bucket.arn()));
-    let (owner, tags, policy) = (
-        bucket.owner(),
-        bucket.tags(),
-        bucket.attribute(attribute::POLICY),
-    );
+    let (owner, tags) = (bucket.owner(), bucket.tags());
     let account = match actor {
         BucketActor::Caller(caller) => caller.account,
         BucketActor::Worker { account, .. } => account,
     };
-    let is_public = |text| {
-        host.access
-            .policies
-            .parsed(text)
-            .is_some_and(|policy| policy.is_public())
-    };
-    let policy = policy.filter(|text| {
-        account == owner
-            || !is_public(text)
-            || !bucket.public_access_block().restricts_public_buckets
-    });
+    let policy = effective_policy(host, bucket, account);
     match actor {
         BucketActor::Caller(caller) => {
             // A caller without an address is inside the node, such as a stack.

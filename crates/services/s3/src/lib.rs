@@ -16,6 +16,7 @@ mod seaweed;
 mod service;
 mod state;
 mod storage;
+mod target;
 mod topology;
 mod transfer_slots;
 mod webhook;

@@ -1,25 +1,20 @@
-//! Reads and writes objects for other services.
+//! Reads objects for other services.
 
 use bytes::Bytes;
 use futures::{TryFutureExt as _, TryStreamExt as _};
 use levada_host::auth::access::AccessRequest;
 use levada_host::auth::buckets::is_bucket_name;
-use levada_host::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_host::buckets::{BucketActor, ObjectLocation};
 use levada_host::ports::Buckets;
 use levada_host::{Caller, Host, Pending};
-use levada_wire::AwsError;
 
 use crate::access::{self, secure};
 use crate::error::{Code, Result, no_such_bucket, no_such_key, unavailable};
-use crate::model::event::{Event, EventKind};
 use crate::model::object::Object;
-use crate::protocol::payload::{Payload, buffered};
-use crate::protocol::request::{check_key, check_version};
+use crate::protocol::request::check_version;
 use crate::state::S3;
 use crate::storage::bucket::{Bucket, bucket_arn};
 use crate::storage::download::Download;
-use crate::storage::transaction::Transaction;
-use crate::storage::upload::{Admission, Staged};
 
 impl Buckets for S3 {
     fn is_built_in(&self) -> bool {
@@ -28,15 +23,6 @@ impl Buckets for S3 {
 
     fn exists(&self, host: &Host, bucket: &str) -> bool {
         self.is_built_in() && Bucket::local(host.broker(), bucket).is_some()
-    }
-
-    fn put<'a>(
-        &'a self,
-        host: &'a Host,
-        actor: BucketActor<'a>,
-        object: NewObject<'a>,
-    ) -> Pending<'a, ()> {
-        Box::pin(put(self, host, actor, object).map_err(|error| error.failure))
     }
 
     fn get<'a>(
@@ -110,47 +96,6 @@ fn caller_of(host: &Host, actor: BucketActor<'_>) -> Caller {
             Caller::internal(account, host.options.default_region.clone())
         }
     }
-}
-
-async fn put(
-    service: &S3,
-    host: &Host,
-    actor: BucketActor<'_>,
-    object: NewObject<'_>,
-) -> Result<()> {
-    if !service.is_built_in() {
-        return Err(AwsError::no_buckets().into());
-    }
-    check_key(object.key)?;
-    let bucket = Bucket::find(host.broker(), object.bucket).await?;
-    permit(host, actor, &bucket, "s3:PutObject", object.key)?;
-    let caller = caller_of(host, actor);
-    let size = object.body.len() as u64;
-    let admission = Admission {
-        host,
-        caller: &caller,
-        capacity: &service.capacity,
-    };
-    let mut staged = Staged::write(
-        admission,
-        &bucket,
-        Payload::new(buffered(object.body), Some(size)),
-    )
-    .await?;
-    for (name, value) in [
-        ("content-type", object.content_type),
-        ("content-encoding", object.content_encoding),
-    ] {
-        staged
-            .metadata
-            .headers
-            .extend(value.map(|value| (name.to_owned(), value.to_owned())));
-    }
-    let event = Event::new(EventKind::Put, object.key, Some(&caller), None);
-    staged
-        .commit_object(Transaction::new(&bucket)?, event)
-        .await
-        .map(drop)
 }
 
 async fn get(

@@ -211,6 +211,7 @@ impl Service for S3 {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.targets.insert("s3", self.clone());
         ports.buckets = Some(self);
     }
 

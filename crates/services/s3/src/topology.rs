@@ -7,6 +7,7 @@ use levada_host::admin::ViewError;
 use levada_host::topology::{Edge, Graph, Kind, Node, Topology};
 use levada_types::AccountId;
 
+use crate::destination::{is_bus, route};
 use crate::error::Result;
 use crate::model::keys;
 use crate::state::S3;
@@ -36,7 +37,10 @@ impl Topology for S3 {
                 for destination in bucket.destinations().unwrap_or_default() {
                     let bucket = bucket.clone();
                     reads.push(async move {
-                        let mut edge = Edge::new(&bucket.arn(), &destination);
+                        let mut edge =
+                            host.edge(&route(host, account, &bucket.arn(), &destination));
+                        // The default bus needs no grant on AWS either.
+                        edge.note.take_if(|_| is_bus(&destination));
                         // The backlog of an unavailable partition stays unknown.
                         let _ = measure(&bucket, &mut edge).await;
                         edge
@@ -58,8 +62,6 @@ async fn measure(bucket: &Bucket, edge: &mut Edge) -> Result<()> {
     edge.backlog = Some(pending.len() as u64);
     if let Some(oldest) = pending.first() {
         edge.oldest_age_ms = Some(bucket.broker.now_ms().saturating_sub(oldest.modified_at));
-        let failure = bucket.blob(&keys::failure(&edge.to)).await?;
-        edge.error = failure.map(|blob| String::from_utf8_lossy(&blob.value).into_owned());
     }
     Ok(())
 }

@@ -9,28 +9,22 @@ use bytes::Bytes;
 use http::request::Parts;
 use http::{Method, StatusCode, header};
 use hyper::body::Incoming;
+use levada_host::auth::resource::Arn;
 use levada_host::auth::secrets::is_same;
+use levada_host::delivery::{Grant, Route};
 use levada_host::quotas::QuotaExceeded;
 use levada_host::web::body;
 use levada_host::web::memory::Room;
 use levada_host::web::response::{self, HttpResponse};
-use levada_host::{Caller, Failure, Host, random};
-use levada_policy::iam::{self, Outcome};
+use levada_host::{Failure, Host, random};
 use levada_types::limits::MESSAGE_BYTES_MAX;
-use levada_types::{AccountId, QueueArn, Region};
-use levada_wire::sns::{self, PublishRequest, TopicArn};
-use levada_wire::sqs::{self, SendMessageRequest};
 
+use crate::destination::{SENDER, record};
 use crate::normalize::{StoreEvents, normalize};
 
 pub(crate) const PREFIX: &str = "/_s3/";
-const S3_PRINCIPAL: &str = "s3.amazonaws.com";
-const BEARER: &str = "Bearer ";
 
-enum Target {
-    Queue(QueueArn),
-    Topic(TopicArn),
-}
+const BEARER: &str = "Bearer ";
 
 type Rejection = (StatusCode, String);
 
@@ -100,11 +94,12 @@ async fn forward(
             ));
         }
     };
-    let target = target_of(head.uri.path())?;
-    let (account, region) = match &target {
-        Target::Queue(arn) => (arn.account, &arn.region),
-        Target::Topic(arn) => (arn.account, &arn.region),
-    };
+    let arn = percent_encoding::percent_decode_str(
+        head.uri.path().strip_prefix(PREFIX).unwrap_or_default(),
+    )
+    .decode_utf8_lossy();
+    let target = target_of(arn.trim_end_matches('/'))?;
+    let (account, region) = (target.account, &target.region);
     let now_ms = host.now_ms();
     let events = normalize(body, region.as_str(), are_keys_plain, now_ms).map_err(bad_request)?;
     let Some(events) = events else {
@@ -119,15 +114,10 @@ async fn forward(
         return Err(throttled(host.quotas.reject_write(account)));
     }
     let is_test = events.is_test;
-    let caller = Caller::internal(account, region.clone());
-    let sent = match target {
-        Target::Queue(arn) => send(host, &caller, arn, events, is_enforced).await,
-        Target::Topic(arn) => publish(host, &caller, arn, events, is_enforced).await,
-    };
-    match sent {
+    match deliver(host, &target, events, is_enforced).await {
         // A test event may name a made-up bucket, and a denial would fail the store's setup.
         Err(Failure::Aws(error)) if is_test && error.status == 403 => Ok(None),
-        sent => sent.map(Some).map_err(rejection),
+        sent => sent.map_err(rejection),
     }
 }
 
@@ -169,12 +159,8 @@ fn rejection(failure: Failure) -> Rejection {
     (status, error.message.into_owned())
 }
 
-fn target_of(path: &str) -> Result<Target, Rejection> {
-    let arn = path.strip_prefix(PREFIX).unwrap_or_default();
-    let arn = percent_encoding::percent_decode_str(arn).decode_utf8_lossy();
-    let arn = arn.trim_end_matches('/');
-    let target = arn.parse().map(Target::Queue).ok();
-    let target = target.or_else(|| TopicArn::parse(arn, "TopicArn").map(Target::Topic).ok());
+fn target_of(arn: &str) -> Result<Arn<'_>, Rejection> {
+    let target = Arn::parse(arn).filter(|arn| matches!(arn.service, "sqs" | "sns"));
     let target = target.ok_or_else(|| {
         bad_request("the URL must end in the ARN of a queue or a topic: /_s3/arn:aws:sqs:us-east-1:000000000000:uploads")
     })?;
@@ -186,102 +172,35 @@ fn target_of(path: &str) -> Result<Target, Rejection> {
     Ok(target)
 }
 
-async fn send(
-    host: &Host,
-    caller: &Caller,
-    arn: QueueArn,
-    events: StoreEvents,
-    is_enforced: bool,
-) -> Result<String, Failure> {
-    let found = host
-        .broker()
-        .find_queue(arn.account, &arn.region, &arn.name);
-    let queue = found
-        .await?
-        .ok_or_else(sqs::SqsError::queue_does_not_exist)?;
-    let policy = queue.attributes.get("Policy").map(String::as_str);
-    let to = (caller.account, &caller.region, &*queue.arn);
-    permit(
-        host,
-        policy,
-        ("sqs:SendMessage", to),
-        &events.buckets,
-        is_enforced,
-    )?;
-    let request = SendMessageRequest {
-        queue_url: format!("/{}/{}", arn.account, arn.name),
-        message_body: events.message,
-        ..SendMessageRequest::default()
-    };
-    host.ports.queues()?.send(host, caller, request).await
-}
-
-async fn publish(
-    host: &Host,
-    caller: &Caller,
-    arn: TopicArn,
-    events: StoreEvents,
-    is_enforced: bool,
-) -> Result<String, Failure> {
-    let found = host
-        .broker()
-        .find_topic(arn.account, &arn.region, arn.name.as_str());
-    let topic = found
-        .await?
-        .ok_or_else(sns::SnsError::topic_does_not_exist)?;
-    let policy = topic.row.attributes.get("Policy").map(String::as_str);
-    let text = arn.to_string();
-    let to = (caller.account, &caller.region, &*text);
-    permit(
-        host,
-        policy,
-        ("sns:Publish", to),
-        &events.buckets,
-        is_enforced,
-    )?;
-    let request = PublishRequest {
-        topic_arn: Some(text),
-        message: events.message,
-        subject: Some("Amazon S3 Notification".to_owned()),
-        ..PublishRequest::default()
-    };
-    host.ports.topics()?.publish(host, caller, request).await
-}
-
 /// Checks every bucket against the destination's policy. Without a policy, events pass unless authentication is enforced.
-fn permit(
+async fn deliver(
     host: &Host,
-    policy: Option<&str>,
-    (action, (owner, region, resource)): (&str, (AccountId, &Region, &str)),
-    buckets: &[String],
+    target: &Arn<'_>,
+    events: StoreEvents,
     is_enforced: bool,
-) -> Result<(), Failure> {
-    let is_allowed = |bucket: &String| {
-        let Some(text) = policy else {
-            return !is_enforced;
-        };
-        let request = iam::Request {
-            caller: iam::Caller::Service(S3_PRINCIPAL),
-            action,
-            resource,
-            context: &context_of(bucket, owner, region, host.now_ms())
-                .declaring(host.access.declared_keys()),
-        };
-        let policy = host.access.policies.parsed(text);
-        policy.is_some_and(|policy| policy.evaluate(&request).outcome == Outcome::Allow)
+) -> Result<Option<String>, Failure> {
+    let resource = host.resource(target).await?;
+    let needs_grant = resource.is_some_and(|resource| is_enforced || resource.policy.is_some());
+    let sources: Vec<_> = events
+        .buckets
+        .iter()
+        .map(|bucket| format!("arn:aws:s3:::{bucket}"))
+        .collect();
+    // A bucket is treated as belonging to the destination's account.
+    let mut route = Route {
+        grant: if needs_grant {
+            Grant::Explicit
+        } else {
+            Grant::Never
+        },
+        ..SENDER.route(target.account, "", target.text)
     };
-    match buckets.iter().find(|bucket| !is_allowed(bucket)) {
-        None => Ok(()),
-        Some(bucket) => Err(levada_wire::AwsError::access_denied(format!(
-            "the policy of {resource} does not allow {S3_PRINCIPAL} to perform {action} for arn:aws:s3:::{bucket}"
-        ))
-        .into()),
+    for source in &sources {
+        route.source = source;
+        host.check_delivery(&route, None)
+            .map_err(|error| *error.cause)?;
     }
-}
-
-/// The condition keys. A bucket is treated as belonging to the destination's account.
-fn context_of(bucket: &str, owner: AccountId, region: &Region, now_ms: u64) -> iam::Context {
-    let (owner, arn) = (owner.to_string(), format!("arn:aws:s3:::{bucket}"));
-    let to = (&*owner, region.as_str());
-    iam::Context::of_service(S3_PRINCIPAL, to, (&owner, &arn), now_ms)
+    host.deliver(&route, record(events.message))
+        .await
+        .map_err(|error| *error.cause)
 }

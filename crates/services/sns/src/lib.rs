@@ -10,7 +10,6 @@ mod actions;
 mod admin;
 mod authorization;
 mod certificates;
-mod cross_account;
 pub mod deliver;
 mod documents;
 mod filters;
@@ -18,18 +17,28 @@ mod forms;
 mod limits;
 mod platform_store;
 mod publisher;
+mod queue_policy;
 mod recipients;
 mod replays;
 mod resource_types;
 mod service;
+mod sign;
 mod signer;
 mod signing_load;
 mod sms;
 mod state;
 mod subscription_arn;
 mod tagging;
+mod target;
 mod topic;
+pub mod transport;
 
 pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Sns, SnsOptions};
+pub use sign::SigningError;
 pub use signer::MessageSigner;
+
+#[cfg(test)]
+#[allow(dead_code, reason = "the tests of the HTTP client use the rest")]
+#[path = "../../../platform/outbound/src/stand_in.rs"]
+mod stand_in;

@@ -10,8 +10,8 @@ use levada_broker::{
     Audience, Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Topic,
 };
 use levada_engine::proto::Published;
-use levada_host::expressions::Expressions;
-use levada_host::quotas::{QuotaExceeded, Quotas};
+use levada_host::Host;
+use levada_host::quotas::{QuotaExceeded, Quotas, Reservation};
 use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};
@@ -87,38 +87,54 @@ struct Tally {
 pub(crate) struct Publisher<'a> {
     /// Finds queues and topics, and publishes.
     pub(crate) broker: &'a Broker,
-    pub(crate) expressions: &'a Expressions,
+    pub(crate) host: &'a Host,
     /// The base of all links in messages.
     pub(crate) base_url: &'a str,
     /// The trace header of messages that have none themselves; empty if there is none.
     pub(crate) trace: &'a [u8],
     /// Counts copies that queues' policies have refused.
     pub(crate) refused: &'a AtomicU64,
-    /// None if storage quotas do not apply to the caller.
-    pub(crate) quotas: Option<&'a Quotas>,
+    /// Whether the messages are new data, and not a worker's delivery.
+    pub(crate) is_from_client: bool,
 }
 
 /// Checks the storage quotas of the topic's owner and of the owner of each destination queue.
-async fn admit(quotas: &Quotas, topic: &Topic, messages: &[Outgoing]) -> Result<(), QuotaExceeded> {
-    let mut bytes_by_owner = BTreeMap::<_, usize>::new();
+async fn admit(
+    quotas: &Quotas,
+    topic: &Topic,
+    messages: &[Outgoing],
+    is_from_client: bool,
+) -> Result<Vec<Reservation>, QuotaExceeded> {
+    if !quotas.is_enabled() {
+        return Ok(Vec::new());
+    }
+    // By owner: the bytes of each message's first copy, and those of its further copies.
+    let mut demands = BTreeMap::<_, (usize, usize)>::new();
     for message in messages {
         let bytes = message.variants.iter().map(Bytes::len).max().unwrap_or(0);
-        let owners = message.destinations.iter().map(|to| to.queue.account);
-        for owner in owners.chain([topic.account]) {
-            *bytes_by_owner.entry(owner).or_default() += bytes;
+        let mut copies = BTreeMap::from([(topic.account, 0_usize)]);
+        for to in &message.destinations {
+            *copies.entry(to.queue.account).or_default() += 1;
+        }
+        for (owner, copies) in copies {
+            let (first, further) = demands.entry(owner).or_default();
+            *first += bytes;
+            *further += bytes * copies.saturating_sub(1);
         }
     }
-    for (owner, bytes) in bytes_by_owner {
+    let mut reservations = Vec::new();
+    for (owner, (first, further)) in demands {
         let is_admitted = if owner == topic.account {
-            quotas.try_store(owner, bytes).await
+            !is_from_client || quotas.try_store(owner, first).await
         } else {
-            quotas.try_deliver(owner, bytes)
+            quotas.try_deliver(owner, first)
         };
         if !is_admitted {
             return Err(quotas.reject_write(owner));
         }
+        reservations.push(quotas.reserve_copies(owner, further)?);
     }
-    Ok(())
+    Ok(reservations)
 }
 
 impl Publisher<'_> {
@@ -142,7 +158,7 @@ impl Publisher<'_> {
             for message in messages {
                 let attributes = message.outgoing.attributes;
                 let wanted = match filters::narrowed(
-                    self.expressions,
+                    &self.host.expressions,
                     &audience,
                     attributes,
                     &message.texts,
@@ -160,11 +176,17 @@ impl Publisher<'_> {
                 let addressed = self.addressed(&wanted, &of_topic, message, &mut tally);
                 outgoing.push(addressed.await?);
             }
-            if let Some(quotas) = self.quotas
-                && let Err(exceeded) = admit(quotas, &audience.topic, &outgoing).await
+            let _reservations = match admit(
+                &self.host.quotas,
+                &audience.topic,
+                &outgoing,
+                self.is_from_client,
+            )
+            .await
             {
-                return Ok(Err(exceeded.error("sns", "Publish")));
-            }
+                Ok(reservations) => reservations,
+                Err(exceeded) => return Ok(Err(exceeded.error("sns", "Publish"))),
+            };
             let published = match (messages, &outgoing[..]) {
                 ([message], [one]) if message.is_once => {
                     self.broker.publish_once(&audience.topic, one).await
@@ -191,6 +213,9 @@ impl Publisher<'_> {
 
     /// Counts what was published, and what became of it in queues. What is pushed is counted when it was.
     fn count(&self, topic: &Topic, messages: &[Message<'_>], tally: &Tally) {
+        self.host
+            .deliveries
+            .count("sns", "sqs", None, tally.delivered);
         let dropped = (tally.failed - tally.redriven) as u64;
         if dropped > 0 {
             self.broker
@@ -225,7 +250,7 @@ impl Publisher<'_> {
         let archives = of_topic.archive_retention_days.is_some();
         let mut forms = Forms::new(&message.texts, archives);
         let attributes = message.outgoing.attributes.len();
-        let found = recipients::of(self.broker, audience, attributes, &mut forms).await?;
+        let found = recipients::of(self.host, audience, attributes, &mut forms).await?;
         self.refused.fetch_add(found.refused, Ordering::Relaxed);
         tally.delivered += found.delivered;
         tally.redriven += found.redriven;

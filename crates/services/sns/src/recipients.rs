@@ -1,18 +1,21 @@
 //! Finds the queues that a published message goes to. What that takes of a subscription is parsed once for each version
 //! of it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_broker::{Audience, Broker, Destination, Queue, RouteError, Topic};
 use levada_engine::Subscription;
+use levada_host::Host;
+use levada_host::delivery::{DeliveryError, ErrorKind, Route};
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_types::{AccountId, QueueArn, QueueId, QueueName, Region};
 use levada_wire::sns::{PlatformEndpointArn, SubscriptionAttributes, SubscriptionProtocol};
 use levada_wire::sqs::StoredMessage;
 
-use crate::cross_account::VerdictCache;
 use crate::forms::{Forms, TextFor};
+use crate::queue_policy::{SENDER, VerdictCache};
 use crate::subscription_arn;
 
 /// Subscriptions resolved between yields, so that a large topic does not block a runtime thread.
@@ -39,7 +42,7 @@ struct Recipient {
     /// The platform, if the endpoint is a platform's.
     platform: Option<Box<str>>,
     dead_letters: Option<QueueKey>,
-    /// What the policies of queues of other accounts have answered.
+    /// What the policies of queues  have answered.
     queue_policy: VerdictCache,
     dead_letters_policy: VerdictCache,
     /// Appended to the message, makes it the document that this subscription gets; empty for raw delivery.
@@ -98,18 +101,49 @@ fn key_of(arn: QueueArn) -> QueueKey {
 /// The destinations of a message with so many attributes. The forms that they need are added to `forms`. If a
 /// subscription's queue is gone, or its policy does not let the topic send, its dead-letter queue gets the message.
 pub(crate) async fn of(
-    broker: &Broker,
+    host: &Host,
     audience: &Audience,
     attributes: usize,
     forms: &mut Forms<'_>,
 ) -> Result<Found, RouteError> {
-    let mut found = find(broker, audience, attributes, forms).await;
+    let mut found = find(host, audience, attributes, forms).await;
     if found.missing + found.refused > 0 {
         // Before a queue counts as missing or closed, this node's catalog must have caught up.
-        broker.catch_up_catalog().await?;
-        found = find(broker, audience, attributes, forms).await;
+        host.broker().catch_up_catalog().await?;
+        found = find(host, audience, attributes, forms).await;
     }
+    record_status(host, audience, &found).await;
     Ok(found)
+}
+
+/// Records the subscriptions whose queues get no copy, and those that have recovered.
+async fn record_status(host: &Host, audience: &Audience, found: &Found) {
+    let source = audience.topic.arn();
+    if found.errors.is_empty() && !host.deliveries.has_failures(&source) {
+        return;
+    }
+    for (index, subscription) in audience.subscriptions.iter().enumerate() {
+        tokio::task::coop::consume_budget().await;
+        if subscription.row.queue == 0 {
+            let route = SENDER.route(audience.topic.account, &source, &subscription.row.endpoint);
+            let error = found
+                .errors
+                .get(&index)
+                .map(|fits| failure(host, &route, *fits));
+            // Successes are counted once they are stored.
+            host.deliveries
+                .record(&route, "sqs", error.as_ref(), error.is_some().into());
+        }
+    }
+}
+
+/// Why a subscribed queue gets no copy.
+fn failure(host: &Host, route: &Route<'_>, fits: bool) -> DeliveryError {
+    let endpoint = route.target;
+    match host.check_delivery(route, None) {
+Err(error) => error,
+Ok(_) if fits => ErrorKind::NotFound.error(format!("{endpoint} does not exist. Create it, or delete the subscription.")),
+Ok(_) => ErrorKind::Invalid.error(format!("A raw message can have at most {MESSAGE_ATTRIBUTES_MAX} attributes. Remove some, or disable RawMessageDelivery.")), }
 }
 
 /// The destinations that were found in this node's copy of the catalog.
@@ -126,16 +160,13 @@ pub(crate) struct Found {
     pub(crate) failed: usize,
     /// Of these, how many have dead letters that do.
     pub(crate) redriven: usize,
+    /// The indexes of the subscriptions whose queues get no copy, and whether the message would fit.
+    errors: BTreeMap<usize, bool>,
 }
 
-async fn find(
-    broker: &Broker,
-    audience: &Audience,
-    attributes: usize,
-    forms: &mut Forms<'_>,
-) -> Found {
+async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut Forms<'_>) -> Found {
     let mut found = Found::default();
-    let (topic, now_ms) = (&audience.topic, broker.now_ms());
+    let (broker, topic, now_ms) = (host.broker(), &audience.topic, host.now_ms());
     for (index, subscription) in audience.subscriptions.iter().enumerate() {
         if (index + 1).is_multiple_of(SUBSCRIPTIONS_PER_YIELD) {
             tokio::task::yield_now().await;
@@ -150,15 +181,22 @@ async fn find(
             Target::Pushed(queue) => (broker.queue(*queue), true),
         };
         found.missing += u64::from(queue.is_none());
-        let is_open =
-            |queue: &Arc<Queue>| is_pushed || recipient.queue_policy.may_send(topic, queue, now_ms);
+        let is_open = |queue: &Arc<Queue>| {
+            is_pushed
+                || recipient
+                    .queue_policy
+                    .may_send(&host.access, topic, queue, now_ms)
+        };
         let is_closed = queue.as_ref().is_some_and(|queue| !is_open(queue));
         found.refused += u64::from(is_closed);
         // As documented: with raw delivery, a message of more attributes than a queue takes cannot be delivered.
         let fits = is_pushed || !recipient.is_raw() || attributes <= MESSAGE_ATTRIBUTES_MAX;
+        if !is_pushed && (is_closed || !fits || queue.is_none()) {
+            found.errors.insert(index, fits);
+        }
         let queue = queue.filter(|_| fits && !is_closed);
         let has_failed = queue.is_none();
-        let queue = queue.or_else(|| dead_letters(broker, topic, recipient));
+        let queue = queue.or_else(|| dead_letters(host, topic, recipient));
         found.delivered += usize::from(!has_failed && !is_pushed);
         found.failed += usize::from(has_failed);
         found.redriven += usize::from(has_failed && queue.is_some());
@@ -181,12 +219,14 @@ async fn find(
 
 /// The subscription's dead-letter queue, if it takes the message. A FIFO queue takes only messages of FIFO topics, as
 /// it needs their groups.
-fn dead_letters(broker: &Broker, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
-    let queue = broker.known_queue(recipient.dead_letters.as_ref()?)?;
+fn dead_letters(host: &Host, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
+    let queue = host
+        .broker()
+        .known_queue(recipient.dead_letters.as_ref()?)?;
     let is_fit = !queue.settings.fifo || topic.is_fifo();
     (is_fit
         && recipient
             .dead_letters_policy
-            .may_send(topic, &queue, broker.now_ms()))
+            .may_send(&host.access, topic, &queue, host.now_ms()))
     .then_some(queue)
 }

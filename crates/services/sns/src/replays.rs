@@ -6,11 +6,12 @@
 //! The replay is done when nothing is left. Removing a replay policy is a replay of only what is published meanwhile.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use levada_broker::{Audience, Broker, Destination, RouteError, ShardRead, Subscription};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::{Record, Replay, ReplayOutcome, ReplayStatus, ReplayedMessage};
-use levada_host::expressions::Expressions;
+use levada_host::Host;
 use levada_types::Timestamp;
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_wire::sns::{Messages, ReplayPolicy, SubscriptionAttributes};
@@ -28,7 +29,8 @@ use crate::limits::{
 use crate::recipients;
 
 /// Carries out the replays of the topics whose parts this node leads. Runs until it is dropped.
-pub(crate) async fn carry_out_replays(broker: Broker, expressions: Expressions) {
+pub(crate) async fn carry_out_replays(host: Arc<Host>) {
+    let broker = host.broker().clone();
     let mut watch = broker.watch_replays();
     let mut tasks = JoinSet::new();
     let mut running = HashMap::new();
@@ -44,7 +46,7 @@ pub(crate) async fn carry_out_replays(broker: Broker, expressions: Expressions) 
             }
             let replaying = Replaying {
                 broker: broker.clone(),
-                expressions: expressions.clone(),
+                host: Arc::clone(&host),
                 topic: row.topic,
                 subscription: row.number,
                 replay: row.replay,
@@ -95,7 +97,7 @@ enum Step {
 
 struct Replaying {
     broker: Broker,
-    expressions: Expressions,
+    host: Arc<Host>,
     topic: u64,
     subscription: u64,
     replay: u64,
@@ -220,7 +222,7 @@ impl Replaying {
             return Ok(None);
         }
         let passing = filters::passing(
-            &self.expressions,
+            &self.host.expressions,
             &subscription.row,
             only.topic.account,
             &read.records,
@@ -230,7 +232,7 @@ impl Replaying {
         let mut messages = Vec::with_capacity(chosen.messages.len());
         for message in &chosen.messages {
             let to = destinations
-                .of(&self.broker, only, message.attributes)
+                .of(&self.host, only, message.attributes)
                 .await?;
             let destination = to.and_then(|mut to| {
                 if message.is_replayed {
@@ -326,7 +328,7 @@ struct DestinationCache([Option<Option<Destination>>; 2]);
 impl DestinationCache {
     async fn of(
         &mut self,
-        broker: &Broker,
+        host: &Host,
         only: &Audience,
         attributes: usize,
     ) -> Result<Option<Destination>, RouteError> {
@@ -337,7 +339,7 @@ impl DestinationCache {
         // An archive keeps the form that queues get. The text does not matter for the destination.
         let any_text = Messages::Same("");
         let mut forms = Forms::new(&any_text, true);
-        let found = recipients::of(broker, only, attributes, &mut forms).await?;
+        let found = recipients::of(host, only, attributes, &mut forms).await?;
         let found = found.destinations.into_iter().next();
         *cached = Some(found.clone());
         Ok(found)

@@ -31,7 +31,7 @@ pub use wire::API;
 
 /// Amazon SNS.
 pub struct Sns {
-    state: State,
+    pub(crate) state: State,
     /// Set if envelopes for queues are signed.
     envelope_signer: Option<DocumentSigner>,
     endpoint_signer: Arc<DocumentSigner>,
@@ -49,7 +49,7 @@ impl Sns {
             has_peers: options.has_peers,
             state: State {
                 signer: options.signer,
-                deliveries: Deliveries::new(options.exit),
+                deliveries: Deliveries::new(options.exit, options.senders),
                 denied_by_queues: AtomicU64::new(0),
             },
         }
@@ -107,6 +107,7 @@ impl Service for Sns {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.targets.insert("sns", self.clone());
         ports.topics = Some(self);
     }
 
@@ -190,49 +191,16 @@ pub struct SnsOptions {
     pub has_peers: bool,
     /// Which messages are stored in the outbox.
     pub exit: ExitSettings,
+    /// The configured protocols.
+    pub senders: crate::transport::Senders,
 }
 
 impl ports::Topics for Sns {
-    fn publish<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        request: wire::PublishRequest,
-    ) -> Pending<'a, String> {
-        Box::pin(async move {
-            match actions::call(&self.state, host, caller, wire::Request::Publish(request)).await? {
-                wire::Response::Publish(sent) => Ok(sent.message_id),
-                _ => Err(AwsError::internal_failure().into()),
-            }
-        })
-    }
-
-    fn publish_once<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        request: wire::PublishRequest,
-    ) -> Pending<'a, ()> {
-        Box::pin(async move {
-            let arn = wire::TopicArn::parse(
-                request.topic_arn.as_deref().unwrap_or_default(),
-                "TopicArn",
-            )?;
-            actions::publish_once(&self.state, host, caller, &arn, &request).await
-        })
-    }
-
     fn sign<'a>(&'a self, message: &'a mut levada_wire::sqs::StoredMessage) -> BoxFuture<'a, ()> {
         Box::pin(async {
             if let Some(signer) = &self.envelope_signer {
                 signer.sign(message).await;
             }
         })
-    }
-
-    fn message_bytes_max(&self, topic: &Topic) -> usize {
-        crate::topic::attributes_for_publishing(&topic.row)
-            .facts()
-            .maximum_message_size_bytes as usize
     }
 }

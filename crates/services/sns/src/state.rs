@@ -11,7 +11,7 @@ use crate::signer::MessageSigner;
 pub(crate) struct State {
     pub(crate) signer: Arc<dyn MessageSigner>,
     pub(crate) deliveries: Deliveries,
-    /// Messages that the policies of other accounts' queues denied.
+    /// Messages that the policies of queues denied.
     pub(crate) denied_by_queues: AtomicU64,
 }
 
@@ -21,7 +21,7 @@ impl State {
         page.single(
             "levada_topic_copies_refused_total",
             "counter",
-            "Published messages denied by the policy of a queue in another account",
+            "Published messages denied by the policy of a subscribed queue",
             self.denied_by_queues.load(Ordering::Relaxed),
         );
     }

@@ -10,6 +10,7 @@ mod declare;
 mod resource_types;
 mod service;
 mod tagging;
+mod target;
 
 pub use actions::QueueDeclaration;
 pub use resource_types::RESOURCE_TYPES;

@@ -76,6 +76,7 @@ impl Service for Sqs {
     }
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.targets.insert("sqs", self.clone());
         ports.queues = Some(self);
     }
 
@@ -105,20 +106,6 @@ impl Service for Sqs {
 }
 
 impl ports::Queues for Sqs {
-    fn send<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        request: wire::SendMessageRequest,
-    ) -> Pending<'a, String> {
-        Box::pin(async move {
-            match actions::call(host, caller, wire::Request::SendMessage(request)).await? {
-                wire::Response::SendMessage(sent) => Ok(sent.message_id),
-                _ => Err(AwsError::internal_failure().into()),
-            }
-        })
-    }
-
     fn receive<'a>(
         &'a self,
         host: &'a Host,

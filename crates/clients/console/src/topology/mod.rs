@@ -127,7 +127,7 @@ fn table(view: &View<'_>, connections: &[Connection<'_>]) -> Markup {
                         @if let Some(error) = row.error() { bdi.refused { (words::beginning(error, 300)) } }
                         @else if row.edge.is_disabled { "Disabled or unconfirmed" }
                         @else if row.edge.is_dead_letter { "On failure" }
-                        @else { span.good { "OK" } }
+                        @else { span.good { "OK" } @if let Some(note) = &row.edge.note { span.soft { ", but " (note) } } }
                     }
                     td.number data-label="Backlog" { (row.edge.backlog.map_or_else(|| "–".to_owned(), words::count)) }
                 }

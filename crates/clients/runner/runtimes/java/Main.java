@@ -31,6 +31,8 @@ public final class Main {
 
     private static void serve(RuntimeApi api, Handler handler) throws IOException, ReflectiveOperationException {
         RuntimeApi.Response invocation = api.request("GET", "invocation/next", new byte[0]);
+        String trace = invocation.header("trace-id");
+        System.setProperty("com.amazonaws.xray.traceHeader", trace == null ? "" : trace);
         String outcome = "/response";
         byte[] payload;
         try {

@@ -274,7 +274,9 @@ impl Event {
             function_arn: HeaderValue::try_from(given.function_arn).ok()?,
             client_context: context.and_then(self::context),
             config_tag: given.config_tag,
-            trace: None,
+            trace: HeaderValue::try_from(given.trace)
+                .ok()
+                .filter(|trace| !trace.is_empty()),
             body: given.event,
         })
     }

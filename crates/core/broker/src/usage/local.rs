@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::{BlockRef, Catalog};
 use levada_replica::{Group, block_id};
 use levada_router::{Duties, Router, method};
-use levada_types::{AccountId, LogId, NodeId, PartitionId, QueueId};
+use levada_types::{AccountId, LogId, PartitionId, QueueId};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -35,12 +35,8 @@ pub(super) struct Measurement {
     small_tables: ByAccount,
 }
 
-/// Receives a peer's traffic report.
-pub type TrafficListener = Box<dyn Fn(NodeId, &[u8]) + Send + Sync>;
-
 #[derive(Default)]
 pub(crate) struct LocalUsage {
-    pub(super) listener: OnceLock<TrafficListener>,
     /// Whether the catalog has caught up since the node started.
     has_caught_up: AtomicBool,
     caches: Mutex<BTreeMap<PartitionId, Cache>>,
@@ -239,11 +235,5 @@ pub(crate) fn add_duties(duties: &mut Duties, usage: &Arc<LocalUsage>) {
         let measured = usage.measure(&router).await.unwrap_or_default();
         let encoded = serde_json::to_vec(&measured);
         encoded.map(Bytes::from).map_err(method::malformed)
-    });
-    duties.answer(method::TRAFFIC, usage, |_, usage, request| async move {
-        if let Some(listener) = usage.listener.get() {
-            listener(request.from, &request.body);
-        }
-        Ok(Bytes::new())
     });
 }

@@ -64,6 +64,9 @@ pub struct Given {
     /// `VERSION:DIGEST` of the settings that the process must have been started with. Empty from an older node.
     #[prost(string, tag = "8")]
     pub config_tag: String,
+    /// The trace header. Empty from an older node.
+    #[prost(string, tag = "9")]
+    pub trace: String,
 }
 
 /// What comes is no such message.

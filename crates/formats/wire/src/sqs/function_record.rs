@@ -52,6 +52,16 @@ impl FunctionRecord<'_> {
         self.message.size_hint() + self.queue_arn.len() + 384
     }
 
+    /// The record as JSON.
+    ///
+    /// # Errors
+    /// None occur, because the JSON is written to memory.
+    pub fn encode(&self) -> serde_json::Result<Vec<u8>> {
+        let mut record = Vec::with_capacity(self.size_hint());
+        self.write(&mut record)?;
+        Ok(record)
+    }
+
     fn write(&self, event: &mut Vec<u8>) -> serde_json::Result<()> {
         let message = self.message;
         event.extend_from_slice(b"{\"messageId\":");
@@ -75,24 +85,4 @@ impl FunctionRecord<'_> {
         event.push(b'}');
         Ok(())
     }
-}
-
-/// The event of a function that gets these messages.
-///
-/// # Errors
-/// There are none: texts can be written into memory.
-pub fn function_event<'a>(
-    records: impl Iterator<Item = FunctionRecord<'a>> + Clone,
-) -> serde_json::Result<Vec<u8>> {
-    let bytes: usize = records.clone().map(|record| record.size_hint()).sum();
-    let mut event = Vec::with_capacity(bytes + 16);
-    event.extend_from_slice(b"{\"Records\":[");
-    for (place, record) in records.enumerate() {
-        if place > 0 {
-            event.push(b',');
-        }
-        record.write(&mut event)?;
-    }
-    event.extend_from_slice(b"]}");
-    Ok(event)
 }

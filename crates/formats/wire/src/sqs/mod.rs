@@ -62,7 +62,7 @@ pub use delete_message_batch::{
 };
 pub use delete_queue::DeleteQueueRequest;
 pub use error::{SqsError, SqsErrorKind};
-pub use function_record::{FunctionRecord, function_event};
+pub use function_record::FunctionRecord;
 pub use get_queue_attributes::{GetQueueAttributesRequest, GetQueueAttributesResponse};
 pub use get_queue_url::{GetQueueUrlRequest, GetQueueUrlResponse};
 pub use list_dead_letter_source_queues::{

@@ -59,6 +59,11 @@ impl Access {
         }
     }
 
+    /// The time against which date conditions are evaluated.
+    pub fn now_ms(&self) -> u64 {
+        self.clock.now_ms()
+    }
+
     /// The condition keys of all services.
     pub fn declared_keys(&self) -> Arc<[ConditionKey]> {
         Arc::clone(&self.declared_keys)

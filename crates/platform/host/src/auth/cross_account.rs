@@ -20,6 +20,16 @@ pub struct Requester {
     pub condition_keys: BTreeMap<String, String>,
 }
 
+impl Requester {
+    /// A role of `account`, or else the account's root.
+    pub fn of_role(account: AccountId, region: &Region, role: Option<&str>) -> Self {
+        match role.filter(|role| is_in_account(role, &account.to_string())) {
+            Some(role) => named(role),
+            None => named(&Caller::internal(account, region.clone()).arn()),
+        }
+    }
+}
+
 const PRINCIPAL_ARN: &str = "aws:PrincipalArn";
 
 /// Describes a caller, so that policies can be evaluated for it after its request has ended.

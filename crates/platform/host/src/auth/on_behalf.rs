@@ -1,19 +1,11 @@
-//! What a caller has Levada do later: read a source, write to a target, be a role.
-//!
-//! Subscriptions, mappings, delivery streams and alarms run with no caller and no role. So whoever sets one up is asked then: he must
-//! be allowed to do it himself, or the target's policy must let the service in, as it must at AWS. Nothing here refuses where callers
-//! need not prove who they are.
+//! Authorizes a caller who configures a worker to read a source or to use a role. These checks apply only to authenticated callers.
 
 use levada_broker::{Queue, Stream};
-use levada_policy::iam::{self, Outcome};
-use levada_types::{AccountId, QueueArn};
 use levada_wire::AwsError;
-use levada_wire::sns::{TopicArn, default_policy};
 
 use crate::auth::access::AccessRequest;
 use crate::auth::caller::Caller;
-use crate::auth::resource::{Arn, Resource, Target};
-use crate::failure::Failure;
+
 use crate::host::Host;
 
 /// The attribute of queues and topics that holds the policy.
@@ -24,17 +16,6 @@ const POLICY: &str = "Policy";
 pub struct OnBehalf<'a> {
     host: &'a Host,
     caller: &'a Caller,
-}
-
-/// A service that writes, and the ARN of what it writes for.
-#[derive(Clone, Copy)]
-pub struct Writer<'a> {
-    /// As `sns.amazonaws.com`.
-    pub service: &'a str,
-    /// The ARN of the resource that it writes for.
-    pub source: &'a str,
-    /// Whose the source is.
-    pub account: AccountId,
 }
 
 impl Host {
@@ -114,130 +95,5 @@ impl OnBehalf<'_> {
         };
         let policy = Some(row.policy.as_str()).filter(|policy| !policy.is_empty());
         self.host.access.permit_too(self.caller, policy, asked)
-    }
-
-    /// Refuses a caller who may not have a queue, a topic, a function, a stream, a delivery stream or a log group written to. Other ARNs lead nowhere.
-    pub async fn write_to(self, arn: &str, writer: Option<Writer<'_>>) -> Result<(), Failure> {
-        if let Some(arn) = Arn::parse(arn) {
-            self.host.options.check_region(&arn.region)?;
-        }
-        if arn.is_empty() || self.caller.principal().is_none() {
-            return Ok(());
-        }
-        let broker = self.host.broker();
-        broker.catch_up_catalog().await?;
-        let Some(target) = Target::find(self.host, arn).await? else {
-            return Ok(());
-        };
-        if writer.is_some_and(|writer| self.lets_in(&target, writer)) {
-            return Ok(());
-        }
-        let asked = AccessRequest {
-            action: target.action,
-            resource: &target.arn,
-            owner: target.owner,
-            keys: &[],
-            tags: Some(&target.resource.tags),
-        };
-        Ok(self
-            .host
-            .access
-            .permit_too(self.caller, target.resource.policy.as_deref(), asked)?)
-    }
-
-    /// Whether the target's policy allows the service to write.
-    pub fn lets_in(self, target: &Target, writer: Writer<'_>) -> bool {
-        let policies = &self.host.access.policies;
-        let Some(policy) = target
-            .resource
-            .policy
-            .as_deref()
-            .and_then(|text| policies.parsed(text))
-        else {
-            return false;
-        };
-        let (owner, account) = (target.owner.to_string(), writer.account.to_string());
-        let to = (
-            owner.as_str(),
-            target.arn.split(':').nth(3).unwrap_or_default(),
-        );
-        let mut context = iam::Context::of_service(
-            writer.service,
-            to,
-            (&account, writer.source),
-            self.host.now_ms(),
-        )
-        .declaring(self.host.access.declared_keys());
-        context.insert("aws:SourceOwner", account);
-        let request = iam::Request {
-            caller: iam::Caller::Service(writer.service),
-            action: target.action,
-            resource: &target.arn,
-            context: &context,
-        };
-        policy.evaluate(&request).outcome == Outcome::Allow
-    }
-}
-
-impl Target {
-    /// Reads an ARN as those do who write to it.
-    pub async fn find(host: &Host, arn: &str) -> Result<Option<Self>, Failure> {
-        let broker = host.broker();
-        let missing = |action, arn, owner| Self {
-            action,
-            arn,
-            owner,
-            resource: Resource::default(),
-        };
-        if let Ok(arn) = arn.parse::<QueueArn>() {
-            let mut target = missing("sqs:SendMessage", arn.to_string(), arn.account);
-            if let Some(queue) = broker
-                .find_queue(arn.account, &arn.region, &arn.name)
-                .await?
-            {
-                target.resource.policy = queue.attributes.get(POLICY).cloned();
-                target.resource.tags.clone_from(&queue.tags);
-            }
-            return Ok(Some(target));
-        }
-        let function = || host.ports.functions.as_ref()?.target(host, arn);
-        let delivery_stream = || host.ports.delivery_streams.as_ref()?.target(host, arn);
-        if let Some(target) = function().or_else(delivery_stream) {
-            return Ok(Some(target));
-        }
-        if let Some(parsed) =
-            Arn::parse(arn).filter(|arn| matches!(arn.service, "kinesis" | "logs"))
-        {
-            // Another partition in the ARN must not bypass a policy that denies the resource.
-            let arn = format!(
-                "arn:{}:{}:{}:{}:{}",
-                parsed.region.partition(),
-                parsed.service,
-                parsed.region,
-                parsed.account,
-                parsed.resource
-            );
-            let mut target = if parsed.service == "kinesis" {
-                missing("kinesis:PutRecord", arn, parsed.account)
-            } else {
-                let streams = format!("{}:log-stream:*", arn.trim_end_matches(":*"));
-                missing("logs:PutLogEvents", streams, parsed.account)
-            };
-            target.resource = host.resource(&parsed).await?.unwrap_or_default();
-            return Ok(Some(target));
-        }
-        let Ok(arn) = TopicArn::parse(arn, "TopicArn") else {
-            return Ok(None);
-        };
-        let mut target = missing("SNS:Publish", arn.to_string(), arn.account);
-        if let Some(topic) = broker
-            .find_topic(arn.account, &arn.region, arn.name.as_str())
-            .await?
-        {
-            let policy = topic.row.attributes.get(POLICY).cloned();
-            target.resource.policy = Some(policy.unwrap_or_else(|| default_policy(&arn)));
-            target.resource.tags.clone_from(&topic.row.tags);
-        }
-        Ok(Some(target))
     }
 }

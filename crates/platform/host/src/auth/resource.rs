@@ -45,16 +45,3 @@ pub struct Resource {
     /// Its tags.
     pub tags: BTreeMap<String, String>,
 }
-
-/// A destination that a worker will write to. One that does not exist yet has no policy and no tags.
-#[derive(Clone, Debug)]
-pub struct Target {
-    /// The action that writes to it.
-    pub action: &'static str,
-    /// Its ARN in canonical form.
-    pub arn: String,
-    /// Its account.
-    pub owner: AccountId,
-    /// Its policy and tags.
-    pub resource: Resource,
-}

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_admin_model::quotas::{Limits, PerQuota, Quota, QuotaStatus};
-use levada_broker::Broker;
+use levada_broker::{Broker, Channel};
 use levada_types::{AccountId, boxed};
 use levada_wire::AwsError;
 use tokio::sync::Notify;
@@ -66,6 +66,21 @@ impl Drop for ConnectionPermit {
     }
 }
 
+/// Counts the copies of a message against an account while they are being written.
+#[derive(Debug)]
+#[must_use]
+pub struct Reservation {
+    quotas: Quotas,
+    account: AccountId,
+    bytes: u64,
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.quotas.ledger().release(self.account, self.bytes);
+    }
+}
+
 /// The state of an account's quotas.
 #[derive(Debug)]
 pub struct AccountUsage {
@@ -88,13 +103,16 @@ impl Quotas {
             measured: Notify::new(),
         });
         let weak = Arc::downgrade(&shared);
-        broker.on_traffic_report(Box::new(move |peer, report| {
-            if let Some(quotas) = weak.upgrade().map(Self).filter(Self::is_enabled)
-                && let Ok(report) = serde_json::from_slice(report)
-            {
-                quotas.ledger().apply_report(peer, &report, Instant::now());
-            }
-        }));
+        broker.on_broadcast(
+            Channel::Traffic,
+            Box::new(move |peer, report| {
+                if let Some(quotas) = weak.upgrade().map(Self).filter(Self::is_enabled)
+                    && let Ok(report) = serde_json::from_slice(report)
+                {
+                    quotas.ledger().apply_report(peer, &report, Instant::now());
+                }
+            }),
+        );
         let weak = Arc::downgrade(&shared);
         broker.set_metadata_quotas(Box::new(move |account| {
             Some(
@@ -293,10 +311,42 @@ impl Quotas {
             .try_store(owner, (bytes + RECORD_OVERHEAD_BYTES) as u64)
     }
 
-    /// Like [`Self::try_store`], for a delivery from another account's topic. Allows about twice the quota, and never waits.
+    /// Like [`Self::try_store`], for a delivery from another account. Allows about twice the quota, and never waits.
     pub fn try_deliver(&self, owner: AccountId, bytes: usize) -> bool {
         let mut ledger = self.ledger();
         ledger.try_store(owner, bytes as u64) || ledger.accepts_delivery(owner)
+    }
+
+    /// Whether the account has a storage quota.
+    pub fn limits_storage(&self, account: AccountId) -> bool {
+        self.is_enabled()
+            && self
+                .ledger()
+                .settings()
+                .limits(Some(account))
+                .stored_bytes
+                .is_some()
+    }
+
+    /// Reserves space for the additional copies that a fan-out creates.
+    ///
+    /// # Errors
+    /// They would raise the account's usage above about twice its quota.
+    pub fn reserve_copies(
+        &self,
+        account: AccountId,
+        bytes: usize,
+    ) -> Result<Reservation, QuotaExceeded> {
+        let bytes = bytes as u64;
+        if self.ledger().reserve(account, bytes) {
+            return Ok(Reservation {
+                quotas: self.clone(),
+                account,
+                bytes,
+            });
+        }
+        self.0.measurement_needed.notify_one();
+        Err(self.reject_write(account))
     }
 
     /// The bytes by which the owner's small tables have grown since it reached its storage quota. Also schedules a measurement,
@@ -358,7 +408,8 @@ impl Quotas {
             self.0.report_needed.notified().await;
             let report = self.ledger().take_report();
             if let Ok(report) = serde_json::to_vec(&report) {
-                self.0.broker.report_traffic(&report.into());
+                // A lost report only makes a peer admit more requests.
+                self.0.broker.broadcast(Channel::Traffic, &report.into());
             }
             sleep(INTERVAL_MIN).await;
         }

@@ -96,6 +96,8 @@ pub(super) struct Ledger {
     stored: Option<BTreeMap<AccountId, u64>>,
     /// Bytes that this node has accepted since the latest measurement started.
     written: BTreeMap<AccountId, u64>,
+    /// The bytes of the fan-outs in flight.
+    reserved: BTreeMap<AccountId, u64>,
     /// Bytes accepted before the running measurement started.
     measuring: BTreeMap<AccountId, u64>,
     /// Whether the last measurement predates the settings, or omits partitions that are expected to report soon.
@@ -233,10 +235,40 @@ impl Ledger {
     }
 
     pub(super) fn accepts_delivery(&self, account: AccountId) -> bool {
+        self.fits_overdraft(account, 0)
+    }
+
+    fn fits_overdraft(&self, account: AccountId, bytes: u64) -> bool {
         let limit = self.settings.limits(Some(account)).stored_bytes;
         limit.is_none_or(|limit| {
-            self.stored_by(account) < limit.saturating_add(limit.max(OVERDRAFT_BYTES_MIN))
+            self.stored_by(account) + bytes < limit.saturating_add(limit.max(OVERDRAFT_BYTES_MIN))
         })
+    }
+
+    pub(super) fn reserve(&mut self, account: AccountId, bytes: u64) -> bool {
+        let unmeasured: u64 = [&self.written, &self.measuring, &self.reserved]
+            .into_iter()
+            .filter_map(|bytes| bytes.get(&account))
+            .sum();
+        let fits = bytes == 0 || self.fits_overdraft(account, unmeasured + bytes);
+        if fits {
+            *self.reserved.entry(account).or_default() += bytes;
+        }
+        fits
+    }
+
+    /// The bytes count as written until they are measured.
+    pub(super) fn release(&mut self, account: AccountId, bytes: u64) {
+        if let Some(left @ 1..) = self
+            .reserved
+            .remove(&account)
+            .map(|reserved| reserved.saturating_sub(bytes))
+        {
+            self.reserved.insert(account, left);
+        }
+        if self.headroom(account).is_some() {
+            *self.written.entry(account).or_default() += bytes;
+        }
     }
 
     /// Whether the account has a storage quota for which there is no usable measurement yet.

@@ -12,7 +12,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-pub use enforcer::{AccountUsage, ConnectionPermit, Quotas};
+pub use enforcer::{AccountUsage, ConnectionPermit, Quotas, Reservation};
 pub use error::QuotaExceeded;
 pub(crate) use error::metadata_quota_error;
 pub use levada_admin_model::quotas::Quota;

@@ -256,7 +256,8 @@ impl Client {
         self.0.clock.get_or_init(|| clock);
     }
 
-    pub(crate) fn now(&self) -> SystemTime {
+    /// Cluster time.
+    pub fn now(&self) -> SystemTime {
         self.0
             .clock
             .get()

@@ -10,7 +10,7 @@ use levada_gateway::{
 use levada_host::{Host, Options};
 use levada_identity::Identity;
 use levada_node::{Node, NodeOptions};
-use levada_outbound::{Couriers, Functions, Guard, Push};
+use levada_outbound::{Guard, Transports};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -107,21 +107,13 @@ impl Front {
     }
 }
 
-fn outbound() -> Couriers {
+fn outbound() -> Transports {
     let guard = Arc::new(Guard::new(Default::default()));
     let client =
         levada_outbound::Client::new(&Default::default(), guard, Default::default()).unwrap();
-    Couriers {
-        push: Push::new(client.clone(), &Default::default()).unwrap(),
-        functions: Functions {
-            here: None,
-            endpoint: None,
-            client: client.clone(),
-        },
+    Transports {
         client,
-        mailer: None,
-        sms: None,
-        streams: None,
+        function_endpoint: None,
     }
 }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use levada_outbound::{Allowed, MailSecurity, PushAddresses};
+use levada_outbound::Allowed;
+use levada_sns::transport::{MailSecurity, PushAddresses};
 
 use super::environment::Variables;
 use super::values::{self, Meaning};

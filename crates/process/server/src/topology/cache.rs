@@ -1,12 +1,13 @@
 //! Shares snapshots between callers. At most one is collected per account at a time, and only on request.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
 use levada_broker::RouteError;
 use levada_host::Host;
+use levada_host::delivery::{INVOCATION, unqualified};
 use levada_host::topology::{Graph, Topology};
 use levada_types::AccountId;
 use tokio::time::timeout;
@@ -146,5 +147,32 @@ async fn collect(
     account: AccountId,
 ) -> (&'static str, Option<Graph>) {
     let graph = timeout(SERVICE_TIMEOUT, source.graph(host, account)).await;
-    (source.list_action(), graph.ok().and_then(Result::ok))
+    let graph = graph
+        .ok()
+        .and_then(Result::ok)
+        .map(|graph| with_failures(host, account, graph));
+    (source.list_action(), graph)
+}
+
+/// Adds the delivery errors that the service has not reported itself.
+fn with_failures(host: &Host, account: AccountId, mut graph: Graph) -> Graph {
+    let (status, account) = (&host.deliveries, account.to_string());
+    let mut sources = HashSet::new();
+    for node in &mut graph.nodes {
+        if let Some(failure) = status.failure(&node.id, INVOCATION) {
+            node.error.get_or_insert(failure.message);
+        }
+        sources.insert(node.id.as_str());
+    }
+    for edge in graph.edges.iter_mut().filter(|edge| {
+        edge.error.is_none() && !edge.is_disabled && sources.contains(edge.from.as_str())
+    }) {
+        // The caller may not be allowed to see the function's own error.
+        let function_fails = || {
+            edge.to.split(':').nth(4) == Some(&account)
+                && status.failure(unqualified(&edge.to), INVOCATION).is_some()
+        };
+        edge.error = status.failure(&edge.from, &edge.to).map(|failure| failure.message).or_else(|| function_fails().then(|| "The function receives the events, but its invocations fail. Check its last error and its log.".to_owned()));
+    }
+    graph
 }

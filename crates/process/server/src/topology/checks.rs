@@ -12,6 +12,8 @@ use super::snapshot::{Link, Visible};
 const BACKLOG_AGE_MS: u64 = 5 * 60_000;
 /// The largest number of findings in a response. Those with the lowest priority are only counted.
 const FINDINGS_MAX: usize = 50;
+/// The largest number of notes that name their connection.
+const NOTES_MAX: usize = 5;
 /// Error messages can quote a destination's response.
 const ERROR_CHARS_MAX: usize = 300;
 
@@ -83,8 +85,37 @@ pub(super) fn run(visible: &Visible<'_>) -> Checks {
         warnings,
         is_incomplete: visible.snapshot.is_incomplete,
         is_restricted: visible.is_restricted(),
+        notes: notes(visible),
         queues,
     }
+}
+
+/// The connections that would not work on AWS.
+fn notes(visible: &Visible<'_>) -> Vec<String> {
+    let mut all = visible.nodes().flat_map(|(index, node)| {
+        visible
+            .links(index)
+            .filter(move |link| link.owner == index && link.edge.error.is_none())
+            .filter_map(move |link| Some((node, link.to, link.edge.note.as_ref()?)))
+    });
+    let mut notes: Vec<_> = all
+        .by_ref()
+        .take(NOTES_MAX)
+        .map(|(node, to, note)| {
+            format!(
+                "{} delivers to {}, but {note}",
+                label(node),
+                label(&visible.node(to))
+            )
+        })
+        .collect();
+    if let omitted @ 1.. = all.count() {
+        notes.push(format!(
+            "{} would need a policy on AWS",
+            of(omitted as u64, "other connection", "other connections")
+        ));
+    }
+    notes
 }
 
 fn add_queue(totals: &mut QueueTotals, node: &Node, has_dead_letters: bool) {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use levada_host::auth::on_behalf::Writer;
 use levada_host::expressions::Budget;
 use levada_host::stacks::{Findings, UNRESOLVED, invalid};
 use levada_host::{Failure, tags};
@@ -17,13 +16,14 @@ use crate::model::{Blob, Deployment, Parameter, Stack, truncate};
 use crate::plan::changes::Comparison;
 use crate::plan::validate::{Plan, validate};
 use crate::plan::{capabilities, definition};
-use crate::session::{SERVICE_PRINCIPAL, StackSession};
+use crate::session::StackSession;
 use crate::shapes::{self, Action, Capability, Change, ErrorKind, Tag};
 use crate::store::stacks::Stored;
 use crate::store::table::encode;
 use crate::template::evaluate::Scope;
 use crate::template::sections::Template;
 use crate::template::{syntax, transform};
+use crate::workers::notifications;
 
 /// Errors that one response lists.
 const LISTED_ERRORS_MAX: usize = 1_000;
@@ -192,14 +192,11 @@ impl Submission<'_> {
                     "Notification ARN {arn} must be a standard SNS topic in the stack's region."
                 )));
             }
-            let writer = Writer {
-                service: SERVICE_PRINCIPAL,
-                source: &source,
-                account: stack.id.account,
-            };
             call.host
-                .on_behalf_of(call.caller)
-                .write_to(arn, Some(writer))
+                .authorize_route(
+                    call.caller,
+                    &notifications::route(stack.id.account, &source, arn),
+                )
                 .await?;
         }
         let tags = self.tags.map(|tags| {

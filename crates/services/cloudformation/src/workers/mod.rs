@@ -6,7 +6,7 @@ mod create;
 mod custom;
 mod delete;
 mod journal;
-mod notifications;
+pub(crate) mod notifications;
 mod phases;
 mod policies;
 mod step;

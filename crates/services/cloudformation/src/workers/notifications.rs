@@ -2,21 +2,35 @@
 
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use levada_broker::DropReason;
+use levada_host::delivery::{Grantee, Record, Route, Sender};
 use levada_host::{Failure, Host, clock};
-use levada_types::boxed;
-use levada_wire::sns::PublishRequest;
+use levada_types::{AccountId, boxed};
 use tokio::sync::watch;
 use tracing::warn;
 
 use crate::errors::{is_retryable, reason, retry};
 use crate::model::{Event, StackId};
+use crate::session::SERVICE_PRINCIPAL;
 use crate::store::events::Notification;
 use crate::store::stacks::{Lease, lease_key};
 use crate::store::table::{Group, Store, decode};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const BATCH_ROWS: usize = 32;
+
+/// The route from a stack to one of its topics.
+pub(crate) fn route<'a>(account: AccountId, stack_arn: &'a str, topic: &'a str) -> Route<'a> {
+    let sender = Sender {
+        needs_source_condition: true,
+        ..Sender::with_principal("cloudformation", SERVICE_PRINCIPAL)
+    };
+    Route {
+        grantee: Some(Grantee::Account),
+        ..sender.route(account, stack_arn, topic)
+    }
+}
 
 /// Returns once the operation has finished and its outbox is empty.
 #[boxed]
@@ -29,7 +43,7 @@ pub(super) async fn publish(
         Store::of(host),
         Group::outbox(&lease_key(&lease.stack, lease.operation)),
     );
-    let (topics, owner, stack) = (host.ports.topics()?, lease.stack.owner(), lease.stack.arn());
+    let stack = lease.stack.arn();
     let mut has_warned = false;
     loop {
         let was_finished = *is_finished.borrow_and_update();
@@ -38,13 +52,19 @@ pub(super) async fn publish(
         for (key, bytes) in rows {
             let notification: Notification = decode(&bytes)?;
             for topic in notification.topics {
-                let request = PublishRequest {
-                    topic_arn: Some(topic.clone()),
+                let record = Record {
                     subject: Some("AWS CloudFormation Notification".to_owned()),
-                    message: message(&lease.stack, &notification.event),
-                    ..PublishRequest::default()
+                    ..Record::new(message(&lease.stack, &notification.event))
                 };
-                match retry(&|| topics.publish(host, &owner, request.clone())).await {
+                let route = route(lease.stack.account, &stack, &topic);
+                match retry(&|| {
+                    Box::pin(
+                        host.deliver(&route, record.clone())
+                            .map_err(|error| *error.cause),
+                    )
+                })
+                .await
+                {
                     Ok(_) => {}
                     Err(failure) if is_retryable(&failure) => return Err(failure),
                     Err(failure) => {

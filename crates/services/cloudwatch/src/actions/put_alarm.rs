@@ -1,11 +1,11 @@
 //! `PutMetricAlarm` and `PutCompositeAlarm`.
 
 use levada_host::Failure;
-use levada_host::auth::on_behalf::Writer;
 
 use super::call::{Call, invalid};
 use super::{queries, tags};
 use crate::alarms::composite::{self, Selection};
+use crate::alarms::notify::route;
 use crate::alarms::rule::Rule;
 use crate::model::{AlarmMetric, AlarmSettings, Composite, MissingData, Suppressor};
 use crate::point::Statistic;
@@ -115,26 +115,18 @@ async fn authorize_actions(
     settings: &AlarmSettings,
 ) -> Result<(), Failure> {
     for arn in settings.actions() {
-        let service = match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
-            ["arn", _, "sns", _, _, topic] if !topic.is_empty() => "cloudwatch.amazonaws.com",
-            ["arn", _, "lambda", _, _, function] if function.starts_with("function:") => {
-                "lambda.alarms.cloudwatch.amazonaws.com"
-            }
+        match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
+            ["arn", _, "sns", _, _, topic] if !topic.is_empty() => {}
+            ["arn", _, "lambda", _, _, function] if function.starts_with("function:") => {}
             ["arn", _, _, _, _, _] => {
                 return invalid(format!(
                     "The action {arn} is not supported. Use an SNS topic or a Lambda function."
                 ));
             }
             _ => return invalid(format!("Invalid arn syntax: {arn}")),
-        };
-        let writer = Writer {
-            service,
-            source: alarm_arn,
-            account: call.caller.account,
-        };
+        }
         call.host
-            .on_behalf_of(call.caller)
-            .write_to(arn, Some(writer))
+            .authorize_route(call.caller, &route(call.caller.account, alarm_arn, arn))
             .await?;
     }
     Ok(())

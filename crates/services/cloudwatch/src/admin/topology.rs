@@ -1,12 +1,14 @@
 //! Alarms and their actions in the topology.
 
+use std::collections::BTreeSet;
+
 use futures::future::BoxFuture;
-use levada_broker::Broker;
 use levada_host::Host;
 use levada_host::admin::ViewError;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
+use crate::alarms::notify::route;
 use crate::alarms::{Alarms, scopes};
 use crate::shapes::{AlarmType, StateValue};
 
@@ -22,11 +24,12 @@ impl Topology for AlarmActions {
         host: &'a Host,
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
-        Box::pin(async move { Ok(graph(host.broker(), account)) })
+        Box::pin(async move { Ok(graph(host, account)) })
     }
 }
 
-fn graph(broker: &Broker, account: AccountId) -> Graph {
+fn graph(host: &Host, account: AccountId) -> Graph {
+    let broker = host.broker();
     let mut graph = Graph::default();
     for alarm_type in [AlarmType::MetricAlarm, AlarmType::CompositeAlarm] {
         for (_, region) in scopes(broker, alarm_type)
@@ -44,10 +47,10 @@ fn graph(broker: &Broker, account: AccountId) -> Graph {
                     region.as_str(),
                     &alarm.name,
                 );
-                for action in &alarm.settings.alarm_actions {
+                for action in BTreeSet::from_iter(alarm.settings.actions()) {
                     graph.edges.push(Edge {
                         is_disabled: !alarm.settings.actions_enabled,
-                        ..Edge::new(&node.id, action)
+                        ..host.edge(&route(account, &node.id, action))
                     });
                 }
                 if alarm.state == StateValue::Alarm {

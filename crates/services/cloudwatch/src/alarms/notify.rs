@@ -1,12 +1,35 @@
 //! Executes an alarm's pending actions: publishes to topics and invokes functions.
 
-use levada_host::{Caller, Failure, Host, random};
-use levada_wire::sns::{PublishRequest, TopicArn};
+use levada_host::delivery::{DeliveryResult, Grantee, Record, Route, Sender};
+use levada_host::{Failure, Host};
+use levada_types::AccountId;
 
 use super::registry::Alarms;
 use super::{event, history, message};
 use crate::model::{Alarm, PendingActions};
 use crate::shapes::StateValue;
+
+/// The route of an alarm's action.
+pub(crate) fn route<'a>(account: AccountId, alarm_arn: &'a str, action: &'a str) -> Route<'a> {
+    let principal = if is_function(action) {
+        "lambda.alarms.cloudwatch.amazonaws.com"
+    } else {
+        "cloudwatch.amazonaws.com"
+    };
+    let sender = Sender {
+        needs_source_condition: true,
+        accepts_owner_grant: true,
+        ..Sender::with_principal("cloudwatch", principal)
+    };
+    Route {
+        grantee: Some(Grantee::Account),
+        ..sender.route(account, alarm_arn, action)
+    }
+}
+
+fn is_function(arn: &str) -> bool {
+    arn.split(':').nth(2) == Some("lambda")
+}
 
 /// Tries each pending action once. Failed and suppressed actions stay pending.
 pub(crate) async fn run_actions(
@@ -23,11 +46,7 @@ pub(crate) async fn run_actions(
     let mut failed = Vec::new();
     for arn in arns {
         let failure = execute(host, alarms, alarm, *old_state, arn).await.err();
-        let error = failure.map(|failure| {
-            failure
-                .into_aws("alarm action", &random::uuid().text())
-                .message
-        });
+        let error = failure.map(|error| error.message);
         if let Some(error) = &error {
             tracing::warn!(alarm = alarm.name, arn, %error, "an alarm action failed and will be retried");
             failed.push(arn.clone());
@@ -51,21 +70,19 @@ async fn execute(
     alarm: &Alarm,
     old_state: StateValue,
     arn: &str,
-) -> Result<(), Failure> {
-    if arn.split(':').nth(2) == Some("lambda") {
-        let event = event::encode(alarms, alarm, old_state).into();
-        let functions = host.ports.functions()?;
-        return functions
-            .invoke_async(host, alarms.account, arn, event)
-            .await;
-    }
-    let request = PublishRequest {
-        topic_arn: Some(TopicArn::parse(arn, "TopicArn")?.to_string()),
-        subject: Some(message::subject(alarms.region, alarm)),
-        message: message::encode(alarms, alarm, old_state),
-        ..PublishRequest::default()
+) -> DeliveryResult {
+    let record = if is_function(arn) {
+        Record::new(event::encode(alarms, alarm, old_state))
+    } else {
+        Record {
+            subject: Some(message::subject(alarms.region, alarm)),
+            deduplication_id: Some(alarm.transitioned_ms.to_string()),
+            ..Record::new(message::encode(alarms, alarm, old_state))
+        }
     };
-    let caller = Caller::internal(alarms.account, alarms.region.clone());
-    let topics = host.ports.topics()?;
-    topics.publish_once(host, &caller, request).await
+    host.deliver(
+        &route(alarms.account, &alarms.arn(&alarm.name), arn),
+        record,
+    )
+    .await
 }

@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::call::Call;
-use crate::delivery::authorization::PUT_EVENTS;
 use crate::limits::POLICY_BYTES_MAX;
 use crate::model::BusKey;
+use crate::model::PUT_EVENTS;
 use crate::shapes::{ErrorKind, PutPermissionRequest, RemovePermissionRequest};
 
 pub(super) async fn put(call: Call<'_>, input: &PutPermissionRequest) -> Result<(), Failure> {

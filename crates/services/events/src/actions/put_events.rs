@@ -10,11 +10,11 @@ use levada_types::Timestamp;
 use levada_wire::AwsError;
 
 use super::call::Call;
-use crate::delivery::authorization::PUT_EVENTS;
+
 use crate::delivery::dispatcher::{Dispatcher, matching};
 use crate::event::{Event, NewEvent};
 use crate::limits::{ENTRIES_BYTES_MAX, EVENT_BYTES_MAX};
-use crate::model::{BusKey, SERVICE};
+use crate::model::{BusKey, PUT_EVENTS, SERVICE};
 use crate::rules::compiled::CompiledBus;
 use crate::shapes::{
     ErrorKind, PutEventsRequest, PutEventsRequestEntry, PutEventsResponse, PutEventsResultEntry,
@@ -126,7 +126,14 @@ async fn put_entry(
         return Ok(id);
     };
     let result = match matching(call.host, &key, bus, &event).await {
-        Ok(Ok(rules)) => dispatcher.trigger(call.host, &rules, event).await,
+        Ok(Ok(rules)) => {
+            let reservation = dispatcher
+                .reserve(call.host, key.account, &rules, &event)
+                .await;
+            let _reservation =
+                reservation.map_err(|error| ("ThrottlingException", error.message))?;
+            dispatcher.trigger(call.host, &rules, event).await
+        }
         Ok(Err(exceeded)) => return Err(("InvalidArgument", exceeded.to_string())),
         Err(error) => Err(error),
     };

@@ -4,7 +4,7 @@ use levada_host::auth::cross_account::requester;
 use levada_host::{Failure, random};
 
 use super::call::{Call, limit_exceeded, paginate};
-use crate::delivery::{authorization, retry_queue};
+use crate::delivery::retry_queue;
 use crate::limits::TARGETS_MAX;
 use crate::model::{RuleRow, TargetRow};
 use crate::rules::target::CompiledTarget;
@@ -29,7 +29,12 @@ pub(super) async fn put(
         };
         let target = CompiledTarget::new(&key, row)
             .map_err(|message| ErrorKind::Validation.error(message))?;
-        authorization::check_caller(call.host, call.caller, &target).await?;
+        for route in [target.route()]
+            .into_iter()
+            .chain(target.dead_letter_route())
+        {
+            call.host.authorize_route(call.caller, &route).await?;
+        }
         rows.push(target.row);
     }
     call.modify_rule(&key, &|rule| {

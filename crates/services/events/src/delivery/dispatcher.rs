@@ -1,27 +1,28 @@
 //! Delivers an event to all its targets concurrently. On success the event is durable in each target or in its retry queue.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
+use levada_host::Host;
+use levada_host::delivery::{self, ErrorKind};
 use levada_host::expressions::WorkLimitExceeded;
-use levada_host::{Failure, Host};
-use levada_wire::sns::PublishRequest;
+use levada_host::quotas::Reservation;
+use levada_types::AccountId;
 use tokio::time::timeout;
 
-use crate::delivery::destinations::{log_write, queue_message, result_of, send_message};
 use crate::delivery::error::{DeliveryError, ErrorCode};
-use crate::delivery::{authorization, retry_queue};
+use crate::delivery::record::record;
+use crate::delivery::retry_queue;
 use crate::event::Event;
 use crate::metrics::{Counter, Counters};
 use crate::model::BusKey;
 use crate::rules::cache::RuleCache;
 use crate::rules::compiled::{CompiledBus, CompiledRule};
 use crate::rules::target::{CompiledTarget, Destination};
-use crate::shapes::ErrorKind;
 
 /// How long a producer waits for a target. It exceeds an election, because an abandoned write can cause a duplicate.
 const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,23 +40,61 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
-    /// Puts an event on a bus without authorization. Returns false if the bus does not exist.
-    pub(crate) fn put<'a>(
-        &'a self,
-        host: &'a Host,
-        key: &'a BusKey,
-        event: Event,
-    ) -> BoxFuture<'a, Result<bool, Failure>> {
-        Box::pin(async move {
-            self.rules.confirm(host.broker()).await?;
-            let Some(bus) = self.rules.bus(host, key).await else {
-                return Ok(false);
+    /// The rules of a bus that an event matches, or `None` if the bus does not exist.
+    pub(crate) async fn rules_for(
+        &self,
+        host: &Host,
+        key: &BusKey,
+        event: &Event,
+    ) -> Result<Option<Vec<Arc<CompiledRule>>>, delivery::DeliveryError> {
+        let Some(bus) = self.rules.bus(host, key).await else {
+            return Ok(None);
+        };
+        matching(host, key, bus, event)
+            .await?
+            .map(Some)
+            .map_err(|error| ErrorKind::Invalid.error(error.to_string()))
+    }
+
+    /// Reserves storage quota for all copies of an event, including those on the account's other buses.
+    pub(crate) async fn reserve(
+        &self,
+        host: &Host,
+        account: AccountId,
+        rules: &[Arc<CompiledRule>],
+        event: &Event,
+    ) -> Result<Option<Reservation>, delivery::DeliveryError> {
+        if !host.quotas.limits_storage(account) {
+            return Ok(None);
+        }
+        let (mut bytes, mut forwards) = (copied_bytes(host, rules, event).await, BTreeMap::new());
+        for rule in rules {
+            for target in rule.targets() {
+                if let Destination::Bus(bus) = &target.destination
+                    && bus.account == account
+                    && !event.is_forwarded
+                {
+                    forwards.entry(bus.row_name()).or_insert((bus, 0)).1 += 1;
+                }
+            }
+        }
+        for (bus, count) in forwards.into_values() {
+            let rules = match self.rules_for(host, bus, event).await {
+                // The forward will fail with the same error.
+                Err(error) if error.kind == ErrorKind::Invalid => None,
+                rules => rules?,
             };
-            let rules = matching(host, key, bus, &event).await?;
-            let rules = rules.map_err(|error| ErrorKind::Validation.error(error.to_string()))?;
-            self.trigger(host, &rules, event).await?;
-            Ok(true)
-        })
+            bytes += count * copied_bytes(host, &rules.unwrap_or_default(), event).await;
+        }
+        // The event itself has been admitted.
+        host.quotas
+            .reserve_copies(account, bytes.saturating_sub(event.json.len()))
+            .map(Some)
+            .map_err(|exceeded| {
+                ErrorKind::QuotaExceeded.error(format!(
+                    "{exceeded} The event's targets would store {bytes} bytes."
+                ))
+            })
     }
 
     /// Delivers an event to the targets of `rules`. After an error, some targets may have the event.
@@ -66,13 +105,21 @@ impl Dispatcher {
         event: Event,
     ) -> Result<(), RouteError> {
         let in_flight_max = (IN_FLIGHT_BYTES_MAX / event.json.len()).clamp(1, IN_FLIGHT_MAX);
+        let forwards_max =
+            (IN_FLIGHT_BYTES_MAX / event.json.len() / IN_FLIGHT_MAX).clamp(1, IN_FLIGHT_MAX);
         let event = Arc::new(event);
         let mut in_flight = FuturesUnordered::new();
         let mut result = Ok(());
         for rule in rules {
             self.counters.increment(Counter::Triggered, &rule.arn);
             for target in rule.targets() {
-                if in_flight.len() >= in_flight_max
+                // A forward has deliveries of its own in flight.
+                let limit = if is_forward(target) {
+                    forwards_max
+                } else {
+                    in_flight_max
+                };
+                while in_flight.len() >= limit
                     && let Some(finished) = in_flight.next().await
                 {
                     result = result.and(finished);
@@ -96,7 +143,14 @@ impl Dispatcher {
         let error = if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
             timed_out()
         } else {
-            match timeout(FIRST_ATTEMPT_TIMEOUT, self.deliver(host, target, event)).await {
+            let attempt = self.deliver(host, target, event, true);
+            // The next bus limits each of its own attempts. Abandoning a forward would repeat those that succeeded.
+            let result = if is_forward(target) {
+                Ok(attempt.await)
+            } else {
+                timeout(FIRST_ATTEMPT_TIMEOUT, attempt).await
+            };
+            match result {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(error)) => error,
                 Err(_) => {
@@ -117,73 +171,54 @@ impl Dispatcher {
         host: &Host,
         target: &Arc<CompiledTarget>,
         event: &Arc<Event>,
+        is_reserved: bool,
     ) -> Result<(), DeliveryError> {
-        let (account, bytes) = (target.rule.bus.account, target.scanned_bytes(event));
-        let payload = host
-            .expressions
-            .run_sized(account, bytes, || target.payload(event));
-        let payload = payload
-            .await
-            .map_err(|message| ErrorCode::InvalidJson.error(message))?;
-        authorization::check_target(host, target, event, payload.len()).await?;
-        let (ports, owner, arn) = (&host.ports, &target.owner, &target.row.settings.arn);
-        match &target.destination {
-            Destination::Queue { arn, group } => {
-                let request = queue_message(host, arn, group.as_ref(), target, event, payload);
-                send_message(host, arn, request).await?;
-            }
-            Destination::Topic => {
-                let request = PublishRequest {
-                    topic_arn: Some(arn.clone()),
-                    message: payload,
-                    ..PublishRequest::default()
-                };
-                ports.topics()?.publish(host, owner, request).await?;
-            }
-            Destination::Stream { partition_key } => {
-                let key = partition_key
-                    .as_ref()
-                    .and_then(|path| path.select_text(&event.json));
-                let key = key.unwrap_or_else(|| event.id.clone());
-                ports
-                    .streams()?
-                    .put_record(host, owner, arn, key, payload.into())
-                    .await?;
-            }
-            Destination::DeliveryStream => result_of(
-                ports
-                    .delivery_streams()?
-                    .intake()
-                    .put(arn, payload.into())
-                    .await,
-            )?,
-            Destination::Function => {
-                result_of(ports.functions()?.invoker().keep(arn, payload.into()).await)?
-            }
-            Destination::LogGroup { name } => {
-                ports
-                    .logs()?
-                    .put(host, owner, log_write(name, target, event, payload)?)
-                    .await?
-            }
-            Destination::Bus(_) if event.is_forwarded => {
-                return Err(ErrorCode::SecondHop
-                    .error("An event from another event bus cannot be forwarded again."));
-            }
-            Destination::Bus(bus) => {
-                let forwarded = Event {
-                    is_forwarded: true,
-                    ..Event::clone(event)
-                };
-                if !self.put(host, bus, forwarded).await? {
-                    return Err(ErrorCode::NoResource.error(bus.not_found().message));
-                }
-            }
-        }
+        let (route, payload) = (target.route(), payload(host, target, event).await);
+        let record = payload
+            .and_then(|payload| record(target, event, payload, is_reserved))
+            .inspect_err(|error| host.deliveries.set(&route, Some(&error.message)))?;
+        host.deliver(&route, record).await?;
         self.counters
             .increment(Counter::Delivered, &target.rule_arn);
         Ok(())
     }
+}
+
+const fn is_forward(target: &CompiledTarget) -> bool {
+    matches!(target.destination, Destination::Bus(_))
+}
+
+async fn payload(
+    host: &Host,
+    target: &CompiledTarget,
+    event: &Event,
+) -> Result<String, DeliveryError> {
+    let payload =
+        host.expressions
+            .run_sized(target.rule.bus.account, target.scanned_bytes(event), || {
+                target.payload(event)
+            });
+    payload
+        .await
+        .map_err(|message| ErrorCode::InvalidJson.error(message))
+}
+
+/// The most that the rules' targets, or else their retry queues, store of an event.
+async fn copied_bytes(host: &Host, rules: &[Arc<CompiledRule>], event: &Event) -> usize {
+    let mut total = 0;
+    for rule in rules {
+        for target in rule.targets() {
+            let input = if target.has_template() {
+                payload(host, target, event)
+                    .await
+                    .map_or(0, |payload| payload.len())
+            } else {
+                target.row.settings.input.as_ref().map_or(0, String::len)
+            };
+            total += input.max(event.json.len());
+        }
+    }
+    total
 }
 
 /// The rules that an event matches. It releases the bus, so that slow deliveries do not retain an outdated index.

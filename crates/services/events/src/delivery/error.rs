@@ -1,7 +1,6 @@
 //! Classifies failed deliveries with the error codes of AWS's dead-letter queues.
 
-use levada_broker::RouteError;
-use levada_host::{Failure, random};
+use levada_host::delivery::{self, ErrorKind};
 
 /// Retry queues store these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
@@ -48,32 +47,16 @@ pub(crate) struct DeliveryError {
     pub(crate) message: String,
 }
 
-impl From<Failure> for DeliveryError {
-    fn from(failure: Failure) -> Self {
-        if matches!(failure, Failure::Route(RouteError::Overloaded)) {
-            return ErrorCode::Internal.error("The cluster is overloaded.");
-        }
-        let error = failure.into_aws("event delivery", &random::uuid().text());
-        let has = |parts: &[&str]| parts.iter().any(|part| error.query_code.contains(part));
-        let code = if error.status >= 500 {
-            ErrorCode::Internal
-        } else if has(&["Throttl", "ThroughputExceeded"]) {
-            ErrorCode::Throttling
-        } else if has(&["AccessDenied", "Authorization", "KMS", "Kms"]) {
-            ErrorCode::NoPermissions
-        } else if has(&["NotFound", "NonExistent"]) {
-            ErrorCode::NoResource
-        } else if has(&["Invalid", "Validation", "Missing"]) {
-            ErrorCode::InvalidParameter
-        } else {
-            ErrorCode::FromTarget
+impl From<delivery::DeliveryError> for DeliveryError {
+    fn from(error: delivery::DeliveryError) -> Self {
+        let code = match error.kind {
+            ErrorKind::Unavailable => ErrorCode::Internal,
+            ErrorKind::Throttled | ErrorKind::QuotaExceeded => ErrorCode::Throttling,
+            ErrorKind::NotFound => ErrorCode::NoResource,
+            ErrorKind::Denied => ErrorCode::NoPermissions,
+            ErrorKind::Invalid => ErrorCode::InvalidParameter,
+            ErrorKind::Failed => ErrorCode::FromTarget,
         };
         code.error(error.message)
-    }
-}
-
-impl From<RouteError> for DeliveryError {
-    fn from(error: RouteError) -> Self {
-        Failure::Route(error).into()
     }
 }

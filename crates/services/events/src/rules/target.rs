@@ -4,18 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use levada_host::Caller;
 use levada_host::auth::resource::Arn;
+use levada_host::delivery::{AuthorizationCache, Grantee, Route, Sender};
 use levada_host::regions::is_internal;
 use levada_types::QueueArn;
 use levada_types::json::compact;
 use levada_wire::sns::TopicArn;
 
 use crate::event::Event;
-use crate::model::{BusKey, RuleKey, TargetRow};
+use crate::model::{BusKey, PRINCIPAL, RuleKey, SERVICE, TargetRow};
 use crate::rules::path::JsonPath;
 use crate::rules::template::Template;
 use crate::shapes::Target;
+
+pub(crate) const SENDER: Sender = Sender {
+    needs_source_condition: true,
+    ..Sender::with_principal(SERVICE, PRINCIPAL)
+};
 
 /// A target that is ready for deliveries.
 #[derive(Debug)]
@@ -24,13 +29,8 @@ pub(crate) struct CompiledTarget {
     pub(crate) rule_arn: Arc<str>,
     pub(crate) row: TargetRow,
     pub(crate) destination: Destination,
-    /// The destination's account, as which an authorized delivery is written.
-    pub(crate) owner: Caller,
-    pub(crate) dead_letter_queue: Option<QueueArn>,
     input: Input,
-    /// The catalog generation and the second in which a delivery was last authorized on this node.
-    pub(crate) authorized_generation: AtomicU64,
-    pub(crate) authorized_second: AtomicU64,
+    authorization: AuthorizationCache,
     /// Until this time, this node stores events without attempting a delivery.
     pub(crate) suspended_until_ms: AtomicU64,
 }
@@ -43,19 +43,12 @@ impl PartialEq for CompiledTarget {
 
 #[derive(Debug)]
 pub(crate) enum Destination {
-    Queue {
-        arn: QueueArn,
-        group: Option<MessageGroup>,
-    },
+    Queue { group: Option<MessageGroup> },
     Topic,
-    Stream {
-        partition_key: Option<JsonPath>,
-    },
+    Stream { partition_key: Option<JsonPath> },
     DeliveryStream,
     Function,
-    LogGroup {
-        name: String,
-    },
+    LogGroup,
     Bus(BusKey),
 }
 
@@ -92,36 +85,50 @@ impl CompiledTarget {
                 return Err("Source EventBus and Target EventBus must not be the same.".to_owned());
             }
             (Destination::Bus(_), Input::Template(_))
-            | (
-                Destination::Bus(_) | Destination::LogGroup { .. },
-                Input::Constant | Input::Path(_),
-            ) => {
+            | (Destination::Bus(_) | Destination::LogGroup, Input::Constant | Input::Path(_)) => {
                 return Err(format!(
                     "Modifying the input for target {id} is not supported."
                 ));
             }
             _ => {}
         }
-        let dead_letter_queue = settings.dead_letter_arn().map(|arn| {
-            let queue = arn
-                .parse::<QueueArn>()
-                .ok()
-                .filter(|queue| !queue.name.is_fifo());
-            queue.ok_or_else(|| {
-                format!("DeadLetterConfig for target {id} must specify a standard SQS queue.")
-            })
-        });
+        if settings.dead_letter_arn().is_some_and(|arn| {
+            !arn.parse::<QueueArn>()
+                .is_ok_and(|queue| !queue.name.is_fifo())
+        }) {
+            return Err(format!(
+                "DeadLetterConfig for target {id} must specify a standard SQS queue."
+            ));
+        }
         Ok(Self {
             rule: rule.clone(),
             rule_arn: rule.arn().into(),
             destination,
-            owner: Caller::internal(arn.account, arn.region.clone()),
-            dead_letter_queue: dead_letter_queue.transpose()?,
             input,
             row,
-            authorized_generation: AtomicU64::default(),
-            authorized_second: AtomicU64::default(),
+            authorization: AuthorizationCache::default(),
             suspended_until_ms: AtomicU64::default(),
+        })
+    }
+
+    pub(crate) fn route(&self) -> Route<'_> {
+        Route {
+            role: self.row.settings.role_arn.as_deref(),
+            grantee: Some(Grantee::Creator(&self.row.requester)),
+            cache: Some(&self.authorization),
+            ..SENDER.route(
+                self.rule.bus.account,
+                &self.rule_arn,
+                &self.row.settings.arn,
+            )
+        }
+    }
+
+    pub(crate) fn dead_letter_route(&self) -> Option<Route<'_>> {
+        Some(Route {
+            target: self.row.settings.dead_letter_arn()?,
+            cache: None,
+            ..self.route()
         })
     }
 
@@ -189,7 +196,10 @@ impl Destination {
                         "Parameter(s) SqsParameters must be specified for target: {id}."
                     ));
                 }
-                arn.text.parse().ok().map(|arn| Self::Queue { arn, group })
+                arn.text
+                    .parse::<QueueArn>()
+                    .ok()
+                    .map(|_| Self::Queue { group })
             }
             "sns" if arn.resource.ends_with(".fifo") => {
                 return Err(format!(
@@ -208,9 +218,9 @@ impl Destination {
             "lambda" => name("function:").map(|_| Self::Function),
             // Logs would resolve a name that is itself an ARN to a group that was not authorized.
             "logs" => name("log-group:")
-                .map(|name| name.strip_suffix(":*").unwrap_or(name).to_owned())
+                .map(|name| name.strip_suffix(":*").unwrap_or(name))
                 .filter(|name| !name.is_empty() && !name.contains([':', '*']))
-                .map(|name| Self::LogGroup { name }),
+                .map(|_| Self::LogGroup),
             "events" => BusKey::from_arn(arn.text).map(Self::Bus),
             service => {
                 return Err(format!(

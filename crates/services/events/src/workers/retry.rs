@@ -7,20 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use levada_broker::{
-    Broker, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage, RouteError,
-};
+use levada_broker::{Broker, DropReason, Queue, ReceiveOptions, ReceivedMessage, RouteError};
 use levada_host::Host;
-use levada_types::{PartitionId, QueueArn, Timestamp};
+use levada_host::delivery::Record;
+use levada_types::PartitionId;
 use levada_wire::message::MessageAttributeValue;
-use levada_wire::sqs::SendMessageRequest;
 use levada_worker::{Backoff, ConfigSource, LEASE, Settled, Worker, with_lease};
 use prost::Message as _;
 use tokio::time::sleep;
 use tracing::debug;
 
-use crate::delivery::authorization::check_destination;
-use crate::delivery::destinations::send_message;
 use crate::delivery::dispatcher::Dispatcher;
 use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::delivery::retry_queue::FailedDelivery;
@@ -40,7 +36,7 @@ const BATCH_MESSAGES_MAX: u32 = 10;
 /// Concurrent batches while the target accepts events. A failing target gets one.
 const BATCHES_MAX: usize = 8;
 
-/// The partition whose leader runs the queue's worker and stores its last error.
+/// The partition whose leader runs the queue's worker .
 fn home(queue: &Queue) -> PartitionId {
     queue
         .partitions
@@ -229,22 +225,21 @@ impl Retries {
         if policy.reason_to_stop(error.code(), retries, age).is_none() {
             retries += 1;
             counters.increment(Counter::Retried, &target.rule_arn);
-            let Err(latest) = self.dispatcher.deliver(&self.host, target, &event).await else {
-                broker.note_delivered(
-                    self.queue.id,
-                    home(&self.queue),
-                    Timestamp::from_millis(broker.now_ms()),
-                );
+            let Err(latest) = self
+                .dispatcher
+                .deliver(&self.host, target, &event, false)
+                .await
+            else {
                 return Outcome::Settled(Settled::confirmed());
             };
             error = latest;
         }
-        self.record_error(error.message.clone());
+
         let delay = RETRY_BACKOFF.jittered(receive_count);
         let Some(reason) = policy.reason_to_stop(error.code(), retries, age) else {
             return Outcome::RetryAfter(delay.min(policy.age_max - age));
         };
-        let Some(queue) = &target.dead_letter_queue else {
+        let Some(route) = target.dead_letter_route() else {
             return self.drop_event(target, reason);
         };
         let request = dead_letter(
@@ -254,34 +249,12 @@ impl Retries {
             reason,
             retries.min(policy.retries_max),
         );
-        let Err(error) = self.send_dead_letter(target, queue, &event, request).await else {
+        if self.host.deliver(&route, request).await.is_ok() {
             counters.increment(Counter::DeadLettered, &target.rule_arn);
             return Outcome::Settled(Settled::confirmed());
-        };
+        }
         counters.increment(Counter::DeadLetterFailed, &target.rule_arn);
-        self.record_error(format!(
-            "Failed to send to the dead-letter queue {queue}: {}",
-            error.message
-        ));
         Outcome::RetryAfter(delay)
-    }
-
-    async fn send_dead_letter(
-        &self,
-        target: &CompiledTarget,
-        queue: &QueueArn,
-        event: &Event,
-        request: SendMessageRequest,
-    ) -> Result<(), DeliveryError> {
-        check_destination(
-            &self.host,
-            target,
-            &queue.to_string(),
-            event,
-            event.json.len(),
-        )
-        .await?;
-        send_message(&self.host, queue, request).await
     }
 
     fn drop_event(&self, target: &CompiledTarget, reason: DropReason) -> Outcome {
@@ -295,18 +268,6 @@ impl Retries {
             reason,
             1,
         ))
-    }
-
-    fn record_error(&self, detail: String) {
-        let failure = DeliveryFailure {
-            at: Timestamp::from_millis(self.host.now_ms()),
-            status: None,
-            detail,
-            delivered_at: None,
-        };
-        self.host
-            .broker()
-            .note_delivery_failure(self.queue.id, home(&self.queue), failure);
     }
 }
 
@@ -355,7 +316,7 @@ fn dead_letter(
     error: DeliveryError,
     reason: DropReason,
     retries: u32,
-) -> SendMessageRequest {
+) -> Record {
     let mut attributes = vec![
         ("RULE_ARN", target.rule.arn()),
         ("TARGET_ARN", target.row.settings.arn.clone()),
@@ -377,12 +338,12 @@ fn dead_letter(
     let attributes = attributes
         .into_iter()
         .filter(|(_, value)| !value.is_empty());
-    SendMessageRequest {
-        message_body: event.json.clone(),
-        message_attributes: attributes
+    Record {
+        trace: event.trace_header.clone().unwrap_or_default(),
+        attributes: attributes
             .map(|(name, value)| (name.to_owned(), MessageAttributeValue::string(value)))
             .collect(),
-        ..SendMessageRequest::default()
+        ..Record::new(event.json.clone())
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Before, Broker, RouteError, ShelfPut};
 use levada_host::Host;
+use levada_host::quotas::Reservation;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 use prost::Message;
@@ -29,6 +30,8 @@ const CLAIM_MS: u64 = 30_000;
 const CATCH_UP_MS: u64 = 300_000;
 /// How often the local clock and catalog are checked.
 const TICK: Duration = Duration::from_secs(1);
+/// How often a schedule checks whether its account is still full.
+const QUOTA_RETRY_MS: u64 = 5_000;
 const CLEANUP_PAGE_ROWS: usize = 1_000;
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -89,6 +92,19 @@ async fn fire_if_due(
     if now_ms < progress.claimed_until_ms {
         return Ok(progress.claimed_until_ms);
     }
+    let (event, rules) = (scheduled_event(&rule, due_ms, now_ms), [rule]);
+    let _reservation = match admit(host, dispatcher, &rules, event.as_ref()).await {
+        Ok(reservation) => reservation,
+        Err(error) => {
+            for target in rules[0].targets() {
+                host.deliveries.set(
+                    &target.route(),
+                    Some(&format!("The schedule is paused. {error}")),
+                );
+            }
+            return Ok(now_ms + QUOTA_RETRY_MS);
+        }
+    };
     let claim = Progress {
         claimed_until_ms: now_ms + CLAIM_MS,
         ..progress
@@ -107,8 +123,8 @@ async fn fire_if_due(
         ShelfPut::Changed => return Ok(0),
         ShelfPut::Full => return Err(RouteError::DiskFull),
     }
-    if let Some(event) = scheduled_event(&rule, due_ms, now_ms) {
-        dispatcher.trigger(host, &[rule], event).await?;
+    if let Some(event) = event {
+        dispatcher.trigger(host, &rules, event).await?;
     }
     let completed = Progress {
         completed_ms: due_ms.max(now_ms.saturating_sub(CATCH_UP_MS)),
@@ -124,6 +140,25 @@ async fn fire_if_due(
         sleep(TICK).await;
     }
     Ok(0)
+}
+
+/// An occurrence is new data, so the storage quota applies as it does to `PutEvents`.
+async fn admit(
+    host: &Host,
+    dispatcher: &Dispatcher,
+    rules: &[Arc<CompiledRule>; 1],
+    event: Option<&Event>,
+) -> Result<Option<Reservation>, String> {
+    let (account, Some(event)) = (rules[0].key.bus.account, event) else {
+        return Ok(None);
+    };
+    if !host.quotas.try_store(account, event.json.len()).await {
+        return Err(host.quotas.reject_write(account).to_string());
+    }
+    dispatcher
+        .reserve(host, account, rules, event)
+        .await
+        .map_err(|error| error.message)
 }
 
 fn scheduled_event(rule: &CompiledRule, due_ms: u64, now_ms: u64) -> Option<Event> {

@@ -13,6 +13,7 @@ use crate::model::destination::Kind;
 use crate::model::{ChangeError, DeliveryStream, StreamHeader, StreamKey};
 use crate::shapes::{Action, DestinationSettings, ErrorKind, ProcessorParameterName};
 use crate::store::key_pattern;
+use crate::workers::context::SENDER;
 
 const SERVICE_PRINCIPAL: &str = "firehose.amazonaws.com";
 
@@ -221,8 +222,7 @@ impl<'a> Call<'a> {
                     ProcessorParameterName::RoleArn => self.authorize_role(arn)?,
                     ProcessorParameterName::LambdaArn => match self
                         .host
-                        .on_behalf_of(self.caller)
-                        .write_to(arn, None)
+                        .authorize_route(self.caller, &SENDER.route(self.caller.account, "", arn))
                         .await
                     {
                         Err(Failure::Aws(error)) => return Err(denied(error)),

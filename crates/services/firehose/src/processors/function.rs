@@ -181,7 +181,7 @@ impl Function {
             let invocation = self.invocation(invoker, &ids, batch);
             let response = invoker
                 .updates
-                .run(invoker.context.host.outbound.functions.answer(&invocation))
+                .run(invoker.context.invoke(&invocation))
                 .await;
             let response =
                 response.unwrap_or_else(|_| Err("the function did not respond".to_owned()));

@@ -9,6 +9,7 @@ pub(crate) mod splunk;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use levada_host::delivery::ErrorKind;
 use levada_outbound::{Answer, Call, CallError, Client, Endpoint, Origin, Standing, Version};
 use levada_worker::BatchLimit;
 
@@ -21,7 +22,7 @@ use crate::model::checkpoint::derive_id;
 use crate::model::destination::Kind;
 use crate::record::Record;
 use crate::shapes::DestinationSettings;
-use crate::workers::context::WorkerContext;
+use crate::workers::context::{SENDER, WorkerContext};
 use crate::workers::output::{Errors, Output};
 use crate::workers::retry::{Attempts, Stop};
 
@@ -162,6 +163,7 @@ impl HttpSink {
                 .updates
                 .run(self.send(context, &request, is_whole_batch))
                 .await?;
+            let sent = records.len();
             let (mut accepted, mut retryable) = (Vec::new(), Vec::new());
             let counted = |failure| RecordError {
                 attempts: attempts.count,
@@ -175,6 +177,17 @@ impl HttpSink {
                 }
             }
             output.accepted(&accepted);
+            let failed = ErrorKind::Failed.error("the endpoint did not accept the record");
+            context
+                .host
+                .deliveries
+                .count(SENDER.service, "http", None, accepted.len());
+            context.host.deliveries.count(
+                SENDER.service,
+                "http",
+                Some(&failed),
+                sent - accepted.len(),
+            );
             let Some((_, failure)) = retryable.first() else {
                 attempts.reset();
                 break;

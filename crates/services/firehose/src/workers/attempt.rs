@@ -199,7 +199,12 @@ async fn transform(
     updates: &Updates,
 ) -> Result<Vec<Record>, Stop> {
     let (context, sealed) = (output.context, output.sealed);
-    if !context.host.outbound.functions.has(function.arn()) {
+    if !context
+        .host
+        .ports
+        .functions()
+        .is_ok_and(|functions| functions.is_invocable(&context.host, function.arn()))
+    {
         return Err(Stop::Blocked(NO_FUNCTION_HERE.to_owned()));
     }
     let invoker = Invoker {

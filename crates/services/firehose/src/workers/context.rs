@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use levada_broker::Broker;
 use levada_host::Host;
+use levada_host::delivery::{ErrorKind, Grant, Grantee, Route, Sender, unqualified};
+use levada_identity::AuthMode;
+use levada_outbound::Invocation;
 use levada_worker::{BatchLimit, compute};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Duration, sleep};
@@ -11,6 +15,7 @@ use tokio::time::{Duration, sleep};
 use crate::model::{StreamHeader, StreamKey};
 use crate::store::Stores;
 
+pub(crate) const SENDER: Sender = Sender::with_role("firehose");
 pub(crate) const MIB: u64 = 1 << 20;
 /// The size of each memory budget. A batch that needs more runs alone.
 const IN_FLIGHT_MIB_MAX: u32 = 384;
@@ -60,16 +65,49 @@ impl WorkerContext {
     /// Evaluates a function's current policy for the principal who configured the processor.
     pub(crate) fn authorize_function(&self, key: &StreamKey, arn: &str) -> Result<(), String> {
         let requester = StreamHeader::find(&self.broker, key).and_then(|row| row.requester);
-        match &self.host.ports.functions {
-            Some(functions)
-                if !functions.worker_may_invoke(&self.host, key.account, requester, arn) =>
-            {
-                Err(format!(
-                    "Access denied: {arn} is not shared with this delivery stream. Its owner must allow lambda:InvokeFunction."
-                ))
-            }
-            _ => Ok(()),
+        let source = key.arn();
+        let route = Route {
+            grantee: Some(
+                requester
+                    .as_ref()
+                    .map_or(Grantee::AnyOf(key.account), Grantee::Creator),
+            ),
+            // As when the processor is configured, only `enforce` requires a grant.
+            grant: if self.host.identity().mode() == AuthMode::Enforce {
+                Grant::CrossAccount
+            } else {
+                Grant::Never
+            },
+            ..SENDER.route(key.account, &source, arn)
+        };
+        let is_denied = |target| {
+            self.host
+                .check_delivery(&Route { target, ..route }, None)
+                .is_err_and(|error| error.kind == ErrorKind::Denied)
+        };
+        // Earlier versions stored no requester, and authorized an alias by the function's own policy.
+        if is_denied(arn) && (requester.is_some() || is_denied(unqualified(arn))) {
+            return Err(format!(
+                "Access denied: {arn} is not shared with this delivery stream. Its owner must allow lambda:InvokeFunction."
+            ));
         }
+        Ok(())
+    }
+
+    /// Invokes a processor and waits for its response.
+    pub(crate) async fn invoke(&self, invocation: &Invocation) -> Result<Bytes, String> {
+        let functions = self
+            .host
+            .ports
+            .functions()
+            .map_err(|error| error.to_string())?;
+        functions
+            .call(
+                &self.host,
+                &invocation.function_arn,
+                invocation.payload.clone(),
+            )
+            .await
     }
 
     /// Runs a job that parses JSON on a blocking thread.

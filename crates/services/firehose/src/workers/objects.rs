@@ -1,18 +1,18 @@
 //! Writes a delivery stream's objects to built-in buckets, or to the external object store.
 
 use bytes::Bytes;
-use levada_host::buckets::{BucketActor, NewObject, ObjectLocation};
+use levada_host::buckets::{BucketActor, ObjectLocation};
+use levada_host::delivery::{ErrorKind, Record, Route};
 use levada_host::{Failure, random};
-use levada_types::AccountId;
 
-use crate::model::DeliveryStream;
+use crate::model::{DeliveryStream, StreamKey};
 use crate::store::{KEY_BYTES_MAX, Stored, WriteError, WriteErrorKind};
-use crate::workers::context::WorkerContext;
+use crate::workers::context::{SENDER, WorkerContext};
 
 /// The buckets, as one delivery stream accesses them.
 pub(crate) struct Objects<'a> {
     pub(crate) context: &'a WorkerContext,
-    pub(crate) account: AccountId,
+    pub(crate) stream_key: &'a StreamKey,
     pub(crate) row: &'a DeliveryStream,
 }
 
@@ -25,13 +25,20 @@ impl Objects<'_> {
         content_encoding: Option<&'static str>,
     ) -> Result<(), WriteError> {
         let host = &self.context.host;
-        let Some(buckets) = host.built_in_buckets() else {
-            return self
+        if host.built_in_buckets().is_none() {
+            let result = self
                 .context
                 .stores
                 .put(bucket, key, body, content_encoding)
                 .await;
-        };
+            let error = result
+                .as_ref()
+                .err()
+                .map(|error| ErrorKind::Failed.error(&error.message));
+            host.deliveries
+                .count(SENDER.service, "s3", error.as_ref(), 1);
+            return result;
+        }
         if self.row.denied_buckets.iter().any(|name| name == bucket) {
             return Err(WriteError {
                 kind: WriteErrorKind::Denied,
@@ -40,19 +47,28 @@ impl Objects<'_> {
                 ),
             });
         }
-        let object = NewObject {
-            bucket,
-            key,
-            body,
+        let record = Record {
+            key: Some(key.to_owned()),
             content_type: Some("application/octet-stream"),
             content_encoding,
+            ..Record::new(body)
         };
-        buckets
-            .put(host, self.actor(bucket), object)
+        let (source, target) = (
+            self.stream_key.arn(),
+            format!("arn:{}:s3:::{bucket}", self.stream_key.region.partition()),
+        );
+        let route = Route {
+            role: self.role(bucket),
+            ..SENDER.route(self.stream_key.account, &source, &target)
+        };
+        host.deliver(&route, record)
             .await
-            .map_err(|failure| {
+            .map(drop)
+            .map_err(|error| {
+                let failure = *error.cause;
                 let kind = match &failure {
                     _ if key.len() > KEY_BYTES_MAX => WriteErrorKind::Object,
+                    _ if error.kind == ErrorKind::QuotaExceeded => WriteErrorKind::Bucket,
                     Failure::Aws(error) if error.status >= 500 => WriteErrorKind::Server,
                     Failure::Aws(error) if error.status == 403 => WriteErrorKind::Denied,
                     Failure::Aws(_) => WriteErrorKind::Bucket,
@@ -80,15 +96,19 @@ impl Objects<'_> {
             key,
             version: None,
         };
-        match buckets.get(host, self.actor(bucket), location, size).await {
+        let actor = BucketActor::Worker {
+            account: self.stream_key.account,
+            role: self.role(bucket),
+        };
+        match buckets.get(host, actor, location, size).await {
             Ok(body) if body.len() == size => Stored::Yes,
             Err(Failure::Aws(error)) if error.status == 404 => Stored::No,
             _ => Stored::Unknown,
         }
     }
 
-    fn actor(&self, bucket: &str) -> BucketActor<'_> {
-        let role = match self.row.destination.settings() {
+    fn role(&self, bucket: &str) -> Option<&str> {
+        match self.row.destination.settings() {
             Some(settings) => {
                 let mut uses = settings.buckets().into_iter();
                 uses.find(|used| used.name() == bucket)
@@ -100,10 +120,6 @@ impl Objects<'_> {
                 .source
                 .as_ref()
                 .map(|source| source.role_arn.as_str()),
-        };
-        BucketActor::Worker {
-            account: self.account,
-            role,
         }
     }
 }

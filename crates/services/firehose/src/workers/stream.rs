@@ -223,7 +223,7 @@ impl Worker<'_> {
             context: self.context,
             objects: Objects {
                 context: self.context,
-                account: self.stream_key.account,
+                stream_key: &self.stream_key,
                 row,
             },
             stream_key: self.stream_key,

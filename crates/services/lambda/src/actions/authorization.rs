@@ -8,10 +8,10 @@ use levada_wire::lambda::LATEST;
 
 use crate::error::invalid;
 use crate::model::function::Function;
-use crate::model::name::{FunctionRef, ResourceKey};
+use crate::model::name::ResourceKey;
 use crate::model::policy::URL_AUTH_TYPE_KEY;
 use crate::shapes::{Action, DestinationConfig, FunctionSettings, FunctionUrlAuthType, Request};
-use crate::{bucket_destination, bus_destination, destination};
+use crate::{bucket_destination, destination};
 
 /// Whether the action affects only the named version or alias, so that permission on its ARN suffices.
 fn is_scoped_to(action: Action, qualifier: &str) -> bool {
@@ -235,32 +235,12 @@ impl<'a> Authorizer<'a> {
             self.action,
             Action::PutFunctionEventInvokeConfig | Action::UpdateFunctionEventInvokeConfig
         );
-        if !is_invoke_config
-            && (FunctionRef::from_arn(arn).is_some() || bus_destination::parse(arn).is_some())
-        {
+        if !is_invoke_config && matches!(destination::service_of(arn), "lambda" | "events") {
             return Err(invalid(format!(
                 "The destination ARN {arn} is invalid: use a standard queue or a standard topic."
             )));
         }
-        self.host.broker().catch_up_catalog().await?;
-        if let Some(bus) = bus_destination::parse(arn) {
-            let resource = self.host.resource(&bus).await?.unwrap_or_default();
-            let request = AccessRequest {
-                owner: bus.account,
-                tags: Some(&resource.tags),
-                ..self.request("events:PutEvents", arn)
-            };
-            self.host
-                .access
-                .permit_too(self.caller, resource.policy.as_deref(), request)?;
-        }
-        self.host
-            .on_behalf_of(self.caller)
-            .write_to(arn, None)
-            .await?;
-        destination::check(self.host, self.caller.account, None, arn)
-            .await
-            .map(drop)
+        destination::check(self.host, self.caller, arn).await
     }
 
     /// A mapping acts for the caller, who must therefore be allowed to consume its queue.

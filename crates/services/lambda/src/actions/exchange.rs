@@ -359,6 +359,7 @@ impl Session {
             id: job.id,
             timeout_ms: millis(job.timeout),
             client_context: job.client_context,
+            trace: job.trace,
             event: job.event,
             has_left: false,
         }

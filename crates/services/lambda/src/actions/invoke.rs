@@ -44,7 +44,13 @@ pub(super) async fn invoke(
         }
         InvocationType::RequestResponse => {
             call.dispatcher
-                .invoke(&resolved, call.request_id, payload, context)
+                .invoke(
+                    &resolved,
+                    call.request_id,
+                    payload,
+                    context,
+                    &String::from_utf8_lossy(call.caller.trace()),
+                )
                 .await
         }
     };
@@ -53,6 +59,9 @@ pub(super) async fn invoke(
         // Clients retry this error, so a script need not wait for the worker that it has just started.
         InvokeError::NoHost(_) => ErrorKind::TooManyRequests
             .error(format!("The function cannot run: {error}."))
+            .into(),
+        InvokeError::Loop => ErrorKind::RecursiveInvocation
+            .error(format!("{error}."))
             .into(),
         throttled => ErrorKind::TooManyRequests
             .error(format!("Rate Exceeded: {throttled}."))
@@ -91,7 +100,7 @@ async fn enqueue(
     let event = StoredEvent {
         id: call.request_id.to_owned(),
         client_context,
-        ..StoredEvent::new(payload, target, call.host.now_ms())
+        ..StoredEvent::new(payload, target, call.caller, call.host.now_ms())
     };
     Ok(event.enqueue(call.broker, &target.key).await?)
 }

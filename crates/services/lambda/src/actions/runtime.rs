@@ -1,4 +1,4 @@
-//! Runtime management and recursion settings, which are stored without effect.
+//! Recursion settings, and runtime management settings, which are stored without effect.
 
 use levada_host::Failure;
 

@@ -164,6 +164,7 @@ pub(super) async fn poll(
         function_arn: Some(job.arn(key)),
         invocation: Some(job.id),
         client_context: job.client_context,
+        trace: Some(job.trace).filter(|trace| !trace.is_empty()),
         payload: job.event,
     })
 }

@@ -29,6 +29,7 @@ use crate::model::function::Function;
 use crate::model::host_lease::HostLease;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Resolved, preferred_groups};
+use crate::recursion;
 
 /// Added to the expected duration of an RPC to get its timeout.
 const RPC_GRACE: Duration = Duration::from_secs(5);
@@ -53,6 +54,8 @@ pub(crate) enum InvokeError {
         "no function host is running for account {0}. Run `levada functions host` with that account's credentials or, for the default account, start the node with `levada serve --run-functions`"
     )]
     NoHost(AccountId),
+    #[error("{}", recursion::LOOP_ERROR)]
+    Loop,
     #[error(transparent)]
     Route(#[from] RouteError),
 }
@@ -110,7 +113,7 @@ impl Dispatcher {
         }
         let external = self.host().and_then(|host| {
             Some(ExternalEndpoint {
-                endpoint: host.outbound.functions.endpoint.clone()?,
+                endpoint: host.outbound.function_endpoint.clone()?,
                 client: host.outbound.client.clone(),
                 function: ResourceKey::parse(key)?,
             })
@@ -203,10 +206,18 @@ impl Dispatcher {
         id: &str,
         event: Bytes,
         client_context: Option<String>,
+        trace: &str,
     ) -> Result<Outcome, InvokeError> {
         let (target, secs) = (&resolved.target, resolved.snapshot().timeout_secs());
+        if recursion::is_loop(trace, &target.key, &resolved.function) {
+            if let Some(host) = self.host() {
+                Metric::RECURSIVE_DROPPED.record(&host, &target.key, 1);
+            }
+            return Err(InvokeError::Loop);
+        }
         let job = Job {
             id: id.to_owned(),
+            trace: recursion::enter(trace, &target.key, self.broker.now_ms()),
             event,
             timeout: Duration::from_secs(secs),
             client_context,

@@ -86,6 +86,8 @@ pub(crate) struct Job {
     qualifier: Option<String>,
     #[prost(string, repeated, tag = "6")]
     groups: Vec<String>,
+    #[prost(string, tag = "7")]
+    trace: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -240,6 +242,7 @@ impl From<pool::Job> for Job {
             client_context: job.client_context,
             qualifier: job.qualifier,
             groups: job.groups,
+            trace: job.trace,
         }
     }
 }
@@ -253,6 +256,7 @@ impl From<Job> for pool::Job {
             client_context: job.client_context,
             qualifier: job.qualifier,
             groups: job.groups,
+            trace: job.trace,
         }
     }
 }

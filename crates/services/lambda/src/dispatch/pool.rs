@@ -45,6 +45,8 @@ pub(crate) struct Job {
     pub(crate) timeout: Duration,
     /// JSON in base64.
     pub(crate) client_context: Option<String>,
+    /// The function's `_X_AMZN_TRACE_ID`.
+    pub(crate) trace: String,
     /// The requested version or alias.
     pub(crate) qualifier: Option<String>,
     /// The preferred worker groups: the version, then the alias that resolved to it.

@@ -7,10 +7,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Broker, Document, DropReason};
 use levada_host::Host;
+use levada_host::delivery::INVOCATION;
 use levada_worker::{ConfigSource, Settled};
 use tokio::sync::watch;
 
-use crate::cross_account::authorize_source;
+use crate::destination::SENDER;
 use crate::dispatch::dispatcher::{WorkerLost, follow};
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Job, Pool, Reservation};
@@ -20,6 +21,8 @@ use crate::model::function::Function;
 use crate::model::mapping::Mapping;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::{Resolved, Routing, Version, version_of};
+use crate::recursion;
+use crate::source_policy::authorize_source;
 use crate::workers::filters::Filters;
 
 /// The service label of dropped records.
@@ -114,6 +117,13 @@ impl WorkerContext {
         Settled::dropped(&self.broker, SERVICE, &key.arn(), reason, count)
     }
 
+    /// Records the result of an asynchronous invocation, as the last delivery from the function's queue to its code.
+    pub(crate) fn record_invocation(&self, key: &ResourceKey, error: Option<&str>) {
+        self.host
+            .deliveries
+            .set(&SENDER.route(key.account, &key.arn(), INVOCATION), error);
+    }
+
     /// Waits until messages that have no worker yet must be left to the function's next owner.
     pub(crate) async fn ownership_ending(&self) {
         tokio::select! {
@@ -194,6 +204,7 @@ impl MappingConfig {
         reservation: Reservation,
         groups: Vec<String>,
         event: Bytes,
+        trace: &str,
     ) -> Result<(String, Option<Outcome>), WorkerLost> {
         let published = Version::find(broker, &self.key, version_of(&groups));
         let function = published
@@ -204,6 +215,7 @@ impl MappingConfig {
             event,
             timeout: Duration::from_secs(function.timeout_secs()),
             client_context: None,
+            trace: recursion::enter(trace, &self.key, broker.now_ms()),
             qualifier: self.mapping.qualifier.clone(),
             groups,
         };

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError};
+use levada_host::delivery::{BusEvent, Record};
 use levada_wire::lambda::LATEST;
 use levada_worker::{Settled, Worker, with_lease};
 use tokio::sync::watch;
@@ -14,17 +15,15 @@ use tracing::{debug, warn};
 
 use crate::metrics::Metric;
 use crate::model::function::Function;
-use crate::model::name::{FunctionRef, ResourceKey};
+use crate::model::name::ResourceKey;
 use crate::model::version::Version;
 use crate::workers::context::WorkerContext;
 use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
-use crate::workers::invocation_record::{AGE_EXCEEDED, SUCCESS, ZERO_CONCURRENCY};
-use crate::{bucket_destination, bus_destination, destination};
+use crate::workers::invocation_record::{AGE_EXCEEDED, RECURSIVE_LOOP, SUCCESS, ZERO_CONCURRENCY};
+use crate::{bucket_destination, destination, recursion};
 
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
-/// The longest chain of function destinations. It ends loops, which would otherwise run forever.
-const HOPS_MAX: u32 = 100;
 /// An event's retry delay grows by this much with each attempt, up to the maximum.
 const RETRY_STEP: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
@@ -43,6 +42,21 @@ pub(crate) async fn finish(
     if condition == ZERO_CONCURRENCY {
         Metric::THROTTLES.record(&cx.host, key, 1);
     }
+    if condition == RECURSIVE_LOOP {
+        Metric::RECURSIVE_DROPPED.record(&cx.host, key, 1);
+        cx.record_invocation(key, Some(recursion::LOOP_ERROR));
+    }
+    let (event, now_ms) = (&mut received.event, cx.broker.now_ms());
+    let trace = match event.attempts {
+        0 => recursion::skip(&event.trace, key, now_ms),
+        _ => Some(recursion::enter(&event.trace, key, now_ms)),
+    };
+    let Some(trace) = trace else {
+        return received
+            .delete(&cx.broker, cx.drop_records(key, DropReason::Rejected, 1))
+            .await;
+    };
+    event.trace = trace;
     condition.clone_into(&mut received.event.condition);
     let settled = match deliver(cx, key, &mut received.event).await {
         Ok(settled) => settled,
@@ -184,6 +198,7 @@ async fn deliver(
     if is_lost {
         let reason = match event.condition.as_str() {
             _ if destination.is_some() => DropReason::Rejected,
+            RECURSIVE_LOOP => DropReason::Rejected,
             AGE_EXCEEDED => DropReason::Expired,
             _ => DropReason::RetriesExhausted,
         };
@@ -199,52 +214,51 @@ async fn send_record(
     arn: &str,
     event: &mut StoredEvent,
 ) -> Result<(), String> {
-    if let Some(bucket) = bucket_destination::bucket_name(arn) {
-        let (record, has_request) = event.invocation_record(key, usize::MAX, cx.broker.now_ms());
-        bucket_destination::put(
-            &cx.host,
-            key,
-            bucket,
-            &format!("async/{}", key.name),
-            record,
-        )
-        .await?;
-        event.is_record_sent = true;
-        event.is_payload_sent |= has_request;
-        return Ok(());
-    }
-    let bytes_max = destination::recheck(&cx.host, key, arn).await?;
+    let bytes_max = destination::record_bytes_max(&cx.host, key, arn);
     let (record, has_request) = event.invocation_record(key, bytes_max, cx.broker.now_ms());
     if event.is_record_sent && !has_request {
         return Err(format!(
             "{arn}: a failed event does not fit in {bytes_max} bytes; raise MaximumMessageSize, use another destination or add a dead-letter queue"
         ));
     }
-    match FunctionRef::from_arn(arn) {
-        Some(_) if event.hops >= HOPS_MAX => return Ok(()),
-        Some(target) => {
-            let next = StoredEvent {
-                hops: event.hops + 1,
-                ..StoredEvent::new(record.into(), &target, cx.broker.now_ms())
-            };
-            next.enqueue(&cx.broker, &target.key)
-                .await
-                .map_err(|error| format!("{arn}: {error}"))?;
+    let record = match destination::service_of(arn) {
+        "s3" => {
+            bucket_destination::object(&format!("async/{}", key.name), record, cx.broker.now_ms())
         }
-        None => match bus_destination::parse(arn) {
-            Some(bus) => {
-                let qualifier = event.qualifier.as_deref().unwrap_or(LATEST);
-                let is_success = event.condition == SUCCESS;
-                bus_destination::put(&cx.host, key, qualifier, bus, is_success, record)
-                    .await
-                    .map_err(|failure| format!("{arn}: {}", destination::message_of(failure)))?;
-            }
-            None => destination::send(&cx.host, key, arn, record, Vec::new()).await?,
+        "events" => Record {
+            event: Some(bus_event(key, arn, event)),
+            ..Record::new(record)
         },
-    }
+        _ => Record::new(record),
+    };
+    destination::send(
+        &cx.host,
+        key,
+        arn,
+        Record {
+            trace: event.trace.clone(),
+            ..record
+        },
+    )
+    .await?;
     event.is_record_sent = true;
     event.is_payload_sent |= has_request;
     Ok(())
+}
+
+fn bus_event(key: &ResourceKey, bus_arn: &str, event: &StoredEvent) -> BusEvent {
+    BusEvent::New {
+        source: "lambda",
+        detail_type: if event.condition == SUCCESS {
+            "Lambda Function Invocation Result - Success"
+        } else {
+            "Lambda Function Invocation Result - Failure"
+        },
+        resources: vec![
+            bus_arn.to_owned(),
+            key.qualified_arn(Some(event.qualifier.as_deref().unwrap_or(LATEST))),
+        ],
+    }
 }
 
 async fn send_dead_letter(
@@ -253,8 +267,8 @@ async fn send_dead_letter(
     arn: &str,
     event: &mut StoredEvent,
 ) -> Result<(), String> {
-    let (body, attributes) = event.dead_letter(destination::recheck(&cx.host, key, arn).await?);
-    destination::send(&cx.host, key, arn, body, attributes).await?;
+    let record = event.dead_letter(destination::record_bytes_max(&cx.host, key, arn));
+    destination::send(&cx.host, key, arn, record).await?;
     event.is_dead_letter_sent = true;
     event.is_payload_sent = true;
     Ok(())

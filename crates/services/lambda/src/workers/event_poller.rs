@@ -19,11 +19,12 @@ use crate::dispatch::pool::{Job, Reservation};
 use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Version, version_of};
+use crate::recursion;
 use crate::workers::context::WorkerContext;
 use crate::workers::destinations;
 use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
 use crate::workers::invocation_record::{
-    AGE_EXCEEDED, RETRIES_EXHAUSTED, SUCCESS, ZERO_CONCURRENCY,
+    AGE_EXCEEDED, RECURSIVE_LOOP, RETRIES_EXHAUSTED, SUCCESS, ZERO_CONCURRENCY,
 };
 
 /// The default of `MaximumEventAgeInSeconds`.
@@ -156,7 +157,9 @@ async fn sweep(cx: &WorkerContext, key: &ResourceKey) -> Result<(), RouteError> 
         && let Some(function) = Function::find(&cx.broker, key)
         && let Some(mut received) = EventQueue::Pending.receive(&cx.broker, key).await?
     {
-        if let Some(condition) = failure_condition(&function, &received.event, cx.broker.now_ms()) {
+        if let Some(condition) =
+            failure_condition(key, &function, &received.event, cx.broker.now_ms())
+        {
             resolve_version(&function, &mut received.event);
             destinations::finish(cx, key, received, condition).await?;
         } else {
@@ -188,13 +191,16 @@ fn time_left(function: &Function, event: &StoredEvent, now_ms: u64) -> Duration 
 
 /// Why an event must not be attempted again, if so.
 fn failure_condition(
+    key: &ResourceKey,
     function: &Function,
     event: &StoredEvent,
     now_ms: u64,
 ) -> Option<&'static str> {
     let settings = function.event_settings(event.qualifier.as_deref());
     let retries = settings.and_then(|settings| settings.retries_max);
-    if event.attempts > retries.unwrap_or(RETRIES) {
+    if recursion::is_loop(&event.trace, key, function) {
+        Some(RECURSIVE_LOOP)
+    } else if event.attempts > retries.unwrap_or(RETRIES) {
         Some(RETRIES_EXHAUSTED)
     } else if time_left(function, event, now_ms).is_zero() {
         Some(AGE_EXCEEDED)
@@ -215,7 +221,8 @@ async fn process(
     let Some(function) = Function::find(broker, key) else {
         return Ok(());
     };
-    if let Some(condition) = failure_condition(&function, &received.event, cx.broker.now_ms()) {
+    if let Some(condition) = failure_condition(key, &function, &received.event, cx.broker.now_ms())
+    {
         drop(reservation);
         resolve_version(&function, &mut received.event);
         return destinations::finish(cx, key, received, condition).await;
@@ -242,6 +249,7 @@ async fn process(
         event: event.payload.clone(),
         timeout: Duration::from_secs(secs),
         client_context: event.client_context.clone(),
+        trace: recursion::enter(&event.trace, key, broker.now_ms()),
         groups,
         qualifier: event.qualifier.clone(),
     };
@@ -252,13 +260,17 @@ async fn process(
     let event = &mut received.event;
     let outcome = outcome.unwrap_or_else(|| Outcome::timed_out(&event.id, secs));
     event.record_attempt(version, &outcome);
+    cx.record_invocation(
+        key,
+        outcome.is_error.then(|| outcome.error_summary()).as_deref(),
+    );
     if !outcome.is_error {
         return destinations::finish(cx, key, received, SUCCESS).await;
     }
     let Some(function) = Function::find(broker, key) else {
         return Ok(());
     };
-    if let Some(condition) = failure_condition(&function, event, cx.broker.now_ms()) {
+    if let Some(condition) = failure_condition(key, &function, event, cx.broker.now_ms()) {
         return destinations::finish(cx, key, received, condition).await;
     }
     // The extra pause ensures that an event delayed until its maximum age has reached it.

@@ -10,6 +10,7 @@ use levada_broker::{
     UNDELIVERED_EVENTS_SUFFIX,
 };
 use levada_engine::proto::{CreateQueue, NewMessage};
+use levada_host::Caller;
 use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use levada_types::{AccountId, QueueName, Receipt, Region};
 use levada_worker::{LEASE, Settled, delete};
@@ -36,9 +37,7 @@ pub(crate) struct StoredEvent {
     /// Completed invocations. The receive count is higher, because events are also received to check their age.
     #[prost(uint32, tag = "6")]
     pub(crate) attempts: u32,
-    /// How many function destinations in a row led to this event.
-    #[prost(uint32, tag = "7")]
-    pub(crate) hops: u32,
+    // Field 7 is reserved.
     /// The version that the qualifier last resolved to.
     #[prost(string, tag = "8")]
     pub(crate) version: String,
@@ -57,14 +56,18 @@ pub(crate) struct StoredEvent {
     /// The destination or the dead-letter queue has received the payload.
     #[prost(bool, tag = "14")]
     pub(crate) is_payload_sent: bool,
+    /// The trace header of the request. Once the event has finished, it includes this function.
+    #[prost(string, tag = "15")]
+    pub(crate) trace: String,
 }
 
 impl StoredEvent {
-    pub(crate) fn new(payload: Bytes, target: &FunctionRef, now_ms: u64) -> Self {
+    pub(crate) fn new(payload: Bytes, target: &FunctionRef, caller: &Caller, now_ms: u64) -> Self {
         Self {
             id: new_id(),
             payload,
             at_ms: now_ms,
+            trace: String::from_utf8_lossy(caller.trace()).into_owned(),
             qualifier: target.scope().map(str::to_owned),
             ..Self::default()
         }

@@ -1,11 +1,12 @@
 //! Formats a finished asynchronous event for its destination and its dead-letter queue, within their size limits.
 
+use levada_host::delivery::Record;
 use levada_wire::lambda::LATEST;
+use levada_wire::message::MessageAttributeValue;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
-use crate::destination::Attribute;
 use crate::dispatch::outcome::Outcome;
 use crate::format::{iso_time, to_json};
 use crate::limits::ASYNC_PAYLOAD_BYTES_MAX;
@@ -16,6 +17,7 @@ use crate::workers::event_queue::StoredEvent;
 pub(crate) const SUCCESS: &str = "Success";
 pub(crate) const RETRIES_EXHAUSTED: &str = "RetriesExhausted";
 pub(crate) const AGE_EXCEEDED: &str = "EventAgeExceeded";
+pub(crate) const RECURSIVE_LOOP: &str = "RecursiveInvocationDetected";
 pub(crate) const ZERO_CONCURRENCY: &str = "ZeroReservedConcurrency";
 
 /// Bytes of a dead letter's `ErrorMessage`. As on AWS, a longer one is truncated.
@@ -129,7 +131,7 @@ impl StoredEvent {
     }
 
     /// The dead letter: the whole event, and the attributes that fit beside it.
-    pub(crate) fn dead_letter(&self, bytes_max: usize) -> (String, Vec<Attribute>) {
+    pub(crate) fn dead_letter(&self, bytes_max: usize) -> Record {
         let body = escape_invalid(&String::from_utf8_lossy(&self.payload));
         // An attribute cannot be empty.
         let message = match self.error_message.trim() {
@@ -147,6 +149,19 @@ impl StoredEvent {
             bytes += name.len() + data_type.len() + value.len();
             bytes <= bytes_max
         });
-        (body, attributes)
+        let attributes = attributes.into_iter().map(|(name, data_type, value)| {
+            (
+                name.to_owned(),
+                MessageAttributeValue {
+                    data_type: data_type.to_owned(),
+                    ..MessageAttributeValue::string(value)
+                },
+            )
+        });
+        Record {
+            attributes: attributes.collect(),
+            trace: self.trace.clone(),
+            ..Record::new(body)
+        }
     }
 }

@@ -13,7 +13,7 @@ use levada_engine::proto::VisibilityResult;
 use levada_host::expressions::Budget;
 use levada_host::ports::Claimed;
 use levada_types::Receipt;
-use levada_wire::sqs::{FunctionRecord, function_event};
+
 use levada_worker::{BatchLimit, LEASE, LEASE_RENEWAL, Settled, with_lease};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -22,6 +22,8 @@ use tracing::debug;
 
 use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::pool::Reservation;
+use crate::metrics::Metric;
+use crate::recursion;
 
 use crate::limits::BATCH_EVENT_BYTES_MAX;
 use crate::workers::batch_result::BatchResult;
@@ -39,50 +41,28 @@ const EVENT_START: &[u8] = b"{\"Records\":[";
 const EVENT_END: &[u8] = b"]}";
 
 /// A received message and its record in an event.
-#[derive(Clone)]
-pub(crate) struct Message {
-    receipt: Receipt,
-    id: String,
-    record: Bytes,
+pub(crate) type Message = Claimed;
+
+fn matches(message: &Message, filters: &Filters, budget: &Budget) -> bool {
+    let mut record: Map<_, _> = serde_json::from_slice(&message.record).unwrap_or_default();
+    match record.remove("body") {
+        Some(Value::String(body)) => filters.matches("body", &body, record.into(), budget),
+        _ => true,
+    }
 }
 
-impl Message {
-    pub(crate) fn new(claimed: &Claimed, queue: &Queue) -> Option<Self> {
-        let record = FunctionRecord {
-            message: &claimed.message,
-            queue_arn: &queue.arn,
-            region: queue.region.as_str(),
-        };
-        let event = Bytes::from(function_event(std::iter::once(record)).ok()?);
-        let record = event.strip_prefix(EVENT_START)?.strip_suffix(EVENT_END)?;
-        Some(Self {
-            receipt: claimed.receipt,
-            id: claimed.message.id().to_owned(),
-            record: event.slice_ref(record),
-        })
+fn group(message: &Message) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Record {
+        attributes: Attributes,
     }
-
-    fn matches(&self, filters: &Filters, budget: &Budget) -> bool {
-        let mut record: Map<_, _> = serde_json::from_slice(&self.record).unwrap_or_default();
-        match record.remove("body") {
-            Some(Value::String(body)) => filters.matches("body", &body, record.into(), budget),
-            _ => true,
-        }
+    #[derive(Deserialize)]
+    struct Attributes {
+        #[serde(rename = "MessageGroupId")]
+        group: String,
     }
-
-    fn group(&self) -> Option<String> {
-        #[derive(Deserialize)]
-        struct Record {
-            attributes: Attributes,
-        }
-        #[derive(Deserialize)]
-        struct Attributes {
-            #[serde(rename = "MessageGroupId")]
-            group: String,
-        }
-        let record: Record = serde_json::from_slice(&self.record).ok()?;
-        Some(record.attributes.group)
-    }
+    let record: Record = serde_json::from_slice(&message.record).ok()?;
+    Some(record.attributes.group)
 }
 
 /// Bytes of the messages' records, with a comma after each.
@@ -177,6 +157,7 @@ impl Held {
             elapsed: Duration::ZERO,
             bytes: bytes(&self.messages),
         };
+        self.withhold_loops(&cx, &config).await;
         while !self.messages.is_empty() {
             if worker.is_none() {
                 worker = self.wait_for_worker(&cx, &mut updates, &mut config).await;
@@ -191,7 +172,7 @@ impl Held {
                     cx.host
                         .expressions
                         .filter(config.key.account, &batch, |message, budget| {
-                            message.matches(&config.filters, budget)
+                            matches(message, &config.filters, budget)
                         });
                 let held = [receipts(&batch), receipts(&self.messages)].concat();
                 // If the node stops, the messages are released.
@@ -236,15 +217,39 @@ impl Held {
             }
             if self.queue.settings.fifo && !batch.is_empty() && !self.messages.is_empty() {
                 // Later messages of a group must not overtake a failed one.
-                let groups: HashSet<_> = batch.iter().map(Message::group).collect();
+                let groups: HashSet<_> = batch.iter().map(group).collect();
                 let blocked = self
                     .messages
-                    .extract_if(.., |message| groups.contains(&message.group()));
+                    .extract_if(.., |message| groups.contains(&group(message)));
                 let mut blocked = blocked.collect();
                 hide(broker, &self.queue, &mut blocked, Duration::ZERO).await;
             }
         }
         stats
+    }
+
+    /// Fails the messages of a recursive loop without an invocation. As on AWS, the queue's redrive policy or retention removes them.
+    async fn withhold_loops(&mut self, cx: &WorkerContext, config: &MappingConfig) {
+        let (mut count, mut blocked_groups) = (0, HashSet::new());
+        let mut withheld: Vec<_> = self
+            .messages
+            .extract_if(.., |message| {
+                if recursion::is_loop(&message.trace, &config.key, &config.function) {
+                    count += 1;
+                    blocked_groups.extend(self.queue.settings.fifo.then(|| group(message)));
+                    return true;
+                }
+                !blocked_groups.is_empty() && blocked_groups.contains(&group(message))
+            })
+            .collect();
+        if count > 0 {
+            Metric::RECURSIVE_DROPPED.record(&cx.host, &config.key, count);
+            cx.pool
+                .record_result(&config.mapping.uuid, Some(recursion::LOOP_ERROR.to_owned()));
+            let timeout =
+                Duration::from_secs(self.queue.settings.visibility_timeout_secs.max(1).into());
+            hide(&cx.broker, &self.queue, &mut withheld, timeout).await;
+        }
     }
 
     /// Keeps the waiting messages hidden until `work` completes or the function has a new owner.
@@ -302,8 +307,13 @@ async fn invoke(
     stats: &mut BatchStats,
 ) -> Result<(), WorkerLost> {
     let since = Instant::now();
+    // With the longest chain, unrelated messages would inherit its depth and eventually be mistaken for a loop.
+    let traces = batch.iter().map(|message| message.trace.as_str());
+    let trace = traces
+        .min_by_key(|trace| recursion::depth(trace, &config.key))
+        .unwrap_or_default();
     let (_, outcome) = config
-        .run(&cx.broker, reservation, groups, event(batch))
+        .run(&cx.broker, reservation, groups, event(batch), trace)
         .await?;
     stats.elapsed += since.elapsed();
     let (uuid, reports_failures) = (&config.mapping.uuid, config.mapping.reports_failures);

@@ -235,18 +235,10 @@ impl Receiver<'_> {
             wait_ms: 0,
         };
         let host = &self.cx.host;
-        let claimed = host
-            .ports
+        host.ports
             .queues()?
             .receive(host, self.queue, options)
-            .await?;
-        let messages = claimed
-            .iter()
-            .map(|claimed| Message::new(claimed, self.queue));
-        let messages: Option<_> = messages.collect();
-        messages.ok_or_else(|| {
-            RouteError::Unreadable("failed to encode a message as an event".to_owned())
-        })
+            .await
     }
 
     /// Receives up to `max` available messages, and stops once they have `bytes_max` bytes.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_broker::{DropReason, RouteError, ShardRead};
 use levada_engine::proto::{Record, ShardRow};
+use levada_host::delivery;
 use levada_wire::kinesis::ShardId;
 use levada_worker::{BatchLimit, ConfigSource as _, Settled, ShardReader, Worker};
 use tokio::sync::Mutex;
@@ -463,7 +464,7 @@ impl Shard {
             .collect();
         let event = to_json(&StreamEvent { records, window });
         let (id, outcome) = config
-            .run(&self.cx.broker, reservation, groups, event.into())
+            .run(&self.cx.broker, reservation, groups, event.into(), "")
             .await?;
         batch.request_id = id;
         batch.is_function_error = outcome.as_ref().is_none_or(|outcome| outcome.is_error);
@@ -523,16 +524,11 @@ impl Shard {
             let (window, now_ms) = (self.window_context(&config).await, cx.broker.now_ms());
             let record =
                 batch.failure_record(&config, &shard, condition, window, bucket.is_some(), now_ms);
-            let sent = async {
-                if let Some(bucket) = bucket {
-                    let (host, source) = (&cx.host, format!("{uuid}/{shard}"));
-                    return bucket_destination::put(host, &config.key, bucket, &source, record)
-                        .await;
-                }
-                destination::recheck(&cx.host, &config.key, arn).await?;
-                destination::send(&cx.host, &config.key, arn, record, Vec::new()).await
+            let record = match bucket {
+                Some(_) => bucket_destination::object(&format!("{uuid}/{shard}"), record, now_ms),
+                None => delivery::Record::new(record),
             };
-            let Err(error) = sent.await else {
+            let Err(error) = destination::send(&cx.host, &config.key, arn, record).await else {
                 break Settled::confirmed();
             };
             Metric::DESTINATION_FAILURES.record(&cx.host, &config.key, 1);

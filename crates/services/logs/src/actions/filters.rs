@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use levada_host::auth::on_behalf::Writer;
 use levada_host::{Failure, random};
 
 use super::call::{Call, Paging, invalid, limit_exceeded, not_found};
-use crate::destination::{Destination, FUNCTION_ERROR, Kind};
+use crate::destination::{Destination, FUNCTION_ERROR, Kind, route};
 use crate::limits::FILTERS_MAX;
 use crate::model::{Filter, Group, Settings};
 use crate::shapes::{
@@ -15,8 +14,6 @@ use crate::shapes::{
     SubscriptionFilter,
 };
 
-const PRINCIPAL: &str = "logs.amazonaws.com";
-
 pub(super) async fn put(
     call: Call<'_>,
     input: PutSubscriptionFilterRequest,
@@ -24,9 +21,22 @@ pub(super) async fn put(
     let destination = parse_destination(call, &input.destination_arn, input.role_arn.is_some())?;
     let group = call.group(&input.log_group_name, None)?;
     call.parse_pattern(&input.filter_pattern).await?;
-    authorize_destination(call, &group, &destination, input.role_arn.as_deref()).await?;
+    let source = format!("{}:*", group.arn());
+    let route = route(
+        group.account(),
+        &source,
+        &input.destination_arn,
+        input.role_arn.as_deref(),
+    );
+    match (
+        call.host.authorize_route(call.caller, &route).await,
+        destination.kind,
+    ) {
+        (Err(Failure::Aws(_)), Kind::Function(_)) => return Err(invalid(FUNCTION_ERROR)),
+        (result, _) => result?,
+    }
     check_loop(call, &group, &input.destination_arn)?;
-    destination.test(call.host).await.map_err(invalid)?;
+    destination.test(call.host, &route).await.map_err(invalid)?;
     let start = call
         .broker
         .shard_ends(group.event_shard(), None)
@@ -104,38 +114,6 @@ fn parse_destination<'a>(
         ));
     }
     Ok(destination)
-}
-
-/// The caller must be allowed to write to the destination, unless its policy allows CloudWatch Logs to.
-async fn authorize_destination(
-    call: Call<'_>,
-    group: &Group,
-    destination: &Destination<'_>,
-    role: Option<&str>,
-) -> Result<(), Failure> {
-    let on_behalf = call.host.on_behalf_of(call.caller);
-    on_behalf.pass_role(role.unwrap_or_default(), PRINCIPAL)?;
-    let (source, regional) = (
-        format!("{}:*", group.arn()),
-        format!("logs.{}.amazonaws.com", group.region),
-    );
-    let check = |service| {
-        on_behalf.write_to(
-            destination.arn.text,
-            Some(Writer {
-                service,
-                source: &source,
-                account: group.account(),
-            }),
-        )
-    };
-    if check(PRINCIPAL).await.is_ok() {
-        return Ok(());
-    }
-    match (check(&regional).await, destination.kind) {
-        (Err(Failure::Aws(_)), Kind::Function(_)) => Err(invalid(FUNCTION_ERROR)),
-        (result, _) => result,
-    }
 }
 
 /// Rejects a function whose default log group leads back to `group`, directly or through other functions.

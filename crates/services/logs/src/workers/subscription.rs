@@ -7,14 +7,13 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
 use levada_broker::{Broker, DropReason};
 use levada_host::Host;
 use levada_worker::{Backoff, ConfigSource, Settled, ShardReader, Worker, compute};
 use tracing::warn;
 
 use super::batch::{self, Payload};
-use crate::destination::Destination;
+use crate::destination::{Destination, route};
 use crate::model::{Filter, Group};
 use crate::store::index::SEGMENT;
 use crate::store::progress::Progress;
@@ -123,22 +122,28 @@ impl Subscription<'_> {
         let (host, group) = (self.host, &config.group);
         let destination =
             Destination::parse(&config.filter.destination).ok_or("unsupported destination")?;
+        let source = format!("{}:*", group.arn());
+        let route = route(
+            group.account(),
+            &source,
+            &config.filter.destination,
+            config.filter.role.as_deref(),
+        );
         let mut outcome = Ok(());
         while outcome.is_ok() && !batch.streams.is_empty() {
-            let mut sends = Vec::new();
-            for payloads in batch.streams.iter().take(CONCURRENT_STREAMS_MAX) {
-                let payload = &payloads[0];
-                sends.push(destination.send(
-                    host,
-                    payload.partition_key.clone(),
-                    payload.data.clone(),
-                ));
-            }
-            let results = join_all(sends).await;
+            let next = batch
+                .streams
+                .iter()
+                .take(CONCURRENT_STREAMS_MAX)
+                .map(|payloads| &payloads[0]);
+            let records = next
+                .map(|payload| destination.record(&payload.partition_key, &payload.data))
+                .collect();
+            let results = host.deliver_batch(&route, records).await;
             for (payloads, result) in batch.streams.iter_mut().zip(results) {
-                if result.is_err() {
+                if let Err(error) = result {
                     group.record_metric(host, "DeliveryErrors", payloads[0].events);
-                    outcome = result;
+                    outcome = Err(error.message);
                 } else if let Some(payload) = payloads.pop_front() {
                     group.record_metric(host, "ForwardedLogEvents", payload.events);
                     group.record_metric(host, "ForwardedBytes", payload.data.len());

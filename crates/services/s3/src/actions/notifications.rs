@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use http::StatusCode;
+use levada_host::Failure;
 use levada_host::clock::iso_ms;
+use levada_host::delivery::Route;
 use levada_host::web::response::HttpResponse;
 use serde_json::json;
 
 use super::call::Call;
-use crate::destination::Destination;
+use crate::destination::{record, route};
 use crate::error::{Code, Error, Result, describe};
 use crate::limits::CONFIGURATION_BYTES_MAX;
 use crate::model::notification::{Notifications, ROOT};
@@ -30,13 +32,17 @@ pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpRes
         &bucket.region(),
     )?;
     let skip = call.request.header("x-amz-skip-destination-validation");
-    if !skip.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        let arns = notifications
-            .rules()
-            .map(|rule| rule.arn.as_str())
-            .collect();
-        validate(call, &bucket, arns).await?;
-    }
+    let arns = notifications
+        .rules()
+        .map(|rule| rule.arn.as_str())
+        .collect();
+    validate(
+        call,
+        &bucket,
+        arns,
+        !skip.is_some_and(|value| value.eq_ignore_ascii_case("true")),
+    )
+    .await?;
     bucket
         .update(attribute::NOTIFICATIONS, &|_| {
             Ok(Some(to_json(&notifications)))
@@ -45,15 +51,56 @@ pub(super) async fn put(call: &Call<'_>, payload: Payload<'_>) -> Result<HttpRes
     Ok(xml::empty(StatusCode::OK))
 }
 
-/// Checks all destinations, and then sends a test event to the queues and topics.
-async fn validate(call: &Call<'_>, bucket: &Bucket, arns: BTreeSet<&str>) -> Result<()> {
-    let (mut destinations, mut details) = (Vec::new(), Vec::new());
+/// Checks that the caller may add a destination. With `is_tested`, it must also accept notifications now.
+async fn check(call: &Call<'_>, route: &Route<'_>, is_tested: bool) -> Result<()> {
+    let (host, noun) = (call.cx.host, noun(route));
+    let denied = || {
+        Code::InvalidArgument.error(format!("Permissions on the destination {noun} do not allow S3 to publish notifications from this bucket"))
+    };
+    if is_tested {
+        host.broker().catch_up_catalog().await?;
+        let target = host
+            .resolve_target(route)
+            .ok_or_else(|| Code::InvalidArgument.error("The ARN could not be parsed"))?;
+        // Another account's missing resource is reported as a denial.
+        if !target.exists && target.owner == route.account {
+            return Err(
+                Code::InvalidArgument.error(format!("The destination {noun} does not exist"))
+            );
+        }
+        route
+            .check_policy(&host.access, &target)
+            .map_err(|_| denied())?;
+    }
+    // Every delivery to a queue or function needs a grant to S3, but a topic's default policy also admits it.
+    match host.authorize_route(call.cx.caller, route).await {
+        Err(Failure::Aws(_)) if noun != "topic" && !is_tested => Ok(()),
+        Err(Failure::Aws(_)) => Err(denied()),
+        result => Ok(result?),
+    }
+}
+
+fn noun(route: &Route<'_>) -> &'static str {
+    match route.target.split(':').nth(2) {
+        Some("sqs") => "queue",
+        Some("sns") => "topic",
+        _ => "function",
+    }
+}
+
+/// Checks all destinations. With `is_tested`, it then sends a test event to the queues and topics.
+async fn validate(
+    call: &Call<'_>,
+    bucket: &Bucket,
+    arns: BTreeSet<&str>,
+    is_tested: bool,
+) -> Result<()> {
+    let (host, source) = (call.cx.host, bucket.arn());
+    let (mut routes, mut details) = (Vec::new(), Vec::new());
     for arn in arns {
-        match Destination::open(call.cx.host, bucket, arn)
-            .await
-            .map_err(describe)
-        {
-            Ok(destination) => destinations.push(destination),
+        let route = route(host, bucket.owner(), &source, arn);
+        match check(call, &route, is_tested).await.map_err(describe) {
+            Ok(()) => routes.push(route),
             Err(error) if error.status >= 500 => return Err(error.into()),
             Err(error) => {
                 let number = details.len() / 2 + 1;
@@ -77,9 +124,11 @@ async fn validate(call: &Call<'_>, bucket: &Bucket, arns: BTreeSet<&str>) -> Res
         "RequestId": call.cx.request_id,
         "HostId": call.cx.request_id,
     });
-    destinations.retain(|destination| destination.arn.service != "lambda");
-    for destination in destinations {
-        destination.send(event.to_string(), "").await?;
+    routes.retain(|route| is_tested && noun(route) != "function");
+    for route in routes {
+        host.deliver(&route, record(event.to_string()))
+            .await
+            .map_err(|error| *error.cause)?;
     }
     Ok(())
 }

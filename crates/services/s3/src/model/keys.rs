@@ -1,4 +1,4 @@
-//! The keys in a bucket's blob store. The first character identifies the kind of blob.
+//! The keys in a bucket's blob store. The first character identifies the kind of blob. Earlier versions also used `f`.
 
 /// `o KEY`: an object.
 pub(crate) const OBJECTS: &str = "o";
@@ -38,11 +38,6 @@ pub(crate) fn part(upload_id: &str, number: u64) -> String {
 /// The prefix of the pending notifications for a destination.
 pub(crate) fn events(destination: &str) -> String {
     [EVENTS, destination, SEPARATOR].concat()
-}
-
-/// Holds the last error while deliveries to a destination fail.
-pub(crate) fn failure(destination: &str) -> String {
-    format!("f{destination}")
 }
 
 /// The lowest key after `stored`.

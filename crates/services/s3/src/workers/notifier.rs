@@ -13,11 +13,11 @@ use futures::stream::FuturesUnordered;
 use levada_broker::DropReason;
 use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
 use levada_host::Host;
-use levada_host::ports::ServiceEvent;
+use levada_host::delivery::{BusEvent, DeliveryResult, Record};
 use levada_worker::{Backoff, ConfigSource, Settled, Worker};
 use tokio::time::MissedTickBehavior;
 
-use crate::destination::Destination;
+use crate::destination::{record, route};
 use crate::error::{Error, Result, describe};
 use crate::limits::NOTIFICATION_RETENTION;
 use crate::model::event::{Envelope, Event};
@@ -78,7 +78,6 @@ async fn drain(service: &S3, host: &Host, backlog: Backlog) -> (u64, String) {
         host,
         backlog: &backlog,
         cursor: String::new(),
-        last_error: None,
     };
     // `report` never stops the worker.
     let _ = levada_worker::run(host.broker().shutdown(), &backlog, &mut notifier).await;
@@ -126,7 +125,6 @@ struct Notifier<'a> {
     backlog: &'a Backlog,
     /// Moves past failed notifications, so that they cannot block later ones.
     cursor: String,
-    last_error: Option<String>,
 }
 
 impl Worker<()> for Notifier<'_> {
@@ -167,35 +165,13 @@ impl Worker<()> for Notifier<'_> {
         }
         match failure {
             Some(error) if writes.is_empty() => return Err(error),
-            Some(_) => {}
-            None => {
-                self.last_error = None;
-                writes.push(BlobWrite::delete(keys::failure(destination)));
-            }
+            _ => {}
         }
         bucket.write(Vec::new(), writes).await.map(drop)
     }
 
     async fn report(&mut self, (): &(), error: Error) -> Result<()> {
-        let Backlog {
-            bucket,
-            destination,
-        } = self.backlog;
-        let error = describe(error).message.into_owned();
-        if self.last_error.as_ref() != Some(&error) {
-            tracing::warn!(
-                bucket = bucket.name(),
-                destination,
-                error,
-                "failed to deliver bucket notifications; will retry"
-            );
-            let write = BlobWrite::put(keys::failure(destination), error.clone());
-            self.last_error = bucket
-                .write(Vec::new(), vec![write])
-                .await
-                .ok()
-                .map(|_| error);
-        }
+        tracing::debug!(bucket = self.backlog.bucket.name(), error = %describe(error).message, "failed to deliver bucket notifications; will retry");
         Ok(())
     }
 }
@@ -203,7 +179,7 @@ impl Worker<()> for Notifier<'_> {
 impl Notifier<'_> {
     /// Delivers a notification. It is dropped if it fails after its retention, or if a removed destination rejects it.
     async fn settle(&self, blob: &Blob, is_configured: bool) -> Result<Settled> {
-        let Err(error) = self.send(blob).await.map_err(describe) else {
+        let Err(error) = self.send(blob).await else {
             self.service
                 .notifications_sent
                 .fetch_add(1, Ordering::Relaxed);
@@ -212,15 +188,14 @@ impl Notifier<'_> {
         self.service
             .notifications_failed
             .fetch_add(1, Ordering::Relaxed);
-        let is_transient = error.status >= 500 || error.query_code == "Throttling";
         let reason = if Duration::from_millis(self.host.now_ms().saturating_sub(blob.modified_at))
             > NOTIFICATION_RETENTION
         {
             DropReason::Expired
-        } else if !is_configured && !is_transient {
+        } else if !is_configured && !error.kind.is_transient() {
             DropReason::Rejected
         } else {
-            return Err(error.into());
+            return Err((*error.cause).into());
         };
         Ok(Settled::dropped(
             self.host.broker(),
@@ -231,12 +206,12 @@ impl Notifier<'_> {
         ))
     }
 
-    async fn send(&self, blob: &Blob) -> Result<()> {
+    async fn send(&self, blob: &Blob) -> DeliveryResult {
         let Backlog {
             bucket,
             destination,
         } = self.backlog;
-        let event: Event = from_json(&blob.value)?;
+        let event: Event = from_json(&blob.value).map_err(|error| error.failure)?;
         let (bucket_arn, region) = (bucket.arn(), bucket.region());
         let envelope = Envelope {
             bucket: bucket.name(),
@@ -246,22 +221,29 @@ impl Notifier<'_> {
             time_ms: blob.modified_at,
             version: blob.version,
         };
-        if *destination != bucket.event_bus() {
-            let destination = Destination::open(self.host, bucket, destination).await?;
-            return destination
-                .send(event.message(&envelope), &event.trace)
-                .await;
-        }
-        let (detail_type, detail) = event.bus_event(&envelope);
-        let event = ServiceEvent {
-            account: bucket.owner(),
-            region,
-            source: "aws.s3",
-            detail_type,
-            resources: vec![bucket_arn],
-            time_ms: blob.modified_at,
-            detail,
+        let record = if *destination == bucket.event_bus() {
+            let (detail_type, detail) = event.bus_event(&envelope);
+            Record {
+                event: Some(BusEvent::New {
+                    source: "aws.s3",
+                    detail_type,
+                    resources: vec![bucket_arn.clone()],
+                }),
+                time_ms: Some(blob.modified_at),
+                ..Record::new(detail)
+            }
+        } else {
+            record(event.message(&envelope))
         };
-        Ok(self.host.ports.events()?.put(self.host, event).await?)
+        let route = route(self.host, bucket.owner(), &bucket_arn, destination);
+        self.host
+            .deliver(
+                &route,
+                Record {
+                    trace: event.trace,
+                    ..record
+                },
+            )
+            .await
     }
 }

@@ -15,8 +15,8 @@ use levada_wire::sns::{
 use levada_wire::sqs::StoredMessage;
 
 use super::context::Context;
-use crate::cross_account::topic_may_send;
 use crate::publisher::SENDER_ID;
+use crate::queue_policy::topic_may_send;
 use levada_host::Failure;
 use levada_host::random;
 use levada_wire::message::deduplication::hash;
@@ -117,7 +117,7 @@ async fn queue_of(
             .await?;
         let is_closed = found
             .as_ref()
-            .is_some_and(|queue| !topic_may_send(topic, queue, cx.host.now_ms()));
+            .is_some_and(|queue| !topic_may_send(&cx.host.access, topic, queue));
         cx.state
             .denied_by_queues
             .fetch_add(u64::from(is_closed), std::sync::atomic::Ordering::Relaxed);

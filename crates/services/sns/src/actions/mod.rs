@@ -32,7 +32,7 @@ mod tags;
 mod unsubscribe;
 
 pub(crate) use certificates::{CERTIFICATE_PREFIX, certificate_page};
-pub(crate) use publish::publish_once;
+pub(crate) use publish::publish_delivery;
 
 use levada_broker::RouteError;
 use levada_wire::AwsError;

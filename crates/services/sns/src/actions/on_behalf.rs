@@ -1,4 +1,4 @@
-//! Whether a caller may have a topic write somewhere, and hand roles to SNS. `levada_host::auth::on_behalf` decides.
+//! Whether a caller may have a topic write somewhere, and hand roles to SNS.
 
 use levada_broker::Topic;
 use levada_types::QueueArn;
@@ -6,8 +6,8 @@ use levada_wire::AwsError;
 use levada_wire::sns::{Request, SnsError, SnsErrorKind, SubscriptionAttributes};
 
 use super::context::Context;
+use crate::queue_policy::SENDER;
 use levada_host::Failure;
-use levada_host::auth::on_behalf::Writer;
 
 const SERVICE: &str = "sns.amazonaws.com";
 
@@ -53,13 +53,14 @@ pub(super) async fn check_endpoint(
     if queue.is_ok_and(|queue| queue.account != topic.account) {
         return Ok(());
     }
-    let writer = Writer {
-        service: SERVICE,
-        source: &topic.arn(),
-        account: topic.account,
-    };
-    let behalf = cx.host.on_behalf_of(cx.caller);
-    match behalf.write_to(endpoint, Some(writer)).await {
+    match cx
+        .host
+        .authorize_route(
+            cx.caller,
+            &SENDER.route(topic.account, &topic.arn(), endpoint),
+        )
+        .await
+    {
         Err(Failure::Aws(error)) => Err(denied(error)),
         other => other,
     }

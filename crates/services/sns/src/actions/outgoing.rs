@@ -30,11 +30,11 @@ pub(super) async fn publish(
 ) -> Result<Vec<Published>, Failure> {
     let publisher = Publisher {
         broker: cx.broker,
-        expressions: &cx.host.expressions,
+        host: cx.host,
         base_url: &cx.caller.link_url(&cx.host.options),
         trace: cx.caller.trace(),
         refused: &cx.state.denied_by_queues,
-        quotas: Some(&cx.host.quotas).filter(|quotas| quotas.applies_to(cx.caller)),
+        is_from_client: cx.host.quotas.applies_to(cx.caller),
     };
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
         encryption::check_key(cx, &topic)?;

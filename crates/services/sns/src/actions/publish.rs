@@ -11,7 +11,7 @@ use crate::publisher::Message;
 use crate::state::State;
 use levada_host::Caller;
 use levada_host::Failure;
-use levada_host::Host;
+use levada_host::delivery::Write;
 
 pub(super) async fn call(
     cx: &Context<'_>,
@@ -25,22 +25,27 @@ pub(super) async fn call(
     to_topic(cx, &arn, &request, false).await
 }
 
-/// Publishes a worker's message. It is deduplicated by its text, so a retry from another node arrives once.
-pub(crate) async fn publish_once(
+/// Publishes a worker's message. With `is_once`, it is deduplicated by its text, so a retry from another node arrives once.
+pub(crate) async fn publish_delivery(
     state: &State,
-    host: &Host,
-    caller: &Caller,
-    arn: &TopicArn,
-    request: &PublishRequest,
-) -> Result<(), Failure> {
+    write: Write<'_>,
+    request: PublishRequest,
+    is_once: bool,
+) -> Result<PublishResponse, Failure> {
     Request::Publish(request.clone()).validate()?;
     let cx = Context {
         state,
-        host,
-        broker: host.broker(),
-        caller,
+        host: write.host,
+        broker: write.host.broker(),
+        caller: write.caller,
     };
-    to_topic(&cx, arn, request, true).await.map(drop)
+    to_topic(
+        &cx,
+        &TopicArn::parse(&write.target.arn, "TopicArn")?,
+        &request,
+        is_once,
+    )
+    .await
 }
 
 async fn to_topic(

@@ -24,8 +24,8 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
     match call.name {
         "topics/list" => Ok(topics::list(&scope, &request)),
         "topics/try" => topics::try_sample(&call.host.expressions, &scope, &request).await,
-        "topics/failing" => Ok(topics::failing(&scope).await),
-        "topics/show" => topics::show(&scope, &request).await,
+        "topics/failing" => Ok(topics::failing(call.host, &scope).await),
+        "topics/show" => topics::show(call.host, &scope, &request).await,
         _ => Err(call.unknown()),
     }
 }

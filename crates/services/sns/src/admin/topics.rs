@@ -1,13 +1,14 @@
 //! Admin operations on topics, their subscriptions and delivery backlogs.
 //!
 //! Only push subscriptions have a delivery queue, and therefore a backlog. A count is null if the leader of a partition did
-//! not respond. Only the current leader knows of delivery failures.
+//! not respond.
 
 use std::sync::Arc;
 
 use levada_admin_model::topics as model;
 use levada_broker::{DeliveryFailure, Queue, Topic};
 use levada_engine::Subscription;
+use levada_host::Host;
 use levada_host::expressions::{Budget, Expressions};
 use levada_types::QueueId;
 use serde_json::{Value, json};
@@ -37,7 +38,11 @@ pub(super) fn list(scope: &Scope, request: &Request) -> Value {
 }
 
 /// One topic, and a page of its subscriptions.
-pub(super) async fn show(scope: &Scope, request: &Request) -> Result<Value, ViewError> {
+pub(super) async fn show(
+    host: &Host,
+    scope: &Scope,
+    request: &Request,
+) -> Result<Value, ViewError> {
     let name = request.name()?;
     let after = match request.after.as_deref() {
         None => 0,
@@ -65,15 +70,32 @@ pub(super) async fn show(scope: &Scope, request: &Request) -> Result<Value, View
         attributes: topic.row.attributes.clone(),
         tags: topic.row.tags.clone(),
         partitions: topic.partitions().iter().map(|p| p.0).collect(),
-        subscriptions: rows.iter().map(|row| subscription(row, &holds)).collect(),
+        subscriptions: rows
+            .iter()
+            .map(|row| subscription(host, &topic.arn(), row, &holds))
+            .collect(),
         after: last.map(|row| row.number.to_string())
     }))
 }
 
-pub(super) fn subscription(row: &Subscription, holds: &Holds) -> model::Subscription {
+pub(super) fn subscription(
+    host: &Host,
+    topic_arn: &str,
+    row: &Subscription,
+    holds: &Holds,
+) -> model::Subscription {
     let attributes = row
         .attributes()
         .map(|(name, value)| (name.to_owned(), value.to_owned()));
+    let failure = host
+        .deliveries
+        .failure(topic_arn, &row.endpoint)
+        .map(|failure| model::DeliveryError {
+            at_ms: failure.at_ms,
+            status: None,
+            detail: failure.message,
+            delivered_since: false,
+        });
     let held = whole(QueueId(row.queue), holds);
     model::Subscription {
         number: row.number.to_string(),
@@ -88,7 +110,7 @@ pub(super) fn subscription(row: &Subscription, holds: &Holds) -> model::Subscrip
         is_pushed: row.queue != 0,
         backlog: held.map(|h| h.counts.ready + h.counts.in_flight + h.counts.delayed),
         oldest_age_ms: held.and_then(|h| h.oldest_age_ms),
-        last_error: last_error(QueueId(row.queue), holds),
+        last_error: failure.or_else(|| last_error(QueueId(row.queue), holds)),
     }
 }
 
@@ -137,7 +159,7 @@ fn test_filters(
 }
 
 /// Subscriptions of all topics whose last delivery failed, and none since.
-pub(super) async fn failing(scope: &Scope) -> Value {
+pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
     let broker = &scope.broker;
     let mut found = Vec::new();
     let (mut after, mut looked) = (None, 0);
@@ -146,15 +168,18 @@ pub(super) async fn failing(scope: &Scope) -> Value {
         let mut rows = Vec::new();
         for topic in &topics {
             let of_topic = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
-            let pushed = of_topic.into_iter().filter(|row| row.queue != 0);
-            rows.extend(pushed.map(|row| (topic, row)));
+            let has_failures = host.deliveries.has_failures(&topic.arn());
+            let candidates = of_topic
+                .into_iter()
+                .filter(|row| row.queue != 0 || has_failures);
+            rows.extend(candidates.map(|row| (topic, row)));
         }
         let queues = rows
             .iter()
             .filter_map(|(_, row)| broker.queue(QueueId(row.queue)));
         let holds = broker.look_at_queues(&queues.collect::<Vec<_>>()).await;
         for (topic, row) in &rows {
-            let mut shown = subscription(row, &holds);
+            let mut shown = subscription(host, &topic.arn(), row, &holds);
             if shown.is_failing() {
                 shown.topic = Some(topic.row.name.clone());
                 found.push(shown);

@@ -5,12 +5,14 @@ use levada_broker::Broker;
 use levada_engine::Subscription;
 use levada_host::Host;
 use levada_host::admin::{Holds, ViewError};
+use levada_host::delivery::Route;
 use levada_host::regions::is_internal;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::{AccountId, QueueId};
 use serde::Deserialize;
 
 use super::topics::subscription;
+use crate::queue_policy::SENDER;
 
 pub(crate) struct Topics;
 
@@ -24,7 +26,7 @@ impl Topology for Topics {
         host: &'a Host,
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
-        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+        Box::pin(async move { Ok(graph(host, account).await) })
     }
 }
 
@@ -34,7 +36,8 @@ struct RedrivePolicy {
     dead_letter_target_arn: String,
 }
 
-async fn graph(broker: &Broker, account: AccountId) -> Graph {
+async fn graph(host: &Host, account: AccountId) -> Graph {
+    let broker = host.broker();
     let mut topics = broker.topics_of_account(account);
     topics.retain(|topic| !is_internal(&topic.region));
     topics.truncate(NODES_MAX);
@@ -56,7 +59,8 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
         .collect();
     let parts = broker.look_at_queues(&queues).await;
     for (topic, row) in rows {
-        graph.edges.push(edge(&topic, &row, &parts));
+        tokio::task::coop::consume_budget().await;
+        graph.edges.push(edge(host, account, &topic, &row, &parts));
         let policy = row.attribute("RedrivePolicy");
         if let Some(Ok(policy)) = policy.map(serde_json::from_str::<RedrivePolicy>) {
             graph
@@ -67,8 +71,12 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     graph
 }
 
-fn edge(topic: &str, row: &Subscription, parts: &Holds) -> Edge {
-    let status = subscription(row, parts);
+fn edge(host: &Host, account: AccountId, topic: &str, row: &Subscription, parts: &Holds) -> Edge {
+    let status = subscription(host, topic, row, parts);
+    let route = Route {
+        role: row.attribute("SubscriptionRoleArn"),
+        ..SENDER.route(account, topic, &status.endpoint)
+    };
     let error = status.last_error.filter(|error| !error.delivered_since);
     Edge {
         is_disabled: !status.confirmed,
@@ -78,6 +86,6 @@ fn edge(topic: &str, row: &Subscription, parts: &Holds) -> Edge {
             Some(code) => format!("HTTP {code}: {}", error.detail),
             None => error.detail,
         }),
-        ..Edge::new(topic, &status.endpoint)
+        ..host.edge(&route)
     }
 }

@@ -1,12 +1,11 @@
-//! Sends one message out of this node: through the courier that the operator has configured, else into the outbox.
+//! Sends one message out of this node: through the transport that the operator has configured, else into the outbox.
 
 use crate::platform_store::EndpointNote;
 use crate::platform_store::PlatformEndpoint;
 use crate::platform_store::note_platform_endpoint;
+use crate::transport::{Outbound, Senders};
 use levada_broker::Broker;
-use levada_outbound::{
-    Courier as _, Couriers, Fate, NO_FUNCTION_HERE, Outbound, Report, Standing, Verdict,
-};
+use levada_outbound::{Fate, NO_FUNCTION_HERE, Report, Standing, Verdict};
 use tracing::warn;
 
 use super::outbox::{EntryInfo, Outbox};
@@ -19,16 +18,16 @@ const NO_SMS: Reason = "no SMS gateway is configured: set [delivery.sms]";
 const NO_PLATFORM: Reason =
     "the platform application has no valid push service credentials: set its PlatformCredential";
 
-/// The couriers of this node, and the outbox for messages that have none.
+/// The senders of this node, and the outbox for messages that have none.
 #[derive(Clone)]
 pub(super) struct Exit {
     broker: Broker,
-    couriers: Couriers,
+    senders: Senders,
     pub(super) outbox: Outbox,
     settings: ExitSettings,
 }
 
-/// Settings that decide, besides the configured couriers, where a message goes.
+/// Settings that decide, besides the configured senders, where a message goes.
 #[derive(Clone, Copy, Debug)]
 pub struct ExitSettings {
     /// The operator has configured the platforms' addresses: every push message is sent there.
@@ -38,11 +37,11 @@ pub struct ExitSettings {
 }
 
 impl Exit {
-    pub(super) fn new(broker: Broker, couriers: Couriers, settings: ExitSettings) -> Self {
+    pub(super) fn new(broker: Broker, senders: Senders, settings: ExitSettings) -> Self {
         Self {
             outbox: Outbox::new(broker.clone()),
             broker,
-            couriers,
+            senders,
             settings,
         }
     }
@@ -64,19 +63,25 @@ impl Exit {
                 ),
             };
         }
-        let report = self.couriers.deliver(outbound, standing).await;
+        let report = self.senders.deliver(outbound, standing).await;
         if let Some(endpoint) = endpoint {
             self.note(endpoint, &report.fate).await;
         }
-        let is_copied = self.settings.keeps_copies && !matches!(outbound, Outbound::Http(_));
-        if is_copied
-            && report.verdict == Verdict::Delivered
+        if report.verdict == Verdict::Delivered {
+            self.store_copy(outbound, entry_info).await;
+        }
+        report
+    }
+
+    /// Stores a copy of a sent message in the outbox, if that is configured.
+    pub(super) async fn store_copy(&self, outbound: &Outbound, entry_info: impl Fn() -> EntryInfo) {
+        if self.settings.keeps_copies
+            && !matches!(outbound, Outbound::Http(_))
             && let Err(error) = self.outbox.put(&entry_info(), outbound, None).await
         {
             // Not an error: the message was sent, and a retry would send it twice.
             warn!(%error, "failed to store a copy of a sent message in the outbox");
         }
-        report
     }
 
     /// Whether a message is for a function that nobody would run.
@@ -88,12 +93,12 @@ impl Exit {
     fn why_not_sent(&self, outbound: &Outbound) -> Option<Reason> {
         let (leaves, reason) = match outbound {
             Outbound::Http(_) | Outbound::Firehose { .. } => return None,
-            Outbound::Mail(_) => (self.couriers.mailer.is_some(), NO_MAIL),
-            Outbound::Sms(_) => (self.couriers.sms.is_some(), NO_SMS),
-            Outbound::Lambda(invocation) => {
-                let functions = &self.couriers.functions;
-                (functions.has(&invocation.function_arn), NO_FUNCTION_HERE)
-            }
+            Outbound::Mail(_) => (self.senders.mailer.is_some(), NO_MAIL),
+            Outbound::Sms(_) => (self.senders.sms.is_some(), NO_SMS),
+            Outbound::Lambda(_) => (
+                self.senders.transports.function_endpoint.is_some(),
+                NO_FUNCTION_HERE,
+            ),
             Outbound::Push(push) => {
                 let leaves = self.settings.has_platforms || push.has_issued_credentials();
                 (leaves, NO_PLATFORM)

@@ -8,14 +8,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use crate::cross_account::topic_may_send;
+use crate::deliver::schedule::GiveUp;
+use crate::deliver::worker::{ClaimResult, Claimed, Inbox, InboxError};
+use crate::limits::CLAIM_TIME_MIN;
+use crate::queue_policy::topic_may_send;
 use levada_broker::{
     Broker, Counted, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage,
     RouteError, Topic,
 };
 use levada_engine::Subscription;
-use levada_outbound::limits::CLAIM_TIME_MIN;
-use levada_outbound::{ClaimResult, Claimed, GiveUp, Inbox, InboxError, Report, Verdict};
+use levada_host::Host;
+use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
 use levada_wire::sns::SubscriptionAttributes;
 use levada_worker::Settled;
@@ -31,6 +34,7 @@ use super::wakeup::Wakeup;
 
 /// A part of a delivery queue.
 pub(super) struct PartInbox {
+    host: Arc<Host>,
     broker: Broker,
     queue: Arc<Queue>,
     partition: PartitionId,
@@ -81,7 +85,7 @@ enum DeadLetterQueue {
 impl PartInbox {
     /// Opens a part for a worker; None if the subscription does not exist.
     pub(super) async fn open(
-        broker: Broker,
+        host: Arc<Host>,
         queue: Arc<Queue>,
         partition: PartitionId,
         wake: Wakeup,
@@ -90,11 +94,13 @@ impl PartInbox {
         let Some(number) = queue.subscription else {
             return Ok(None);
         };
+        let broker = host.broker().clone();
         let known = Known::load(&broker, number).await?;
         Ok(known.map(|known| Self {
             settings: Settings::of(&known.topic, &known.row, queue.partitions.len()),
             known: Mutex::new(known),
             under_way: AtomicUsize::new(0),
+            host,
             broker,
             queue,
             partition,
@@ -255,10 +261,9 @@ impl PartInbox {
         } = policy.dead_letter_target;
         let found = self.broker.find_queue(account, &region, &name).await?;
         let topic = self.known().topic;
-        // A FIFO queue needs a group, which messages of standard topics need not have. The policy of a queue of another
-        // account is checked.
+        // A FIFO queue needs a group, which messages of standard topics need not have.
         let found = found.filter(|queue| {
-            !queue.settings.fifo && topic_may_send(&topic, queue, self.broker.now_ms())
+            !queue.settings.fifo && topic_may_send(&self.host.access, &topic, queue)
         });
         Ok(found.map_or(
             DeadLetterQueue::Unavailable(name),

@@ -1,20 +1,21 @@
 //! Deliveries to subscriptions' endpoints: a worker for each part of a delivery queue that this node leads and in which
 //! messages wait, and the node's signature.
-//!
-//! The workers themselves, and all network protocols, are in `levada-outbound`, the queues in `levada-broker`. This
-//! module connects the two.
 
+mod dispatch;
 mod exit;
 mod inbox;
 mod limits;
-mod node_courier;
 mod outbound_message;
 mod outbox;
 mod phones;
+mod schedule;
 mod settings;
 mod signer;
+mod status;
 mod statuses;
+mod throttle;
 mod wakeup;
+mod worker;
 mod workers;
 
 use std::convert::Infallible;
@@ -28,9 +29,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::debug;
 
+use self::dispatch::Dispatcher;
 use self::exit::Exit;
 pub use self::exit::ExitSettings;
-use self::node_courier::NodeCourier;
 pub(crate) use self::outbox::KEPT as OUTBOX_KEPT;
 pub(crate) use self::phones::{PhoneMessage, PushOutcome};
 pub use self::signer::NodeSigner;
@@ -39,6 +40,7 @@ use crate::certificates;
 use crate::documents::DocumentSigner;
 use crate::replays::carry_out_replays;
 use crate::signer::MessageSigner;
+use crate::transport::Senders;
 
 /// Pause before the certificate is stored again.
 const CERTIFICATE_PAUSE: Duration = Duration::from_secs(1);
@@ -46,6 +48,7 @@ const CERTIFICATE_PAUSE: Duration = Duration::from_secs(1);
 /// This node's outbound deliveries.
 pub(crate) struct Deliveries {
     settings: ExitSettings,
+    senders: Senders,
     /// Created on first use, because the host is built after its services.
     exit: OnceLock<Exit>,
     statuses: Arc<Statuses>,
@@ -54,9 +57,10 @@ pub(crate) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(crate) fn new(settings: ExitSettings) -> Self {
+    pub(crate) fn new(settings: ExitSettings, senders: Senders) -> Self {
         Self {
             settings,
+            senders,
             exit: OnceLock::new(),
             statuses: Arc::default(),
             stop: CancellationToken::new(),
@@ -66,19 +70,19 @@ impl Deliveries {
 
     /// Delivers messages, replays archives and expires the outbox, until it is dropped or [stopped](Self::stop).
     pub(crate) async fn run(&self, host: &Arc<Host>, signer: &Arc<DocumentSigner>) -> Infallible {
-        let (broker, exit) = (host.broker().clone(), self.exit(host).clone());
-        let courier = NodeCourier::new(Arc::clone(host), exit.clone(), Arc::clone(signer));
+        let exit = self.exit(host).clone();
+        let transport = Dispatcher::new(Arc::clone(host), exit.clone(), Arc::clone(signer));
         let stop = self.stop.child_token();
         let _stop_on_drop = stop.clone().drop_guard();
         let workers = workers::run(
-            broker.clone(),
-            Arc::new(courier),
+            Arc::clone(host),
+            Arc::new(transport),
             Arc::clone(&self.statuses),
             stop.clone(),
         );
-        let expressions = host.expressions.clone();
+        let host = Arc::clone(host);
         let maintenance = stop.run_until_cancelled_owned(async move {
-            tokio::join!(carry_out_replays(broker, expressions), exit.outbox.expire());
+            tokio::join!(carry_out_replays(host), exit.outbox.expire());
         });
         // Spawned, so that the workers can still release their messages after this future is dropped.
         let result = tokio::try_join!(self.tasks.spawn(workers), self.tasks.spawn(maintenance));
@@ -109,7 +113,7 @@ impl Deliveries {
 
     fn exit(&self, host: &Host) -> &Exit {
         self.exit
-            .get_or_init(|| Exit::new(host.broker().clone(), host.outbound.clone(), self.settings))
+            .get_or_init(|| Exit::new(host.broker().clone(), self.senders.clone(), self.settings))
     }
 }
 

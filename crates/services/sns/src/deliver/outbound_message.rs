@@ -7,13 +7,14 @@ use crate::platform_store::PlatformEndpoint;
 use crate::platform_store::find_platform_endpoint;
 use crate::sms::text_sender;
 use crate::subscription_arn;
+use crate::transport::{
+    FunctionEvent, Mail, Outbound, Post, PostKind, PushCredentials, PushMessage, PushText,
+    TextMessage,
+};
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Topic};
 use levada_engine::Subscription;
-use levada_outbound::{
-    FunctionEvent, Invocation, Mail, Outbound, Post, PostKind, PushCredentials, PushMessage,
-    PushText, Report, TextMessage,
-};
+use levada_outbound::{Invocation, Report};
 use levada_types::Timestamp;
 use levada_wire::sns::{
     PlatformEndpointArn, Signature, StoredNotification, SubscriptionProtocol, phone_number,
@@ -38,7 +39,7 @@ pub(super) struct OutboundMessage {
     pub(super) payload: Bytes,
 }
 
-/// A message in the form that its courier takes, and for an app its endpoint, as the platform may report that the phone
+/// A message in the form that its transport takes, and for an app its endpoint, as the platform may report that the phone
 /// is gone.
 pub(super) type Prepared = (Outbound, Option<PlatformEndpoint>);
 
@@ -66,7 +67,7 @@ fn shows_signature(protocol: SubscriptionProtocol) -> bool {
 }
 
 impl OutboundMessage {
-    /// Converts the message for its courier, or returns the outcome if no attempt is to be made.
+    /// Converts the message for its transport, or returns the outcome if no attempt is to be made.
     pub(super) async fn prepare(
         &self,
         broker: &Broker,
@@ -266,10 +267,7 @@ impl DecodedMessage<'_> {
             data = on_one_line(&data);
             data.push(b'\n');
         }
-        Outbound::Firehose {
-            arn: self.endpoint(),
-            data: data.into(),
-        }
+        Outbound::Firehose { data: data.into() }
     }
 
     async fn push(&self, broker: &Broker) -> Result<Prepared, Report> {

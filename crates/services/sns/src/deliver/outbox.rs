@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::transport::{Outbound, PushText};
 use bytes::Bytes;
 use levada_admin_model::outbox::Entry;
 use levada_broker::{Broker, OutboxEntry, RouteError, outbox_id};
-use levada_outbound::{Outbound, PushText};
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tracing::{debug, warn};
@@ -179,7 +179,7 @@ fn beginning(text: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use levada_outbound::{Mail, TextMessage};
+    use crate::transport::{Mail, TextMessage};
     use serde_json::Value;
 
     use super::*;

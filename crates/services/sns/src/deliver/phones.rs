@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 
-use levada_outbound::{Fate, Outbound, Report, Standing, TextMessage, Verdict};
+use crate::transport::{Outbound, TextMessage};
+use levada_outbound::{Fate, Report, Standing, Verdict};
 use levada_types::Timestamp;
 use levada_wire::sns::{MessageAttributeMap, SubscriptionProtocol};
 use tracing::warn;

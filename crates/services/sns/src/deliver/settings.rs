@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
+use crate::deliver::schedule::{fixed_policy, schedule};
+use crate::deliver::worker::WorkerSettings;
 use levada_broker::Topic;
 use levada_engine::Subscription;
-use levada_outbound::{WorkerSettings, fixed_policy, schedule};
 use levada_wire::sns::{
     EffectiveDeliveryPolicy, RetryPolicy, SubscriptionAttributes, SubscriptionProtocol,
     TopicAttributes,
@@ -66,7 +67,7 @@ impl Settings {
         }
     }
 
-    /// The settings in the form that `levada-outbound` takes.
+    /// The settings in the form that a worker takes.
     pub(super) fn worker(&self) -> WorkerSettings {
         WorkerSettings {
             receives_per_second: self.receives_per_second,

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::sign::{SignatureVersion, Signer, SigningError};
 use crate::signer::MessageSigner;
-use levada_outbound::{SignatureVersion, Signer, SigningError};
 use levada_types::boxed;
 use tracing::error;
 

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
+use crate::deliver::status::{Status, StatusSnapshot};
 use levada_host::prometheus::Page;
-use levada_outbound::{Status, StatusSnapshot};
 use levada_wire::sns::SubscriptionProtocol;
 
 /// Counts of all deliveries of this node since its start.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use levada_broker::{Broker, Queue};
+use levada_host::Host;
 use levada_types::{PartitionId, QueueId};
 use tokio::sync::{Notify, watch};
 use tokio::task::{Id, JoinSet};
@@ -14,9 +15,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
+use super::dispatch::Dispatcher;
 use super::inbox::PartInbox;
 use super::limits::{TURN, TURN_CHECK_EVERY, WORKERS_MAX};
-use super::node_courier::NodeCourier;
 use super::statuses::Statuses;
 use super::wakeup::Wakeup;
 
@@ -25,14 +26,15 @@ type Key = (QueueId, PartitionId);
 
 /// Runs workers until `stop` is cancelled, and returns when all have ended.
 pub(super) async fn run(
-    broker: Broker,
-    courier: Arc<NodeCourier>,
+    host: Arc<Host>,
+    transport: Arc<Dispatcher>,
     statuses: Arc<Statuses>,
     stop: CancellationToken,
 ) {
+    let broker = host.broker().clone();
     let mut workers = Workers {
-        broker: broker.clone(),
-        courier,
+        host,
+        transport,
         statuses,
         stop: stop.clone(),
         running: BTreeMap::new(),
@@ -72,8 +74,8 @@ struct Running {
 }
 
 struct Workers {
-    broker: Broker,
-    courier: Arc<NodeCourier>,
+    host: Arc<Host>,
+    transport: Arc<Dispatcher>,
     statuses: Arc<Statuses>,
     stop: CancellationToken,
     running: BTreeMap<Key, Running>,
@@ -100,7 +102,7 @@ impl Workers {
             return;
         };
         self.running.remove(&key);
-        if self.broker.has_claimable(key.0, key.1) {
+        if self.host.broker().has_claimable(key.0, key.1) {
             self.woken(key);
         }
     }
@@ -111,8 +113,8 @@ impl Workers {
         {
             self.is_waiting.remove(&key);
             // Skips a part that is gone or has another leader by now.
-            let queue = self.broker.queue(key.0);
-            if let Some(queue) = queue.filter(|_| self.broker.leads_part(key.1)) {
+            let queue = self.host.broker().queue(key.0);
+            if let Some(queue) = queue.filter(|_| self.host.broker().leads_part(key.1)) {
                 self.start(key, queue);
             }
         }
@@ -128,10 +130,10 @@ impl Workers {
             since: Instant::now(),
         };
         let work = work(
-            self.broker.clone(),
+            Arc::clone(&self.host),
             queue,
             key.1,
-            Arc::clone(&self.courier),
+            Arc::clone(&self.transport),
             Arc::clone(&self.statuses),
             Wakeup {
                 messages: Arc::clone(&running.wake),
@@ -157,16 +159,16 @@ impl Workers {
 }
 
 async fn work(
-    broker: Broker,
+    host: Arc<Host>,
     queue: Arc<Queue>,
     partition: PartitionId,
-    courier: Arc<NodeCourier>,
+    transport: Arc<Dispatcher>,
     statuses: Arc<Statuses>,
     wake: Wakeup,
     stop: CancellationToken,
 ) {
-    let clock = broker.clock();
-    let inbox = PartInbox::open(broker, queue, partition, wake, stop.clone()).await;
+    let clock = host.broker().clock();
+    let inbox = PartInbox::open(host, queue, partition, wake, stop.clone()).await;
     let inbox = match inbox {
         Ok(Some(inbox)) => inbox,
         Ok(None) => return,
@@ -178,5 +180,5 @@ async fn work(
     let status = statuses.of(&inbox.protocol());
     let settings = inbox.settings().worker();
     debug!(?settings, "delivery worker started");
-    levada_outbound::run(Arc::new(inbox), courier, settings, clock, status, stop).await;
+    super::worker::run(Arc::new(inbox), transport, settings, clock, status, stop).await;
 }

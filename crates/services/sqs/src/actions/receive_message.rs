@@ -8,8 +8,8 @@ use levada_broker::{
 };
 use levada_types::QueueId;
 use levada_wire::sqs::{
-    Action, MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse, ReceivedMessage,
-    Selection, SqsError, StoredMessage,
+    Action, FunctionRecord, MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse,
+    ReceivedMessage, Selection, SqsError, StoredMessage,
 };
 
 use super::context::{Context, arn_of};
@@ -87,11 +87,29 @@ pub(crate) async fn receive_for_function(
     let stored = stored_messages(&cx, queue, &received.messages).await?;
     let selection = Selection::everything();
     let messages = received.messages.into_iter().zip(stored);
-    let messages = messages.map(|(claimed, stored)| levada_host::ports::Claimed {
-        receipt: claimed.receipt,
-        message: message(&cx, (queue, &handles), (claimed, stored), &selection),
-    });
-    Ok(messages.collect())
+    messages
+        .map(|(claimed, stored)| {
+            let (receipt, trace) = (
+                claimed.receipt,
+                String::from_utf8_lossy(&stored.trace_header).into_owned(),
+            );
+            let message = &message(&cx, (queue, &handles), (claimed, stored), &selection);
+            let record = FunctionRecord {
+                message,
+                queue_arn: &queue.arn,
+                region: queue.region.as_str(),
+            };
+            let record = record
+                .encode()
+                .map_err(|error| RouteError::Unreadable(error.to_string()))?;
+            Ok(levada_host::ports::Claimed {
+                receipt,
+                id: message.id().to_owned(),
+                trace,
+                record: record.into(),
+            })
+        })
+        .collect()
 }
 
 /// Waits until there are messages, the wait time is over, the node drains, or the caller loses its access.

@@ -1,0 +1,110 @@
+//! Makes one attempt to deliver records on a route.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use levada_types::boxed;
+
+use super::authorization::invalid_target;
+use super::error::{DeliveryError, DeliveryResult, ErrorKind};
+use super::record::Record;
+use super::route::{AuthorizationCache, Route, TargetInfo};
+use super::target::{Target, Write};
+use crate::auth::caller::Caller;
+use crate::auth::resource::Resource;
+use crate::host::Host;
+
+impl Host {
+    /// Delivers a record. The caller decides about a retry.
+    ///
+    /// # Errors
+    /// The target has not confirmed the record.
+    #[boxed]
+    pub async fn deliver(&self, route: &Route<'_>, record: Record) -> DeliveryResult {
+        let (service, result) = match self.target_kind(route) {
+            Some((service, kind)) => (service, self.attempt(kind, route, record).await),
+            None => ("unknown", Err(invalid_target(route))),
+        };
+        self.deliveries
+            .record(route, service, result.as_ref().err(), 1);
+        result
+    }
+
+    /// Delivers records concurrently, so that they share commits, and returns a result for each. They can arrive in any order.
+    #[boxed]
+    pub async fn deliver_batch(
+        &self,
+        route: &Route<'_>,
+        records: Vec<Record>,
+    ) -> Vec<DeliveryResult> {
+        let cache = AuthorizationCache::default();
+        let route = Route {
+            cache: route.cache.or(Some(&cache)),
+            ..*route
+        };
+        join_all(
+            records
+                .into_iter()
+                .map(|record| self.deliver(&route, record)),
+        )
+        .await
+    }
+
+    async fn attempt(
+        &self,
+        kind: &dyn Target,
+        route: &Route<'_>,
+        record: Record,
+    ) -> DeliveryResult {
+        let target = self.authorize_cached(route, &record).await?;
+        // Within an account, a delivery moves a record that was already admitted. Topics and buses reserve quota for their copies.
+        if target.owner != route.account
+            && self.quotas.is_enabled()
+            && !self.quotas.try_deliver(target.owner, record.body.len())
+        {
+            return Err(
+                ErrorKind::QuotaExceeded.error(self.quotas.reject_write(target.owner).to_string())
+            );
+        }
+        // A role's write belongs to the role's account, which must also be allowed to use the target's KMS key.
+        let account = if route.sender.principal.is_some() {
+            target.owner
+        } else {
+            route.account
+        };
+        let caller = Caller::internal(account, target.region.clone()).with_trace(&record.trace);
+        kind.write(
+            Write {
+                host: self,
+                route,
+                target: &target,
+                caller: &caller,
+            },
+            record,
+        )
+        .await
+    }
+
+    async fn authorize_cached(
+        &self,
+        route: &Route<'_>,
+        record: &Record,
+    ) -> Result<Arc<TargetInfo>, DeliveryError> {
+        let now = (self.broker().catalog_generation(), self.now_ms() / 1_000);
+        if let Some(target) = route.cache.and_then(|cache| cache.get(now)) {
+            return Ok(target);
+        }
+        // A cache must not retain a copy of the policy for each route.
+        let target = Arc::new(TargetInfo {
+            resource: Resource::default(),
+            ..self.authorize_delivery(route, Some(record)).await?
+        });
+        if let Some(cache) = route
+            .cache
+            .filter(|_| target.exists && target.keys.is_empty())
+        {
+            cache.set(now, Arc::clone(&target));
+        }
+        Ok(target)
+    }
+}

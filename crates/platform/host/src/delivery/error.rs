@@ -1,0 +1,132 @@
+//! The result of a delivery, in terms that are the same for every kind of target.
+
+use levada_broker::RouteError;
+use levada_outbound::{Report, Verdict};
+use levada_wire::AwsError;
+
+use crate::failure::Failure;
+use crate::quotas::QuotaExceeded;
+use crate::random;
+
+/// On success the target has stored the record. The value is the message ID that a queue or topic assigned.
+pub type DeliveryResult = Result<Option<String>, DeliveryError>;
+
+/// Why a target did not accept a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The cluster or an endpoint failed. The target may have the record.
+    Unavailable,
+    /// The target is over its rate limit.
+    Throttled,
+    /// An account has reached its storage quota.
+    QuotaExceeded,
+    /// The target does not exist.
+    NotFound,
+    /// A policy or a KMS key denies the delivery.
+    Denied,
+    /// The target cannot accept this record.
+    Invalid,
+    /// Any other error from the target.
+    Failed,
+}
+
+impl ErrorKind {
+    /// The value of the metric's `result` label.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Unavailable => "unavailable",
+            Self::Throttled => "throttled",
+            Self::QuotaExceeded => "quota_exceeded",
+            Self::NotFound => "not_found",
+            Self::Denied => "denied",
+            Self::Invalid => "invalid",
+            Self::Failed => "failed",
+        }
+    }
+
+    /// Whether a retry can succeed without a change of configuration.
+    pub const fn is_transient(self) -> bool {
+        matches!(
+            self,
+            Self::Unavailable | Self::Throttled | Self::QuotaExceeded
+        )
+    }
+
+    /// An error of this kind.
+    pub fn error(self, message: impl Into<String>) -> DeliveryError {
+        let message = message.into();
+        let cause = match self {
+            Self::Unavailable => AwsError::service_unavailable(),
+            Self::Throttled | Self::QuotaExceeded => AwsError::throttling(),
+            Self::Denied => AwsError::access_denied(""),
+            _ => AwsError::sender("InvalidArgument", "InvalidArgument", 400, "".into()),
+        };
+        let cause = AwsError {
+            message: message.clone().into(),
+            ..cause
+        };
+        DeliveryError {
+            kind: self,
+            message,
+            cause: Box::new(cause.into()),
+        }
+    }
+
+    fn of(error: &AwsError) -> Self {
+        let has = |parts: &[&str]| parts.iter().any(|part| error.query_code.contains(part));
+        match error.status {
+            _ if QuotaExceeded::is_cause_of(error) => Self::QuotaExceeded,
+            500.. => Self::Unavailable,
+            _ if has(&["Throttl", "ThroughputExceeded"]) => Self::Throttled,
+            _ if has(&["AccessDenied", "Authorization", "KMS", "Kms"]) => Self::Denied,
+            _ if has(&["NotFound", "NonExistent", "NoSuch"]) => Self::NotFound,
+            _ if has(&["Invalid", "Validation", "Missing"]) => Self::Invalid,
+            _ => Self::Failed,
+        }
+    }
+}
+
+/// A failed delivery of one record.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct DeliveryError {
+    /// What retry policies decide by.
+    pub kind: ErrorKind,
+    /// The text for the route's owner.
+    pub message: String,
+    /// The API error, for a delivery that is part of a request.
+    pub cause: Box<Failure>,
+}
+
+impl DeliveryError {
+    /// Classifies the response of an endpoint outside the cluster.
+    pub fn from_report(report: &Report) -> Option<Self> {
+        let kind = match (report.verdict, report.status) {
+            (Verdict::Delivered, _) => return None,
+            (_, Some(429)) => ErrorKind::Throttled,
+            (_, Some(401 | 403)) => ErrorKind::Denied,
+            (_, Some(404 | 410)) => ErrorKind::NotFound,
+            (Verdict::Never, _) => ErrorKind::Failed,
+            _ => ErrorKind::Unavailable,
+        };
+        Some(kind.error(&report.detail))
+    }
+}
+
+impl<E: Into<Failure>> From<E> for DeliveryError {
+    fn from(error: E) -> Self {
+        let cause: Failure = error.into();
+        if cause == Failure::Route(RouteError::Overloaded) {
+            return Self {
+                cause: Box::new(cause),
+                ..ErrorKind::Unavailable.error("The cluster is overloaded.")
+            };
+        }
+        let error = cause.clone().into_aws("delivery", &random::uuid().text());
+        Self {
+            kind: ErrorKind::of(&error),
+            message: error.message.into_owned(),
+            cause: Box::new(cause),
+        }
+    }
+}

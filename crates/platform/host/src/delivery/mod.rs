@@ -1,0 +1,20 @@
+//! The path by which every service delivers records to another resource (ADR 61).
+//!
+//! A service describes a [`Route`] and passes [`Record`]s to [`Host::deliver`](crate::Host::deliver). That authorizes them, applies
+//! quotas, continues their trace, writes them through the registered [`Target`], and records the result in the [`Status`].
+
+mod authorization;
+mod deliver;
+mod error;
+pub mod lineage;
+mod policy;
+mod record;
+mod route;
+mod status;
+mod target;
+
+pub use error::{DeliveryError, DeliveryResult, ErrorKind};
+pub use record::{BusEvent, Record};
+pub use route::{AuthorizationCache, Grant, Grantee, Route, Sender, TargetInfo, unqualified};
+pub use status::{INVOCATION, RouteFailure, Status};
+pub use target::{Target, Write};

@@ -1,0 +1,173 @@
+//! The routes whose last delivery failed. Nodes merge their entries, and the latest entry of a route wins.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// How long a failure is shown without a further attempt. It exceeds the longest delay between the retries of an event.
+const FAILURE_TTL_MS: u64 = 600_000;
+/// How long a recovery is retained to override the failures that peers still report.
+const RECOVERY_TTL_MS: u64 = 60_000;
+const ROUTES_MAX: usize = 16_384;
+const ACCOUNT_ROUTES_MAX: usize = 1_024;
+/// An account's limit once the table is half full, so that a few accounts cannot fill it.
+const ACCOUNT_ROUTES_MIN: usize = 16;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) account: u64,
+    pub(super) source: String,
+    pub(super) target: String,
+    pub(super) at_ms: u64,
+    /// `None` after a recovery.
+    pub(super) error: Option<String>,
+    #[serde(skip)]
+    pub(super) origin: Origin,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) enum Origin {
+    #[default]
+    Peer,
+    Unreported,
+    Reported,
+}
+
+#[derive(Default)]
+pub(super) struct Table {
+    /// By source and target.
+    routes: BTreeMap<String, BTreeMap<String, Entry>>,
+    counts: BTreeMap<u64, usize>,
+    len: usize,
+}
+
+impl Table {
+    pub(super) fn targets(&self, source: &str) -> Option<&BTreeMap<String, Entry>> {
+        self.routes.get(source)
+    }
+
+    pub(super) const fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    pub(super) fn insert(&mut self, mut entry: Entry) {
+        if let Some(known) = self
+            .routes
+            .get_mut(&entry.source)
+            .and_then(|targets| targets.get_mut(&entry.target))
+        {
+            // A local result is later than any that this node already has, whatever the clocks say.
+            if entry.origin != Origin::Peer {
+                let must_override = known.origin != Origin::Unreported;
+                entry.at_ms = entry.at_ms.max(known.at_ms + u64::from(must_override));
+            }
+            if entry.origin != Origin::Peer || entry.at_ms > known.at_ms {
+                *known = entry;
+            }
+            return;
+        }
+        let limit = if self.len < ROUTES_MAX / 2 {
+            ACCOUNT_ROUTES_MAX
+        } else {
+            ACCOUNT_ROUTES_MIN
+        };
+        if self.len < ROUTES_MAX
+            && self
+                .counts
+                .get(&entry.account)
+                .is_none_or(|count| *count < limit)
+        {
+            self.len += 1;
+            *self.counts.entry(entry.account).or_default() += 1;
+            self.routes
+                .entry(entry.source.clone())
+                .or_default()
+                .insert(entry.target.clone(), entry);
+        }
+    }
+
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        self.counts.clear();
+        self.routes.retain(|_, targets| {
+            targets.retain(|_, entry| {
+                now_ms.saturating_sub(entry.at_ms)
+                    < if entry.error.is_some() {
+                        FAILURE_TTL_MS
+                    } else {
+                        RECOVERY_TTL_MS
+                    }
+            });
+            for entry in targets.values() {
+                *self.counts.entry(entry.account).or_default() += 1;
+            }
+            !targets.is_empty()
+        });
+        self.len = self.counts.values().sum();
+    }
+
+    /// This node's results: all of them, or only the new ones.
+    pub(super) fn report(&mut self, is_full: bool) -> Vec<Entry> {
+        let entries = self.routes.values_mut().flat_map(BTreeMap::values_mut);
+        let due = entries.filter(|entry| {
+            entry.origin == Origin::Unreported || (is_full && entry.origin == Origin::Reported)
+        });
+        due.map(|entry| {
+            entry.origin = Origin::Reported;
+            entry.clone()
+        })
+        .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failure(account: u64, target: usize, at_ms: u64) -> Entry {
+        Entry {
+            account,
+            source: account.to_string(),
+            target: target.to_string(),
+            at_ms,
+            error: Some("denied".to_owned()),
+            origin: Origin::Peer,
+        }
+    }
+
+    #[test]
+    fn a_recovery_overrides_a_repeated_report_from_a_faster_clock() {
+        let mut table = Table::default();
+        table.insert(failure(1, 0, 500));
+        table.insert(Entry {
+            error: None,
+            origin: Origin::Unreported,
+            ..failure(1, 0, 400)
+        });
+        table.insert(failure(1, 0, 500));
+        assert!(matches!(
+            table.report(false)[..],
+            [Entry {
+                at_ms: 501,
+                error: None,
+                ..
+            }]
+        ));
+        assert_eq!(
+            (table.report(false).len(), table.report(true).len()),
+            (0, 1)
+        );
+    }
+
+    #[test]
+    fn busy_accounts_leave_space_for_others_until_their_entries_expire() {
+        let mut table = Table::default();
+        for account in 0..20 {
+            (0..2 * ACCOUNT_ROUTES_MAX)
+                .for_each(|target| table.insert(failure(account, target, 0)));
+        }
+        assert_eq!(table.targets("0").unwrap().len(), ACCOUNT_ROUTES_MAX);
+        assert_eq!(table.targets("19").unwrap().len(), ACCOUNT_ROUTES_MIN);
+        table.expire(FAILURE_TTL_MS);
+        assert!(table.is_empty());
+    }
+}

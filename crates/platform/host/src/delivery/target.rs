@@ -1,0 +1,38 @@
+//! The trait that a service implements to receive deliveries.
+
+use futures::future::BoxFuture;
+
+use super::error::DeliveryResult;
+use super::record::Record;
+use super::route::{Route, TargetInfo};
+use crate::auth::caller::Caller;
+use crate::host::Host;
+
+/// One kind of target. Register it in [`Ports::targets`](crate::ports::Ports::targets).
+pub trait Target: Send + Sync {
+    /// Looks a route's target up in the local catalog. `None` if the ARN cannot name a target of this kind.
+    ///
+    /// `record` is absent when a route is configured. A result that depends on it must have [`TargetInfo::keys`].
+    fn resolve(
+        &self,
+        host: &Host,
+        route: &Route<'_>,
+        record: Option<&Record>,
+    ) -> Option<TargetInfo>;
+
+    /// Stores an authorized record, or reports that the target does not exist.
+    fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult>;
+}
+
+/// The context of an authorized delivery.
+#[derive(Clone, Copy)]
+pub struct Write<'a> {
+    /// The node.
+    pub host: &'a Host,
+    /// The route.
+    pub route: &'a Route<'a>,
+    /// Its target, without the policy and the tags.
+    pub target: &'a TargetInfo,
+    /// An internal caller in the target's region that continues the record's trace.
+    pub caller: &'a Caller,
+}

@@ -1,0 +1,86 @@
+//! Converts an event into the record that its target receives.
+
+use levada_host::delivery::{BusEvent, Record};
+use levada_host::ports::LogEvent;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::delivery::error::{DeliveryError, ErrorCode};
+use crate::event::Event;
+use crate::rules::target::{CompiledTarget, Destination, MessageGroup};
+
+/// `is_reserved` says whether the quota for the copies of a forwarded event is reserved.
+pub(super) fn record(
+    target: &CompiledTarget,
+    event: &Event,
+    payload: String,
+    is_reserved: bool,
+) -> Result<Record, DeliveryError> {
+    let mut record = Record {
+        trace: event.trace_header.clone().unwrap_or_default(),
+        time_ms: Some(event.time_ms),
+        ..Record::new(payload)
+    };
+    match &target.destination {
+        Destination::Queue { group: Some(group) } => {
+            record.key = match group {
+                MessageGroup::Constant(id) => Some(id.clone()),
+                MessageGroup::Path(path) => path.select_text(&event.json),
+            };
+            record.deduplication_id = Some(format!("{}/{}", event.id, target.row.uuid));
+        }
+        Destination::Stream { partition_key } => {
+            let key = partition_key
+                .as_ref()
+                .and_then(|path| path.select_text(&event.json));
+            record.key = key.or_else(|| Some(event.id.clone()));
+        }
+        Destination::LogGroup => {
+            record.key = Some(target.row.uuid.clone());
+            if target.has_template() {
+                let event = transformed_log_event(&record.body).ok_or_else(|| ErrorCode::InvalidJson.error(r#"The input for a log group must have the form {"timestamp": TIME, "message": STRING}."#))?;
+                (record.time_ms, record.body) = (Some(event.timestamp_ms), event.message.into());
+            }
+        }
+        Destination::Bus(_) if event.is_forwarded => {
+            return Err(ErrorCode::SecondHop
+                .error("An event from another event bus cannot be forwarded again."));
+        }
+        Destination::Bus(bus) => {
+            record.event = Some(BusEvent::Forwarded {
+                id: event.id.clone(),
+                ingested_ms: event.ingested_ms,
+                is_reserved: is_reserved && bus.account == target.rule.bus.account,
+            });
+        }
+        Destination::Queue { group: None }
+        | Destination::Topic
+        | Destination::DeliveryStream
+        | Destination::Function => {}
+    }
+    Ok(record)
+}
+
+/// The output that an input transformer must have for a log group.
+#[derive(Deserialize)]
+struct TransformedLogEvent {
+    timestamp: Value,
+    message: String,
+}
+
+fn transformed_log_event(payload: &[u8]) -> Option<LogEvent> {
+    let TransformedLogEvent { timestamp, message } =
+        levada_wire::protocol::tree::from_slice(payload).ok()?;
+    let timestamp_ms = match timestamp.as_str() {
+        Some(text) => chrono::DateTime::parse_from_rfc3339(text)
+            .ok()?
+            .timestamp_millis()
+            .try_into()
+            .ok()?,
+        None => timestamp.as_u64()?,
+    };
+    Some(LogEvent {
+        timestamp_ms,
+        message,
+    })
+}

@@ -1,0 +1,133 @@
+//! Event buses as delivery targets.
+
+use futures::future::BoxFuture;
+use levada_host::Host;
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::delivery::{
+    BusEvent, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
+};
+use levada_host::random;
+
+use crate::event::{Event, NewEvent};
+use crate::limits::EVENT_BYTES_MAX;
+use crate::model::{BusKey, PUT_EVENTS};
+use crate::rules::path::JsonPath;
+use crate::service::EventBridge;
+
+/// An allowance for the fields around the `detail`.
+const ENVELOPE_BYTES_MAX: usize = 1_024;
+
+impl Target for EventBridge {
+    fn resolve(
+        &self,
+        host: &Host,
+        route: &Route<'_>,
+        record: Option<&Record>,
+    ) -> Option<TargetInfo> {
+        let key = BusKey::from_arn(route.target)?;
+        let resource = key.find(host.broker()).map(|bus| Resource {
+            policy: bus.policy,
+            tags: bus.tags,
+        });
+        let has_conditions =
+            route.role.is_some() || resource.as_ref().is_some_and(|bus| bus.policy.is_some());
+        Some(TargetInfo {
+            keys: record
+                .filter(|_| has_conditions)
+                .map(condition_keys)
+                .unwrap_or_default(),
+            record_bytes_max: EVENT_BYTES_MAX - ENVELOPE_BYTES_MAX,
+            ..TargetInfo::new(PUT_EVENTS, &Arn::parse(&key.arn())?, resource)
+        })
+    }
+
+    fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
+        Box::pin(async move {
+            let (host, dispatcher) = (write.host, &self.dispatcher);
+            let is_reserved = matches!(
+                record.event,
+                Some(BusEvent::Forwarded {
+                    is_reserved: true,
+                    ..
+                })
+            );
+            let (key, event) = BusKey::from_arn(&write.target.arn)
+                .zip(event(write, record))
+                .ok_or_else(|| ErrorKind::Invalid.error("The record is not a valid event."))?;
+            dispatcher.rules.confirm(host.broker()).await?;
+            let rules = dispatcher
+                .rules_for(host, &key, &event)
+                .await?
+                .ok_or_else(|| ErrorKind::NotFound.error(key.not_found().message))?;
+            let _reservation = if is_reserved {
+                None
+            } else {
+                dispatcher
+                    .reserve(host, key.account, &rules, &event)
+                    .await?
+            };
+            dispatcher.trigger(host, &rules, event).await?;
+            Ok(None)
+        })
+    }
+}
+
+fn condition_keys(record: &Record) -> Vec<(&'static str, String)> {
+    let field = |path| JsonPath::parse(path)?.select_text(str::from_utf8(&record.body).ok()?);
+    let (source, detail_type, is_forwarded) = match record.event {
+        Some(BusEvent::New {
+            source,
+            detail_type,
+            ..
+        }) => (source.to_owned(), detail_type.to_owned(), false),
+        _ => (
+            field("$.source").unwrap_or_default(),
+            field("$.detail-type").unwrap_or_default(),
+            true,
+        ),
+    };
+    vec![
+        ("events:source", source),
+        ("events:detail-type", detail_type),
+        ("events:eventBusInvocation", is_forwarded.to_string()),
+    ]
+}
+
+fn event(write: Write<'_>, mut record: Record) -> Option<Event> {
+    let (json, now_ms) = (record.take_text().ok()?, write.host.now_ms());
+    let (time_ms, trace_header) = (
+        record.time_ms.unwrap_or(now_ms),
+        Some(record.trace).filter(|trace| !trace.is_empty()),
+    );
+    Some(match record.event? {
+        BusEvent::Forwarded {
+            id, ingested_ms, ..
+        } => Event {
+            id,
+            json,
+            time_ms,
+            ingested_ms,
+            trace_header,
+            is_forwarded: true,
+        },
+        BusEvent::New {
+            source,
+            detail_type,
+            resources,
+        } => {
+            let new = NewEvent {
+                account: write.route.account,
+                region: &write.target.region,
+                source,
+                detail_type,
+                resources: &resources,
+                time_ms,
+                detail: &json,
+            };
+            Event {
+                trace_header,
+                ..new.build(random::uuid(), now_ms)?
+            }
+        }
+    })
+}

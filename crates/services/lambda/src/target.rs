@@ -1,0 +1,63 @@
+//! Functions as delivery targets. A record becomes an asynchronous invocation.
+
+use futures::future::BoxFuture;
+use levada_host::Host;
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::delivery::{
+    DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
+};
+use levada_outbound::{Invocation, Standing};
+
+use crate::dispatch::dispatcher::Dispatcher;
+use crate::limits::FUNCTION_RECORD_BYTES_MAX;
+use crate::model::function::Function;
+use crate::model::name::FunctionRef;
+use crate::model::policy::INVOKE_ACTION;
+use crate::workers::event_queue::StoredEvent;
+
+impl Target for Dispatcher {
+    fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
+        let target = FunctionRef::from_arn(route.target)?;
+        let function = Function::find(host.broker(), &target.key).filter(|function| {
+            target
+                .scope()
+                .is_none_or(|name| function.has_qualifier(host.broker(), &target.key, name))
+        });
+        let resource = function.map(|function| Resource {
+            policy: function.policy(target.scope()).document(),
+            tags: function.tags,
+        });
+        Some(TargetInfo {
+            record_bytes_max: FUNCTION_RECORD_BYTES_MAX,
+            ..TargetInfo::new(INVOKE_ACTION, &Arn::parse(&target.scope_arn())?, resource)
+        })
+    }
+
+    fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
+        Box::pin(async move {
+            let (host, arn) = (write.host, write.route.target);
+            let missing =
+                || ErrorKind::NotFound.error(format!("The function {arn} does not exist."));
+            let target = FunctionRef::from_arn(arn).ok_or_else(missing)?;
+            if write.target.exists {
+                let event = StoredEvent::new(record.body, &target, write.caller, host.now_ms());
+                event.enqueue(host.broker(), &target.key).await?;
+                return Ok(None);
+            }
+            let endpoint = host
+                .outbound
+                .function_endpoint
+                .as_ref()
+                .filter(|_| !Function::exists(host.broker(), &target.key))
+                .ok_or_else(missing)?;
+            let invocation = Invocation {
+                function_arn: arn.to_owned(),
+                payload: record.body,
+            };
+            let report = invocation
+                .send(&host.outbound.client, endpoint, Standing::Healthy)
+                .await;
+            DeliveryError::from_report(&report).map_or(Ok(None), Err)
+        })
+    }
+}

@@ -1,0 +1,117 @@
+//! Built-in buckets as delivery targets.
+
+use futures::future::BoxFuture;
+use levada_host::Host;
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_wire::AwsError;
+
+use crate::access::effective_policy;
+use crate::error::{Result, no_such_bucket};
+use crate::model::event::{Event, EventKind};
+use crate::protocol::payload::{Payload, buffered};
+use crate::protocol::request::check_key;
+use crate::state::S3;
+use crate::storage::bucket::Bucket;
+use crate::storage::transaction::Transaction;
+use crate::storage::upload::{Admission, Staged};
+
+impl Target for S3 {
+    fn resolve(
+        &self,
+        host: &Host,
+        route: &Route<'_>,
+        record: Option<&Record>,
+    ) -> Option<TargetInfo> {
+        let name = bucket_name(route)?;
+        let bucket = Bucket::local(host.broker(), name);
+        let (account, region) = bucket.as_ref().map_or_else(
+            || (route.account, host.options.default_region.clone()),
+            |bucket| (bucket.owner(), bucket.region()),
+        );
+        let resource = bucket.map(|bucket| Resource {
+            policy: effective_policy(host, &bucket, route.account).map(str::to_owned),
+            tags: bucket.tags(),
+        });
+        let key = record
+            .and_then(|record| record.key.as_deref())
+            .unwrap_or("*");
+        Some(TargetInfo {
+            arn: format!("arn:{}:s3:::{name}/{key}", region.partition()),
+            keys: vec![("s3:ResourceAccount", account.to_string())],
+            ..TargetInfo::new(
+                "s3:PutObject",
+                &Arn {
+                    text: route.target,
+                    service: "s3",
+                    region,
+                    account,
+                    resource: name,
+                },
+                resource,
+            )
+        })
+    }
+
+    fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
+        Box::pin(async move {
+            put(self, write, record)
+                .await
+                .map_err(|error| error.failure)?;
+            Ok(None)
+        })
+    }
+}
+
+fn bucket_name<'a>(route: &Route<'a>) -> Option<&'a str> {
+    Some(route.target.split_once(":s3:::")?.1)
+}
+
+async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
+    if service.external.is_some() {
+        return Err(AwsError::no_buckets().into());
+    }
+    let Write {
+        host,
+        route,
+        target,
+        caller,
+    } = write;
+    let (name, key) = (
+        bucket_name(route).unwrap_or_default(),
+        record.key.unwrap_or_default(),
+    );
+    check_key(&key)?;
+    // Names are global, so another account may have created the bucket since the authorization.
+    let bucket = Bucket::local(host.broker(), name)
+        .filter(|bucket| target.exists && bucket.owner() == target.owner)
+        .ok_or_else(|| no_such_bucket(name))?;
+    let (size, admission) = (
+        record.body.len() as u64,
+        Admission {
+            host,
+            caller,
+            capacity: &service.capacity,
+        },
+    );
+    let mut staged = Staged::write(
+        admission,
+        &bucket,
+        Payload::new(buffered(record.body), Some(size)),
+    )
+    .await?;
+    for (name, value) in [
+        ("content-type", record.content_type),
+        ("content-encoding", record.content_encoding),
+    ] {
+        staged
+            .metadata
+            .headers
+            .extend(value.map(|value| (name.to_owned(), value.to_owned())));
+    }
+    let event = Event::new(EventKind::Put, &key, Some(caller), None);
+    staged
+        .commit_object(Transaction::new(&bucket)?, event)
+        .await
+        .map(drop)
+}

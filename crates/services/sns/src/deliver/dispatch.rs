@@ -1,0 +1,146 @@
+//! Passes a message from a delivery queue to the shared delivery path, or to the protocol of its endpoint.
+
+use std::sync::Arc;
+
+use levada_host::Host;
+use levada_host::delivery::{DeliveryError, ErrorKind, Grant, Grantee, Record, Route, unqualified};
+use levada_identity::AuthMode;
+use levada_outbound::{NO_FUNCTION_HERE, Report, Standing, Verdict};
+use levada_wire::message::StoredMessage;
+
+use super::exit::Exit;
+use super::outbound_message::OutboundMessage;
+use super::worker::Transport;
+use crate::documents::DocumentSigner;
+use crate::queue_policy::SENDER;
+use crate::transport::Outbound;
+
+pub(super) struct Dispatcher {
+    host: Arc<Host>,
+    exit: Exit,
+    signer: Arc<DocumentSigner>,
+}
+
+impl Dispatcher {
+    pub(super) fn new(host: Arc<Host>, exit: Exit, signer: Arc<DocumentSigner>) -> Self {
+        Self { host, exit, signer }
+    }
+
+    /// The route to a function, unless the function is outside the cluster.
+    fn function_route<'a>(&self, message: &OutboundMessage, route: Route<'a>) -> Option<Route<'a>> {
+        let subscriber = message.row.account.parse().unwrap_or(route.account);
+        let checked = Route {
+            grantee: Some(Grantee::AnyOf(subscriber)),
+            grant: Grant::Always,
+            ..route
+        };
+        let base = Route {
+            target: unqualified(route.target),
+            ..checked
+        };
+        let function = self
+            .host
+            .resolve_target(&base)
+            .filter(|function| function.exists)?;
+        // As at Subscribe, only `enforce` requires a grant. Earlier versions authorized an alias by the function's own policy.
+        let has_consent = function.owner == subscriber
+            || self.host.identity().mode() != AuthMode::Enforce
+            || base.check_policy(&self.host.access, &function).is_ok();
+        Some(if has_consent { route } else { checked })
+    }
+
+    async fn deliver_in_cluster(
+        &self,
+        route: &Route<'_>,
+        message: &OutboundMessage,
+        outbound: &Outbound,
+        mut record: Record,
+    ) -> Report {
+        if let Ok(stored) = StoredMessage::from_payload(message.payload.clone()) {
+            record.trace = String::from_utf8_lossy(&stored.trace_header).into_owned();
+        }
+        let Err(error) = self.host.deliver(route, record).await else {
+            self.exit
+                .store_copy(outbound, || message.entry_info())
+                .await;
+            return Report::delivered(None, "stored in the target");
+        };
+        // A missing delivery stream may still be being created.
+        let is_pending =
+            error.kind == ErrorKind::NotFound && matches!(outbound, Outbound::Firehose { .. });
+        if error.kind.is_transient() || is_pending {
+            Report::retry(None, error)
+        } else {
+            Report::never(None, error)
+        }
+    }
+}
+
+impl Transport for Dispatcher {
+    type Message = OutboundMessage;
+
+    async fn deliver(&self, message: &OutboundMessage, standing: Standing) -> Report {
+        let (outbound, endpoint) = match message.prepare(self.host.broker(), &self.signer).await {
+            Ok(prepared) => prepared,
+            Err(report) => return report,
+        };
+        let source = message.topic.arn();
+        // The subscriber was authorized for the endpoint.
+        let route = Route {
+            grant: Grant::Never,
+            ..SENDER.route(message.topic.account, &source, &message.row.endpoint)
+        };
+        let kind = match &outbound {
+            Outbound::Firehose { data, .. } => {
+                return self
+                    .deliver_in_cluster(&route, message, &outbound, Record::new(data.clone()))
+                    .await;
+            }
+            Outbound::Lambda(invocation) => match self.function_route(message, route) {
+                Some(route) => {
+                    return self
+                        .deliver_in_cluster(
+                            &route,
+                            message,
+                            &outbound,
+                            Record::new(invocation.payload.clone()),
+                        )
+                        .await;
+                }
+                None => "lambda",
+            },
+            Outbound::Http(_) => "http",
+            Outbound::Mail(_) => "email",
+            Outbound::Sms(_) => "sms",
+            Outbound::Push(_) => "application",
+        };
+        let lacks_function = self.exit.lacks_function(&outbound);
+        // A dead-letter queue takes precedence over the outbox.
+        let report = if lacks_function && message.row.attribute("RedrivePolicy").is_some() {
+            Report::never(None, NO_FUNCTION_HERE)
+        } else {
+            self.exit
+                .attempt(&outbound, endpoint.as_ref(), standing, || {
+                    message.entry_info()
+                })
+                .await
+        };
+        if lacks_function {
+            self.host.deliveries.record(
+                &route,
+                kind,
+                Some(&ErrorKind::NotFound.error(NO_FUNCTION_HERE)),
+                1,
+            );
+        } else if report.verdict != Verdict::NotTried {
+            // The delivery queue records the last error with its status code. The address may be personal or secret.
+            self.host.deliveries.count(
+                SENDER.service,
+                kind,
+                DeliveryError::from_report(&report).as_ref(),
+                1,
+            );
+        }
+        report
+    }
+}

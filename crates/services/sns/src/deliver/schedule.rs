@@ -1,0 +1,313 @@
+//! Decides what is done with a message after an attempt: by the report, the attempts so far, and the effective policy.
+//!
+//! A message that the endpoint may have without having confirmed it is sent again, as delivery is at least once, but
+//! not at once. An HTTP endpoint can recognize a repeat by the message's id, and its policy can be set: for it only the
+//! policy counts. People and most functions can't: they get the message again only after as long as it was tried for,
+//! and a few times at most. Otherwise a mail server or a gateway that is slower than the broker's time-out would
+//! deliver it with every attempt.
+//!
+//! The policies, their phases and the growth of their delays are in [`levada_wire::sns::RetryPolicy`]. AWS adds jitter
+//! that it does not describe; there is none here, since a subscription with a failing endpoint has hardly more than one
+//! message in flight.
+
+use std::time::Duration;
+
+use levada_wire::sns::{RetryPolicy, SubscriptionProtocol};
+
+use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
+use levada_outbound::{Report, Verdict};
+
+/// Why a message is given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum GiveUp {
+    /// It was refused, and would be refused again.
+    Refused,
+    /// The policy allows no further attempt.
+    Exhausted,
+}
+
+impl GiveUp {
+    /// One word, for dead letters and logs.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Refused => "refused",
+            Self::Exhausted => "exhausted",
+        }
+    }
+}
+
+/// What is done with a message after an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// It is delivered.
+    Done,
+    /// It is tried again after this time.
+    Later(Duration),
+    /// It becomes a dead letter, or is deleted.
+    GiveUp(GiveUp),
+}
+
+/// The attempts at a message so far.
+#[derive(Clone, Copy, Debug)]
+pub struct Behind {
+    /// Number of attempts, the last one included.
+    pub attempts: u32,
+    /// Time since the first attempt began.
+    pub since_first: Duration,
+}
+
+/// Decides when messages are tried again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// The effective policy.
+    pub retry: RetryPolicy,
+    /// Whether the receiver can recognize a message that it already has.
+    pub knows_repeats: bool,
+}
+
+impl Schedule {
+    /// What to do after an attempt.
+    pub fn next(&self, behind: Behind, report: &Report) -> Next {
+        let is_sent_twice = report.verdict == Verdict::Unsure && !self.knows_repeats;
+        match report.verdict {
+            Verdict::Delivered => return Next::Done,
+            Verdict::Never => return Next::GiveUp(GiveUp::Refused),
+            Verdict::NotTried => return Next::Later(SOCKET_BUSY_DELAY),
+            Verdict::Retry | Verdict::Unsure => {}
+        }
+        let next_attempt = behind.attempts.saturating_add(1);
+        let delay = self.retry.delay_before_attempt_ms(next_attempt);
+        let is_over = is_sent_twice && behind.since_first >= REPEAT_SPAN_MAX;
+        let Some(delay) = delay.filter(|_| !is_over) else {
+            return Next::GiveUp(GiveUp::Exhausted);
+        };
+        let asked = report.wait.unwrap_or_default();
+        let delay = Duration::from_millis(delay).max(asked);
+        Next::Later(match is_sent_twice {
+            true => delay.max(REPEAT_WAIT_MIN).max(behind.since_first),
+            false => delay,
+        })
+    }
+
+    /// What to do after an attempt that was abandoned as this node stops. The next leader tries at once, unless the
+    /// endpoint may have the message.
+    pub fn after_leaving(&self, may_be_taken: bool) -> Next {
+        Next::Later(match (may_be_taken, self.knows_repeats) {
+            (false, _) => Duration::ZERO,
+            (true, true) => Duration::from_secs(self.retry.min_delay_target_secs.into()),
+            (true, false) => REPEAT_WAIT_MIN,
+        })
+    }
+}
+
+/// The schedule of a protocol's subscriptions, by their effective policy.
+pub fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Schedule {
+    Schedule {
+        retry,
+        knows_repeats: protocol.is_http(),
+    }
+}
+
+/// The retry policy of protocols whose policy can't be set, which are all but `http` and `https`; for those this is
+/// AWS's default.
+pub fn fixed_policy(protocol: SubscriptionProtocol) -> RetryPolicy {
+    match protocol {
+        SubscriptionProtocol::Http | SubscriptionProtocol::Https => RetryPolicy::HTTP_DEFAULT,
+        SubscriptionProtocol::Sqs
+        | SubscriptionProtocol::Lambda
+        | SubscriptionProtocol::Firehose => RetryPolicy::AWS_MANAGED,
+        SubscriptionProtocol::Email
+        | SubscriptionProtocol::EmailJson
+        | SubscriptionProtocol::Sms
+        | SubscriptionProtocol::Application => RetryPolicy::CUSTOMER_MANAGED,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_types::limits::DELIVERY_RETRY_SECS_MAX;
+    use levada_wire::sns::{
+        BackoffFunction, EffectiveDeliveryPolicy, SubscriptionAttributes, TopicDeliveryPolicy,
+    };
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn http(retry: RetryPolicy) -> Schedule {
+        Schedule {
+            retry,
+            knows_repeats: true,
+        }
+    }
+
+    fn tried(attempts: u32) -> Behind {
+        Behind {
+            attempts,
+            since_first: Duration::ZERO,
+        }
+    }
+
+    fn delays(policy: &RetryPolicy) -> Vec<Duration> {
+        let failed = Report::retry(Some(503), "busy");
+        let mut delays = Vec::new();
+        for attempts in 1.. {
+            match http(*policy).next(tried(attempts), &failed) {
+                Next::Later(delay) => delays.push(delay),
+                other => {
+                    assert_eq!(other, Next::GiveUp(GiveUp::Exhausted));
+                    break;
+                }
+            }
+        }
+        delays
+    }
+
+    #[test]
+    fn verdicts_are_acted_upon() {
+        let schedule = http(RetryPolicy::HTTP_DEFAULT);
+        let next = |attempts, report: Report| schedule.next(tried(attempts), &report);
+        assert_eq!(next(1, Report::delivered(Some(200), "")), Next::Done);
+        assert_eq!(
+            next(1, Report::never(Some(403), "")),
+            Next::GiveUp(GiveUp::Refused)
+        );
+        let busy = Next::Later(SOCKET_BUSY_DELAY);
+        assert_eq!(next(1, Report::not_tried("busy")), busy);
+        // A message that was not tried is not given up, however often it was claimed.
+        assert_eq!(next(1000, Report::not_tried("busy")), busy);
+        let twenty = Next::Later(Duration::from_secs(20));
+        for attempt in 1..=3 {
+            assert_eq!(next(attempt, Report::retry(None, "")), twenty);
+        }
+        for attempt in [4, u32::MAX] {
+            assert_eq!(
+                next(attempt, Report::retry(None, "")),
+                Next::GiveUp(GiveUp::Exhausted)
+            );
+        }
+    }
+
+    #[test]
+    fn an_endpoint_that_asks_for_time_gets_it() {
+        let schedule = http(RetryPolicy::HTTP_DEFAULT);
+        let asks = |secs| Report::retry(Some(429), "").with_wait(Some(Duration::from_secs(secs)));
+        let later = |secs| Next::Later(Duration::from_secs(secs));
+        assert_eq!(schedule.next(tried(1), &asks(90)), later(90));
+        // The policy's own delay is the minimum.
+        assert_eq!(schedule.next(tried(1), &asks(1)), later(20));
+        let given_up = Next::GiveUp(GiveUp::Exhausted);
+        assert_eq!(schedule.next(tried(4), &asks(90)), given_up);
+    }
+
+    fn unsure() -> Report {
+        Report {
+            verdict: Verdict::Unsure,
+            ..Report::retry(None, "silent")
+        }
+    }
+
+    /// Covers a server that accepts each message without confirming it in time, after a short and after a long
+    /// time-out.
+    #[test]
+    fn what_may_have_been_taken_comes_again_rarely() {
+        for protocol in [
+            SubscriptionProtocol::Email,
+            SubscriptionProtocol::Sms,
+            SubscriptionProtocol::Lambda,
+        ] {
+            let schedule = schedule(protocol, fixed_policy(protocol));
+            for attempt_secs in [15, 780] {
+                let mut behind = tried(0);
+                let waits: Vec<Duration> = std::iter::from_fn(|| {
+                    behind.attempts += 1;
+                    behind.since_first += Duration::from_secs(attempt_secs);
+                    match schedule.next(behind, &unsure()) {
+                        Next::Later(wait) => {
+                            behind.since_first += wait;
+                            Some(wait)
+                        }
+                        _ => None,
+                    }
+                })
+                .collect();
+                assert!((4..=8).contains(&waits.len()), "{waits:?}");
+                assert!(waits.iter().all(|wait| *wait >= REPEAT_WAIT_MIN));
+                assert!(waits.is_sorted());
+            }
+            // A message that was certainly not taken is not delayed.
+            let soon = schedule.next(tried(1), &Report::retry(None, ""));
+            assert!(matches!(soon, Next::Later(wait) if wait < REPEAT_WAIT_MIN));
+            assert_eq!(schedule.after_leaving(false), Next::Later(Duration::ZERO));
+            assert_eq!(schedule.after_leaving(true), Next::Later(REPEAT_WAIT_MIN));
+        }
+        let http = http(RetryPolicy::HTTP_DEFAULT);
+        let by_policy = Next::Later(Duration::from_secs(20));
+        assert_eq!(http.next(tried(1), &unsure()), by_policy);
+        assert_eq!(http.after_leaving(true), by_policy);
+    }
+
+    #[test]
+    fn fixed_policies_are_the_documented_ones() {
+        let attempts = |protocol| delays(&fixed_policy(protocol)).len() + 1;
+        assert_eq!(attempts(SubscriptionProtocol::Http), 4);
+        assert_eq!(attempts(SubscriptionProtocol::Lambda), 100_016);
+        assert_eq!(attempts(SubscriptionProtocol::Email), 51);
+        let lambda = delays(&fixed_policy(SubscriptionProtocol::Firehose));
+        assert_eq!(lambda[..3], [Duration::ZERO; 3]);
+        assert_eq!(lambda[3..5], [Duration::from_secs(1); 2]);
+        assert_eq!(*lambda.last().unwrap(), Duration::from_secs(20));
+    }
+
+    /// The policy that applies to a subscription that sets this one; None if it is refused.
+    fn effective(text: &str) -> Option<RetryPolicy> {
+        let stored = [("DeliveryPolicy".to_owned(), text.to_owned())];
+        let stored = stored.iter().map(|(name, value)| (name, value));
+        let own = SubscriptionAttributes::from_stored(stored).delivery_policy?;
+        let policy = EffectiveDeliveryPolicy::of(&TopicDeliveryPolicy::default(), &own);
+        Some(policy.retry)
+    }
+
+    proptest! {
+        /// The delays of an accepted policy add up to at most AWS's limit, and each phase has as many as the policy
+        /// says. A policy that is refused would exceed the limit.
+        #[test]
+        fn phases_have_their_counts_and_the_sum_its_bound(
+            min in 1u32..=60, more in 0u32..=300, no in 0u32..=20, least in 0u32..=20, grown in 0u32..=40,
+            most in 0u32..=20, function in 0usize..4,
+        ) {
+            let policy = RetryPolicy {
+                min_delay_target_secs: min,
+                max_delay_target_secs: min + more,
+                num_retries: no + least + grown + most,
+                num_no_delay_retries: no,
+                num_min_delay_retries: least,
+                num_max_delay_retries: most,
+                backoff_function: BackoffFunction::ALL[function],
+            };
+            let text = serde_json::json!({"healthyRetryPolicy": {
+                "minDelayTarget": policy.min_delay_target_secs,
+                "maxDelayTarget": policy.max_delay_target_secs,
+                "numRetries": policy.num_retries,
+                "numNoDelayRetries": no,
+                "numMinDelayRetries": least,
+                "numMaxDelayRetries": most,
+                "backoffFunction": policy.backoff_function.as_str(),
+            }});
+            let delays = delays(&policy);
+            let sum: Duration = delays.iter().sum();
+            let bound = Duration::from_secs(u64::from(DELIVERY_RETRY_SECS_MAX));
+            let accepted = (sum <= bound).then_some(policy);
+            prop_assert_eq!(effective(&text.to_string()), accepted, "{:?}", sum);
+
+            prop_assert_eq!(delays.len() as u32, policy.num_retries);
+            let (min, max) = (Duration::from_secs(min.into()), Duration::from_secs((min + more).into()));
+            let (no, least) = (no as usize, least as usize);
+            prop_assert!(delays[..no].iter().all(Duration::is_zero));
+            prop_assert!(delays[no..no + least].iter().all(|delay| *delay == min));
+            let before_max = delays.len() - most as usize;
+            prop_assert!(delays[before_max..].iter().all(|delay| *delay == max));
+            prop_assert!(delays[no + least..before_max].iter().all(|delay| (min..=max).contains(delay)));
+            prop_assert!(delays.is_sorted());
+        }
+    }
+}

@@ -1,0 +1,410 @@
+//! A worker, which takes a subscription's messages out of its delivery queue and sends them to its endpoint.
+//!
+//! There is one for each subscription and part of its queue that this node leads. Waiting messages stay in the queue: a
+//! worker holds only what it has claimed, which is little, and next to nothing while the endpoint is failing. So a dead
+//! endpoint with a million waiting messages costs as much as one with ten: one attempt a second and one socket.
+
+mod pace;
+
+use std::convert::Infallible;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use levada_types::clock::Clock;
+use levada_worker::{Backoff, ConfigSource};
+use thiserror::Error;
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, warn};
+
+use self::pace::Pace;
+use crate::deliver::schedule::{Behind, GiveUp, Next, Schedule};
+use crate::deliver::status::Status;
+use crate::deliver::throttle::Throttle;
+use crate::limits::{
+    CLAIM_MAX, CLAIM_RENEWED_EVERY, DELIVERY_TIME_MAX, IN_FLIGHT_MAX, INBOX_PAUSE, SETTLE_TRIES,
+    SHUTDOWN_GRACE,
+};
+use levada_outbound::Standing;
+use levada_outbound::handover::Handover;
+use levada_outbound::{Report, Verdict};
+
+/// A request to the delivery queue failed, for example because it has no leader now.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+#[error("delivery queue error: {0}")]
+pub struct InboxError(pub String);
+
+/// A message that was claimed.
+#[derive(Clone, Debug)]
+pub struct Claimed<C, M> {
+    /// Identifies the claim.
+    pub claim: C,
+    /// How often it was claimed, this time included.
+    pub attempt: u32,
+    /// When it was claimed for the first time.
+    pub first_claimed_at: SystemTime,
+    /// When it was published.
+    pub published_at: SystemTime,
+    /// The message.
+    pub message: M,
+}
+
+/// The claimed messages, or why none can be claimed.
+pub type ClaimResult<C, M> = Result<Vec<Claimed<C, M>>, InboxError>;
+
+/// A subscription's delivery queue, or a part of it.
+///
+/// A claim hides a message for [`CLAIM_TIME_MIN`] or longer, and is renewed for the same time while the message is in
+/// flight. When it ends by itself the message can be claimed again, with the next attempt number.
+///
+/// [`CLAIM_TIME_MIN`]: crate::limits::CLAIM_TIME_MIN
+pub trait Inbox: Send + Sync + 'static {
+    /// Identifies a claim.
+    type Claim: Clone + Send + Sync + 'static;
+    /// The message that is delivered.
+    type Message: Send + Sync + 'static;
+
+    /// Claims up to `max` messages. Waits until there is one, or returns none after some seconds. It is dropped when
+    /// the worker stops; messages that it may have claimed by then stay hidden until their claims end.
+    fn claim(
+        &self,
+        max: usize,
+    ) -> impl Future<Output = ClaimResult<Self::Claim, Self::Message>> + Send;
+
+    /// Renews the claim of a message in flight, so that no other worker takes the message.
+    fn renew(&self, claim: &Self::Claim) -> impl Future<Output = Result<(), InboxError>> + Send;
+
+    /// Deletes a delivered message.
+    fn done(
+        &self,
+        claim: &Self::Claim,
+        report: &Report,
+    ) -> impl Future<Output = Result<(), InboxError>> + Send;
+
+    /// Changes the visibility of a message that is to be tried again after `delay`.
+    fn later(
+        &self,
+        claim: &Self::Claim,
+        delay: Duration,
+        report: &Report,
+    ) -> impl Future<Output = Result<(), InboxError>> + Send;
+
+    /// Gives a message up: moves it to the subscription's dead letters, or deletes it.
+    fn give_up(
+        &self,
+        claim: &Self::Claim,
+        why: GiveUp,
+        report: &Report,
+    ) -> impl Future<Output = Result<(), InboxError>> + Send;
+}
+
+/// Sends messages to their endpoints.
+pub trait Transport: Send + Sync + 'static {
+    /// The message that is delivered.
+    type Message: Send + Sync + 'static;
+
+    /// Makes one attempt, within its own time limit. It may be dropped at any time.
+    fn deliver(
+        &self,
+        message: &Self::Message,
+        standing: Standing,
+    ) -> impl Future<Output = Report> + Send;
+}
+
+/// The settings of one subscription. When they change, the worker is stopped and a new one started.
+#[derive(Clone, Copy, Debug)]
+pub struct WorkerSettings {
+    /// Decides when messages are tried again.
+    pub schedule: Schedule,
+    /// `maxReceivesPerSecond`, already divided by the number of the queue's parts.
+    pub receives_per_second: Option<NonZeroU32>,
+    /// Limit of attempts in flight; at most [`IN_FLIGHT_MAX`].
+    pub in_flight_max: usize,
+}
+
+impl WorkerSettings {
+    /// Settings with this schedule and defaults for the rest.
+    pub fn new(schedule: Schedule) -> Self {
+        Self {
+            schedule,
+            receives_per_second: None,
+            in_flight_max: IN_FLIGHT_MAX,
+        }
+    }
+}
+
+/// Stops a worker. Its inbox reloads the subscription before each claim, and cancels the token if the settings changed.
+struct UntilCancelled(CancellationToken);
+
+impl ConfigSource for UntilCancelled {
+    type Config = ();
+
+    fn current(&self) -> Option<()> {
+        (!self.0.is_cancelled()).then_some(())
+    }
+
+    async fn changed(&self, (): &()) {
+        self.0.cancelled().await;
+    }
+}
+
+/// Delivers until `stop` is cancelled. Then it claims nothing more, and attempts in flight get [`SHUTDOWN_GRACE`] to
+/// finish. Unfinished messages are put back for the next leader, for which there is the same time again. A message that
+/// can't be put back stays hidden until its claim ends.
+pub async fn run<I, C>(
+    inbox: Arc<I>,
+    transport: Arc<C>,
+    settings: WorkerSettings,
+    clock: Clock,
+    status: Arc<Status>,
+    stop: CancellationToken,
+) where
+    I: Inbox,
+    C: Transport<Message = I::Message>,
+{
+    let now = Instant::now();
+    let mut worker = Worker {
+        inbox,
+        transport,
+        schedule: settings.schedule,
+        clock,
+        status,
+        throttle: Throttle::new(settings.receives_per_second, now),
+        pace: Pace::new(settings.in_flight_max, now),
+        attempts: JoinSet::new(),
+        abandon: CancellationToken::new(),
+    };
+    // This worker claims messages in `read`, so it ends through `stop`, which also releases them.
+    let _ = levada_worker::run(
+        &levada_worker::Shutdown::default(),
+        &UntilCancelled(stop),
+        &mut worker,
+    )
+    .await;
+    worker.finish().await;
+}
+
+struct Worker<I, C> {
+    inbox: Arc<I>,
+    transport: Arc<C>,
+    schedule: Schedule,
+    clock: Clock,
+    status: Arc<Status>,
+    throttle: Throttle,
+    pace: Pace,
+    attempts: JoinSet<Ended>,
+    abandon: CancellationToken,
+}
+
+impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for Worker<I, C> {
+    type Batch = Vec<Claimed<I::Claim, I::Message>>;
+    type Error = InboxError;
+    const BACKOFF: Backoff = Backoff::new(INBOX_PAUSE, INBOX_PAUSE);
+
+    async fn read(&mut self, (): &()) -> Result<Self::Batch, InboxError> {
+        let (inbox, max) = (Arc::clone(&self.inbox), self.wait_for_capacity().await);
+        let mut claim = std::pin::pin!(inbox.claim(max));
+        let claimed = loop {
+            tokio::select! {
+                biased;
+                Some(ended) = self.attempts.join_next() => self.note(ended),
+                claimed = &mut claim => break claimed,
+            }
+        };
+        let count = claimed.as_ref().map_or(0, Vec::len);
+        self.throttle.put_back(max.saturating_sub(count));
+        claimed
+    }
+
+    async fn deliver(&mut self, (): &(), batch: Self::Batch) -> Result<(), InboxError> {
+        batch.into_iter().for_each(|claimed| self.begin(claimed));
+        Ok(())
+    }
+
+    async fn report(&mut self, (): &(), error: InboxError) -> Result<(), InboxError> {
+        debug!(%error, "failed to receive messages from the delivery queue");
+        Ok(())
+    }
+}
+
+impl<I: Inbox, C: Transport<Message = I::Message>> Worker<I, C> {
+    /// Waits until the concurrency and rate limits allow a claim, and returns its size.
+    async fn wait_for_capacity(&mut self) -> usize {
+        loop {
+            let now = Instant::now();
+            let free = self.pace.window().saturating_sub(self.attempts.len());
+            let resume_at = match self.pace.paused_until(now) {
+                _ if free == 0 => now,
+                Some(at) => at,
+                None => match self.throttle.take(free.min(CLAIM_MAX), now) {
+                    0 => now + self.throttle.wait(),
+                    max => return max,
+                },
+            };
+            tokio::select! {
+                biased;
+                Some(ended) = self.attempts.join_next() => self.note(ended),
+                () = tokio::time::sleep_until(resume_at), if free > 0 => {}
+            }
+        }
+    }
+
+    fn begin(&mut self, claimed: Claimed<I::Claim, I::Message>) {
+        let attempt = Attempt {
+            inbox: Arc::clone(&self.inbox),
+            transport: Arc::clone(&self.transport),
+            clock: self.clock.clone(),
+            status: Arc::clone(&self.status),
+            schedule: self.schedule,
+            standing: self.pace.standing(),
+            abandon: self.abandon.clone(),
+            claimed,
+        };
+        self.attempts.spawn(attempt.make());
+    }
+
+    fn note(&mut self, ended: Result<Ended, JoinError>) {
+        // An attempt that panicked has reported nothing; its claim ends by itself.
+        let ended = ended.unwrap_or_else(|error| {
+            warn!(%error, "a delivery task panicked or was cancelled; the message will be retried");
+            Ended {
+                verdict: Verdict::Retry,
+                wait: None,
+            }
+        });
+        let now = Instant::now();
+        self.pace.note(ended.verdict, now);
+        // The endpoint's request to wait holds for all messages.
+        if let Some(wait) = ended.wait {
+            self.pace.pause(now + wait);
+        }
+    }
+
+    async fn finish(&mut self) {
+        if self.all_ended().await {
+            return;
+        }
+        self.abandon.cancel();
+        // The same time again, to put the messages back.
+        if !self.all_ended().await {
+            self.attempts.shutdown().await;
+        }
+    }
+
+    async fn all_ended(&mut self) -> bool {
+        let ended = async { while self.attempts.join_next().await.is_some() {} };
+        tokio::time::timeout(SHUTDOWN_GRACE, ended).await.is_ok()
+    }
+}
+
+/// What an attempt has shown of its endpoint.
+struct Ended {
+    verdict: Verdict,
+    wait: Option<Duration>,
+}
+
+/// One attempt, which reports its outcome to the inbox.
+struct Attempt<I: Inbox, C> {
+    inbox: Arc<I>,
+    transport: Arc<C>,
+    clock: Clock,
+    status: Arc<Status>,
+    schedule: Schedule,
+    standing: Standing,
+    abandon: CancellationToken,
+    claimed: Claimed<I::Claim, I::Message>,
+}
+
+impl<I, C> Attempt<I, C>
+where
+    I: Inbox,
+    C: Transport<Message = I::Message>,
+{
+    async fn make(self) -> Ended {
+        let _counted = Counted::new(&self.status);
+        let handover = Handover::default();
+        let delivery =
+            handover.during(self.transport.deliver(&self.claimed.message, self.standing));
+        let report = tokio::select! {
+            biased;
+            report = tokio::time::timeout(DELIVERY_TIME_MAX, delivery) => Some(report),
+            () = self.abandon.cancelled() => None,
+            never = self.keep_claim() => match never {},
+        };
+        let Some(report) = report else {
+            let next = self.schedule.after_leaving(handover.is_open());
+            self.settle(next, &Report::not_tried("the node is shutting down"))
+                .await;
+            return Ended {
+                verdict: Verdict::NotTried,
+                wait: None,
+            };
+        };
+        let report = report.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"));
+        let report = handover.judge(report);
+        let behind = Behind {
+            attempts: self.claimed.attempt,
+            since_first: self.clock.since(self.claimed.first_claimed_at),
+        };
+        let next = self.schedule.next(behind, &report);
+        let dwell = self.clock.since(self.claimed.published_at);
+        self.status.note(&report, next, dwell, self.clock.now());
+        self.settle(next, &report).await;
+        Ended {
+            verdict: report.verdict,
+            wait: report.wait,
+        }
+    }
+
+    /// Renews the claim for as long as the attempt takes. If the claim ended meanwhile, another worker would send the
+    /// message, too.
+    async fn keep_claim(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(CLAIM_RENEWED_EVERY).await;
+            if let Err(error) = self.inbox.renew(&self.claimed.claim).await {
+                debug!(%error, "failed to extend the visibility timeout of an in-flight delivery");
+            }
+        }
+    }
+
+    /// Reports the outcome to the inbox. If that fails, the claim ends by itself and the message is tried again,
+    /// delivered or not.
+    async fn settle(&self, next: Next, report: &Report) {
+        let claim = &self.claimed.claim;
+        let mut pause = INBOX_PAUSE / 10;
+        for _ in 0..SETTLE_TRIES {
+            let told = match next {
+                Next::Done => self.inbox.done(claim, report).await,
+                Next::Later(delay) => self.inbox.later(claim, delay, report).await,
+                Next::GiveUp(why) => self.inbox.give_up(claim, why, report).await,
+            };
+            let Err(error) = told else { return };
+            debug!(%error, "failed to record a delivery result in the delivery queue");
+            tokio::select! {
+                () = tokio::time::sleep(pause) => pause *= 2,
+                () = self.abandon.cancelled() => return,
+            }
+        }
+    }
+}
+
+/// Counts an attempt as in flight until it is dropped, however the attempt ends.
+struct Counted<'a>(&'a Status);
+
+impl<'a> Counted<'a> {
+    fn new(status: &'a Status) -> Self {
+        status.begin();
+        Self(status)
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}
+
+#[cfg(test)]
+mod tests;

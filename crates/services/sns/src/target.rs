@@ -1,0 +1,54 @@
+//! Topics as delivery targets.
+
+use futures::future::BoxFuture;
+use levada_host::Host;
+use levada_host::auth::resource::{Arn, Resource};
+use levada_host::delivery::{
+    BusEvent, DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
+};
+use levada_wire::sns::{PublishRequest, TopicArn};
+
+use crate::actions;
+use crate::service::Sns;
+use crate::topic::attributes_for_publishing;
+
+impl Target for Sns {
+    fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
+        let arn = TopicArn::parse(route.target, "TopicArn").ok()?;
+        let topic = host
+            .broker()
+            .known_topic(arn.account, &arn.region, arn.name.as_str());
+        let resource = topic.as_ref().map(|topic| Resource {
+            policy: topic.row.attributes.get("Policy").cloned(),
+            tags: topic.row.tags.clone(),
+        });
+        let mut target = TargetInfo::new("SNS:Publish", &Arn::parse(&arn.to_string())?, resource);
+        if let Some(topic) = topic {
+            target.has_default_policy = target.resource.policy.is_none();
+            target.record_bytes_max = attributes_for_publishing(&topic.row)
+                .facts()
+                .maximum_message_size_bytes as usize;
+        }
+        Some(target)
+    }
+
+    fn write<'a>(&'a self, write: Write<'a>, mut record: Record) -> BoxFuture<'a, DeliveryResult> {
+        Box::pin(async move {
+            let request = PublishRequest {
+                topic_arn: Some(write.target.arn.clone()),
+                message: record.take_text()?,
+                subject: record.subject,
+                message_attributes: record.attributes,
+                ..PublishRequest::default()
+            };
+            let sent = actions::publish_delivery(
+                &self.state,
+                write,
+                request,
+                record.deduplication_id.is_some(),
+            )
+            .await?;
+            Ok(Some(sent.message_id))
+        })
+    }
+}

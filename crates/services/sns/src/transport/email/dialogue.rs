@@ -1,0 +1,203 @@
+//! Sends a mail to the server, step by step. Each step has the time-out of RFC 5321, and its own interpretation of a
+//! refusal.
+//!
+//! If the dialogue ends before the answer to the text, it is not known whether the server will deliver the mail. So
+//! that answer is waited for for ten minutes, and nothing that comes after it counts.
+
+use std::fmt;
+use std::time::Duration;
+
+use lettre::Address;
+use lettre::transport::smtp::Error;
+use lettre::transport::smtp::authentication::{Credentials, DEFAULT_MECHANISMS};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, Tls};
+use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
+use lettre::transport::smtp::extension::{ClientId, Extension, MailParameter};
+use lettre::transport::smtp::response::{Response, Severity};
+use tokio::time::timeout;
+
+use crate::limits::{
+    MAIL_COMMAND_MAX, MAIL_CONNECT_MAX, MAIL_DATA_MAX, MAIL_END_MAX, MAIL_QUIT_MAX, MAIL_TEXT_MAX,
+};
+use levada_outbound::Report;
+use levada_outbound::handover;
+use levada_outbound::{Guard, Origin};
+
+/// The operator's mail server, and how to connect to it.
+#[derive(Clone)]
+pub(super) struct Server {
+    pub(super) host: String,
+    pub(super) port: u16,
+    pub(super) tls: Tls,
+    pub(super) credentials: Option<Credentials>,
+    /// This client's name in EHLO.
+    pub(super) name: ClientId,
+    /// Time-out of a step, if it is shorter than the standard's.
+    pub(super) step_time: Option<Duration>,
+}
+
+/// One step of the dialogue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    /// Connecting, the greeting and EHLO, which lettre does in one call.
+    Greeting,
+    Encryption,
+    Login,
+    Sender,
+    Recipient,
+    Data,
+    Text,
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Greeting => "to the connection attempt",
+            Self::Encryption => "to STARTTLS",
+            Self::Login => "to AUTH",
+            Self::Sender => "to MAIL FROM",
+            Self::Recipient => "to RCPT TO",
+            Self::Data => "to DATA",
+            Self::Text => "to the message body",
+        })
+    }
+}
+
+impl Step {
+    fn time_max(self) -> Duration {
+        match self {
+            Self::Greeting => MAIL_CONNECT_MAX + 2 * MAIL_COMMAND_MAX,
+            // STARTTLS is followed by another EHLO, and a login may take several answers.
+            Self::Encryption | Self::Login => 2 * MAIL_COMMAND_MAX,
+            Self::Sender | Self::Recipient => MAIL_COMMAND_MAX,
+            Self::Data => MAIL_DATA_MAX,
+            Self::Text => MAIL_TEXT_MAX + MAIL_END_MAX,
+        }
+    }
+
+    /// Judges a refusal. A refusal of the recipient or the text is final if its code says so. One in an earlier step (a
+    /// greeting of 554, the login, the sender's address) concerns the server or its settings, which the operator can
+    /// correct.
+    fn refused(self, error: &Error) -> Report {
+        let status = error.status().map(u16::from);
+        let is_of_mail = matches!(self, Self::Recipient | Self::Data | Self::Text);
+        match status {
+            Some(501 | 510..=515 | 523 | 541 | 550..=556) if is_of_mail => {
+                Report::never(status, error)
+            }
+            _ => Report::retry(status, error),
+        }
+    }
+
+    /// Checks the kind of an answer. Another kind means that client and server are out of step.
+    fn expect(self, answer: &Response, kind: Severity) -> Result<(), Report> {
+        if answer.code().severity == kind {
+            return Ok(());
+        }
+        let code = answer.code();
+        let why = format!("the mail server responded with {code} {self}");
+        Err(Report::retry(Some(code.into()), why))
+    }
+}
+
+impl Server {
+    /// Sends a mail, over a connection of its own.
+    pub(super) async fn send(
+        &self,
+        from: &Address,
+        to: &Address,
+        text: &[u8],
+    ) -> Result<Response, Report> {
+        let mut connection = self.connect().await?;
+        let sent = self.converse(&mut connection, from, to, text).await;
+        let is_connected = sent
+            .as_ref()
+            .map_or_else(|no| no.status.is_some(), |_| true);
+        if is_connected {
+            let _ = timeout(MAIL_QUIT_MAX, connection.abort()).await;
+        }
+        sent
+    }
+
+    async fn connect(&self) -> Result<AsyncSmtpConnection, Report> {
+        let guard = Guard::default();
+        let found = guard.resolve(&self.host, self.port, Origin::Operator).await;
+        let addresses = found.map_err(|error| Report::retry(None, error))?;
+        // The addresses are tried one after the other, and share the time.
+        let share = MAIL_CONNECT_MAX / u32::try_from(addresses.len()).unwrap_or(1).max(1);
+        let wrapper = match &self.tls {
+            Tls::Wrapper(tls) => Some(tls.clone()),
+            _ => None,
+        };
+        let connecting = AsyncSmtpConnection::connect_tokio1(
+            &addresses[..],
+            Some(share),
+            &self.name,
+            wrapper,
+            None,
+        );
+        self.step(Step::Greeting, connecting).await
+    }
+
+    async fn converse(
+        &self,
+        connection: &mut AsyncSmtpConnection,
+        from: &Address,
+        to: &Address,
+        text: &[u8],
+    ) -> Result<Response, Report> {
+        if let Tls::Required(tls) = &self.tls {
+            let beginning = connection.starttls(tls.clone(), &self.name);
+            self.step(Step::Encryption, beginning).await?;
+        }
+        if let Some(credentials) = &self.credentials {
+            let login = connection.auth(DEFAULT_MECHANISMS, credentials);
+            self.step(Step::Login, login).await?;
+        }
+        let mut options = Vec::new();
+        if !from.to_string().is_ascii() || !to.to_string().is_ascii() {
+            let server = connection.server_info();
+            if !server.supports_feature(Extension::SmtpUtfEight) {
+                let why =
+                    "the mail server accepts only ASCII addresses (it does not support SMTPUTF8)";
+                return Err(Report::never(None, why));
+            }
+            options.push(MailParameter::SmtpUtfEight);
+        }
+        let sender = connection.command(Mail::new(Some(from.clone()), options));
+        self.step(Step::Sender, sender).await?;
+        let recipient = connection.command(Rcpt::new(to.clone(), Vec::new()));
+        self.step(Step::Recipient, recipient).await?;
+        let answer = self.step(Step::Data, connection.command(Data)).await?;
+        Step::Data.expect(&answer, Severity::PositiveIntermediate)?;
+
+        handover::begun();
+        let sent = self.step(Step::Text, connection.message(text)).await;
+        if let Err(refused) = &sent
+            && refused.status.is_none()
+        {
+            return sent;
+        }
+        let answer = sent.inspect_err(|_| handover::settled())?;
+        Step::Text.expect(&answer, Severity::PositiveCompletion)?;
+        handover::settled();
+        Ok(answer)
+    }
+
+    async fn step<T>(
+        &self,
+        step: Step,
+        doing: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Report> {
+        let most = step.time_max();
+        let limit = self.step_time.map_or(most, |time| time.min(most));
+        match timeout(limit, doing).await {
+            Ok(done) => done.map_err(|error| step.refused(&error)),
+            Err(_) => {
+                let secs = limit.as_secs_f32();
+                let why = format!("the mail server did not respond {step} within {secs} s");
+                Err(Report::retry(None, why))
+            }
+        }
+    }
+}

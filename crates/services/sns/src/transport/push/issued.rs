@@ -1,0 +1,65 @@
+//! Checks whether credentials look like ones that a platform issues: with others every delivery would fail, so none is
+//! tried.
+
+use super::PushMessage;
+
+/// The beginning of a private key, as issued by Apple, and by Google within a service account's JSON.
+const KEY_BEGINS: &str = "-----BEGIN ";
+/// The beginning of Amazon's client ids.
+const AMAZONS_BEGIN: &str = "amzn1.";
+
+impl PushMessage {
+    /// Whether the platform may have issued the application's credentials. Only their form is checked.
+    pub fn has_issued_credentials(&self) -> bool {
+        let of = &self.credentials;
+        match self.platform.as_str() {
+            "ADM" => of.principal.starts_with(AMAZONS_BEGIN),
+            "GCM" | "FCM" | "APNS" | "APNS_SANDBOX" | "APNS_VOIP" | "APNS_VOIP_SANDBOX"
+            | "MACOS" | "MACOS_SANDBOX" => of.credential.contains(KEY_BEGINS),
+            // Other platforms are not supported.
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use levada_types::Timestamp;
+    use levada_wire::sns::MessageAttributeMap;
+
+    use super::*;
+    use crate::transport::push::{PushCredentials, PushText};
+
+    #[test]
+    fn credentials_are_known_by_their_form() {
+        let key = "-----BEGIN PRIVATE KEY-----\nMIG";
+        let account = r#"{"private_key":"-----BEGIN PRIVATE KEY-----\nMII"}"#;
+        for (platform, principal, credential, is_issued) in [
+            ("GCM", "", account, true),
+            ("GCM", "", "any", false),
+            ("APNS", "K1", key, true),
+            ("APNS_SANDBOX", "cert", "key", false),
+            ("ADM", "amzn1.application-oa2-client.1", "s", true),
+            ("ADM", "client", "secret", false),
+            ("WNS", "p", key, false),
+        ] {
+            let message = PushMessage {
+                platform: platform.to_owned(),
+                credentials: Arc::new(PushCredentials {
+                    principal: principal.to_owned(),
+                    credential: credential.to_owned(),
+                    ..PushCredentials::default()
+                }),
+                token: "t".to_owned(),
+                text: PushText::Plain("x".to_owned()),
+                attributes: Arc::new(MessageAttributeMap::new()),
+                message_id: "m".to_owned(),
+                time: Timestamp::from_millis(0),
+            };
+            let said = message.has_issued_credentials();
+            assert_eq!(said, is_issued, "{platform} {credential}");
+        }
+    }
+}

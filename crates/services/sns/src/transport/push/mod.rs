@@ -1,0 +1,205 @@
+//! Pushes to apps on phones: Google's FCM, Apple's APNs, Amazon's ADM.
+//!
+//! The operator configures the platforms' addresses (the defaults are their public ones); a user provides the
+//! credentials. No part of a credential is used as an address: otherwise any user who may create an application could
+//! make the broker send requests anywhere.
+
+mod access;
+mod adm;
+mod apns;
+mod fcm;
+mod issued;
+mod jwt;
+mod remembered;
+
+use std::sync::Arc;
+
+use levada_types::{Timestamp, boxed};
+use levada_wire::sns::MessageAttributeMap;
+use serde_json::{Map, Value, json};
+
+use self::access::AccessTokens;
+use self::apns::Apns;
+use crate::limits::PUSH_PAYLOAD_BYTES_MAX;
+use levada_outbound::Report;
+use levada_outbound::Standing;
+use levada_outbound::{BadUrl, Client, Endpoint};
+
+/// The platforms' URLs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PushAddresses {
+    /// FCM's API for messages.
+    pub fcm: String,
+    /// Google's endpoint for access tokens.
+    pub google_tokens: String,
+    /// APNs for apps from the store.
+    pub apns: String,
+    /// APNs for apps under development.
+    pub apns_sandbox: String,
+    /// ADM's API for messages.
+    pub adm: String,
+    /// Amazon's endpoint for access tokens.
+    pub amazon_tokens: String,
+}
+
+impl Default for PushAddresses {
+    fn default() -> Self {
+        let own = |text: &str| text.to_owned();
+        Self {
+            fcm: own("https://fcm.googleapis.com"),
+            google_tokens: own("https://oauth2.googleapis.com/token"),
+            apns: own("https://api.push.apple.com"),
+            apns_sandbox: own("https://api.sandbox.push.apple.com"),
+            adm: own("https://api.amazon.com"),
+            amazon_tokens: own("https://api.amazon.com/auth/O2/token"),
+        }
+    }
+}
+
+/// A platform application's credentials, by the names of its attributes.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct PushCredentials {
+    /// `PlatformPrincipal`: for Apple a certificate, or the id of a signing key; for Amazon the client id.
+    pub principal: String,
+    /// `PlatformCredential`: for Apple a private key; for Google a service account in JSON; for Amazon the client
+    /// secret.
+    pub credential: String,
+    /// `ApplePlatformTeamID`.
+    pub team_id: String,
+    /// `ApplePlatformBundleID`.
+    pub bundle_id: String,
+}
+
+impl std::fmt::Debug for PushCredentials {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PushCredentials")
+    }
+}
+
+/// The text for a platform.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PushText {
+    /// Plain text, for any protocol.
+    Plain(String),
+    /// The platform's own entry, such as `GCM`, in a message with one text for each protocol: a JSON document in the
+    /// platform's format.
+    Structured(String),
+}
+
+impl PushText {
+    /// The platform's document; for a plain text the one that `plain` makes of it.
+    fn document(&self, plain: fn(&str) -> Value) -> Result<Map<String, Value>, Report> {
+        let bad =
+            |why: &str| Report::never(None, format_args!("the push notification payload {why}"));
+        let document = match self {
+            Self::Plain(text) => plain(text),
+            Self::Structured(text) => serde_json::from_str(text).map_err(|_| bad("is not JSON"))?,
+        };
+        match document {
+            Value::Object(map) => Ok(map),
+            _ => Err(bad("is not a JSON object")),
+        }
+    }
+}
+
+/// A message for one platform endpoint.
+#[derive(Clone, Debug)]
+pub struct PushMessage {
+    /// The platform, such as `GCM`.
+    pub platform: String,
+    /// Its application's credentials.
+    pub credentials: Arc<PushCredentials>,
+    /// The endpoint's `Token`.
+    pub token: String,
+    /// The text.
+    pub text: PushText,
+    /// The message's attributes, of which `AWS.SNS.MOBILE.*` are for platforms.
+    pub attributes: Arc<MessageAttributeMap>,
+    /// The message's id.
+    pub message_id: String,
+    /// When it was published, from which its time to live counts.
+    pub time: Timestamp,
+}
+
+impl PushMessage {
+    /// `AWS.SNS.MOBILE.<platform>.<name>`.
+    fn reserved(&self, platform: &str, name: &str) -> Option<&str> {
+        let attribute = self
+            .attributes
+            .get(&format!("AWS.SNS.MOBILE.{platform}.{name}"))?;
+        attribute.string_value.as_deref()
+    }
+
+    /// `AWS.SNS.MOBILE.<platform>.TTL`, in seconds.
+    fn ttl_secs(&self, platform: &str) -> Option<u64> {
+        self.reserved(platform, "TTL")?.trim().parse().ok()
+    }
+}
+
+/// Sends messages to platforms. Cloned freely.
+#[derive(Clone, Debug)]
+pub struct Push(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    client: Client,
+    fcm: Endpoint,
+    google_tokens: Endpoint,
+    adm: Endpoint,
+    amazon_tokens: Endpoint,
+    access: AccessTokens,
+    apns: Apns,
+}
+
+impl Push {
+    /// Sends to platforms at these addresses.
+    pub fn new(client: Client, addresses: &PushAddresses) -> Result<Self, BadUrl> {
+        Ok(Self(Arc::new(Inner {
+            fcm: Endpoint::parse(&addresses.fcm)?,
+            google_tokens: Endpoint::parse(&addresses.google_tokens)?,
+            adm: Endpoint::parse(&addresses.adm)?,
+            amazon_tokens: Endpoint::parse(&addresses.amazon_tokens)?,
+            apns: Apns::new(
+                client.clone(),
+                Endpoint::parse(&addresses.apns)?,
+                Endpoint::parse(&addresses.apns_sandbox)?,
+            ),
+            access: AccessTokens::default(),
+            client,
+        })))
+    }
+
+    /// Sends one message.
+    #[boxed]
+    pub async fn send(&self, message: &PushMessage, standing: Standing) -> Report {
+        let (PushText::Plain(text) | PushText::Structured(text)) = &message.text;
+        if text.len() > PUSH_PAYLOAD_BYTES_MAX {
+            return Report::never(
+                None,
+                format_args!(
+                    "the push notification payload exceeds {PUSH_PAYLOAD_BYTES_MAX} bytes"
+                ),
+            );
+        }
+        let inner = &*self.0;
+        let sent = match message.platform.as_str() {
+            "GCM" | "FCM" => fcm::send(inner, message, standing).await,
+            "ADM" => adm::send(inner, message, standing).await,
+            "APNS" | "APNS_SANDBOX" | "APNS_VOIP" | "APNS_VOIP_SANDBOX" | "MACOS"
+            | "MACOS_SANDBOX" => inner.apns.send(message, standing).await,
+            other => Err(Report::never(
+                None,
+                format_args!("the push platform {other} is not supported"),
+            )),
+        };
+        sent.unwrap_or_else(|report| report)
+    }
+}
+
+/// The document that apps on Google's and Amazon's platforms get for a plain text.
+fn plain_data(text: &str) -> Value {
+    json!({"data": {"default": text}})
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,207 @@
+//! Selects the protocol for a message.
+
+use bytes::Bytes;
+
+use crate::limits::REQUESTS_TIME_MAX;
+use crate::transport::email::{Mail, Mailer};
+use crate::transport::http::Post;
+use crate::transport::push::{Push, PushMessage};
+use crate::transport::sms::{SmsGateway, TextMessage};
+use levada_outbound::Client;
+use levada_outbound::Invocation;
+use levada_outbound::Report;
+use levada_outbound::Standing;
+use levada_outbound::handover::Handover;
+use levada_outbound::{NO_FUNCTION_HERE, Transports};
+
+/// A message in the form of its protocol.
+#[derive(Clone, Debug)]
+pub enum Outbound {
+    /// A request to an HTTP endpoint.
+    Http(Post),
+    /// A mail.
+    Mail(Mail),
+    /// A text message to a phone.
+    Sms(TextMessage),
+    /// A push message to an app on a phone.
+    Push(PushMessage),
+    /// An invocation of a function.
+    Lambda(Invocation),
+    /// A record for a delivery stream.
+    Firehose {
+        /// Its content.
+        data: Bytes,
+    },
+}
+
+/// All senders. Messages of a protocol that is not configured are given up with that reason: nothing would change
+/// without a restart.
+#[derive(Clone, Debug)]
+pub struct Senders {
+    /// The HTTP client and the endpoint of external functions.
+    pub transports: Transports,
+    /// The mail server.
+    pub mailer: Option<Mailer>,
+    /// The gateway for text messages.
+    pub sms: Option<SmsGateway>,
+    /// The platforms.
+    pub push: Push,
+}
+
+impl Senders {
+    /// Makes one attempt.
+    pub(crate) async fn deliver(&self, message: &Outbound, standing: Standing) -> Report {
+        let handover = Handover::current();
+        let report = handover.during(self.attempt(message, standing)).await;
+        handover.judge(report)
+    }
+
+    async fn attempt(&self, message: &Outbound, standing: Standing) -> Report {
+        // Mails have time-outs of their own, which are longer.
+        if let (Outbound::Mail(mail), Some(mailer)) = (message, &self.mailer) {
+            return mailer
+                .send(mail, standing, self.transports.client.now())
+                .await;
+        }
+        let sending = self.send(message, standing);
+        let sent = tokio::time::timeout(REQUESTS_TIME_MAX, sending).await;
+        sent.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"))
+    }
+
+    async fn send(&self, message: &Outbound, standing: Standing) -> Report {
+        let missing = |what: &str| Report::never(None, format_args!("no {what} is configured"));
+        match message {
+            Outbound::Http(post) => post.send(&self.transports.client, standing).await,
+            Outbound::Mail(_) => missing("mail server"),
+            Outbound::Sms(text) => match &self.sms {
+                Some(gateway) => gateway.send(&self.transports.client, text, standing).await,
+                None => missing("SMS gateway"),
+            },
+            Outbound::Push(push) => self.push.send(push, standing).await,
+            Outbound::Lambda(invocation) => match &self.transports.function_endpoint {
+                Some(endpoint) => {
+                    invocation
+                        .send(&self.transports.client, endpoint, standing)
+                        .await
+                }
+                None => Report::never(None, NO_FUNCTION_HERE),
+            },
+            Outbound::Firehose { .. } => missing("external delivery stream"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::stand_in::{Reply, StandIn, client, hasty_client};
+    use crate::transport::email::Mail;
+    use crate::transport::push::PushAddresses;
+    use levada_outbound::NO_FUNCTION_HERE;
+    use levada_outbound::Verdict;
+    use levada_outbound::{Client, Endpoint};
+
+    fn senders(lambda: Option<&str>) -> Senders {
+        with_client(client(&[]), lambda)
+    }
+
+    fn with_client(client: Client, lambda: Option<&str>) -> Senders {
+        Senders {
+            push: Push::new(client.clone(), &PushAddresses::default()).unwrap(),
+            mailer: None,
+            sms: None,
+            transports: Transports {
+                function_endpoint: lambda.map(|base| Endpoint::parse(base).unwrap()),
+                client,
+            },
+        }
+    }
+
+    fn invocation() -> Outbound {
+        Outbound::Lambda(Invocation {
+            function_arn: "arn:aws:lambda:eu-west-1:123456789012:function:f:live".to_owned(),
+            payload: Bytes::from_static(b"{\"Records\":[]}"),
+        })
+    }
+
+    #[tokio::test]
+    async fn functions_are_invoked_without_waiting_for_them() {
+        let server = StandIn::plain(|seen| match seen.uri.contains("/f/") {
+            true => Reply::status(202),
+            false => Reply::status(404),
+        })
+        .await;
+        let senders = senders(Some(&server.url("/base/")));
+        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        assert_eq!(
+            (report.verdict, report.status),
+            (Verdict::Delivered, Some(202))
+        );
+        let seen = &server.seen()[0];
+        assert_eq!(
+            (&*seen.method, &*seen.uri),
+            (
+                "POST",
+                "/base/2015-03-31/functions/f/invocations?Qualifier=live"
+            )
+        );
+        assert_eq!(seen.header("x-amz-invocation-type"), Some("Event"));
+        assert_eq!(seen.body, "{\"Records\":[]}");
+        let gone = Outbound::Lambda(Invocation {
+            function_arn: "arn:aws:lambda:eu-west-1:123456789012:function:g".to_owned(),
+            payload: Bytes::new(),
+        });
+        let report = senders.deliver(&gone, Standing::Healthy).await;
+        assert_eq!((report.verdict, report.status), (Verdict::Never, Some(404)));
+    }
+
+    #[tokio::test]
+    async fn a_function_that_is_being_changed_is_invoked_again() {
+        let server = StandIn::plain(|_| {
+            Reply::text(409, "{\"Type\":\"User\",\"Message\":\"The operation cannot be performed at this time.\"}")
+        })
+        .await;
+        let senders = senders(Some(&server.url("/")));
+        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        assert_eq!((report.verdict, report.status), (Verdict::Retry, Some(409)));
+    }
+
+    /// A runtime that answers only when the function has finished, which is after the time-out.
+    #[tokio::test]
+    async fn what_was_sent_and_not_answered_may_have_been_taken() {
+        let server = StandIn::plain(|_| Reply::Hang).await;
+        let senders = with_client(hasty_client(), Some(&server.url("/")));
+        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        assert_eq!(report.verdict, Verdict::Unsure, "{report:?}");
+        let nobody = {
+            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+            format!("http://{}", listener.local_addr().unwrap())
+        };
+        let senders = with_client(hasty_client(), Some(&nobody));
+        let report = senders.deliver(&invocation(), Standing::Healthy).await;
+        assert_eq!(report.verdict, Verdict::Retry, "{report:?}");
+    }
+
+    #[tokio::test]
+    async fn what_is_not_configured_says_so_for_good() {
+        let senders = senders(None);
+        let text = TextMessage {
+            to: "+1".to_owned(),
+            message: "x".to_owned(),
+            sender: None,
+        };
+        for (message, told) in [
+            (invocation(), NO_FUNCTION_HERE),
+            (Outbound::Sms(text), "no SMS gateway is configured"),
+            (
+                Outbound::Mail(Mail::json("a@b.c", None, None, "{}")),
+                "no mail server is configured",
+            ),
+        ] {
+            let report = senders.deliver(&message, Standing::Healthy).await;
+            assert_eq!(report, Report::never(None, told));
+        }
+    }
+}

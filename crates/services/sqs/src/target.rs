@@ -1,0 +1,61 @@
+//! Queues as delivery targets.
+
+use futures::future::BoxFuture;
+use levada_host::Host;
+use levada_host::auth::resource::Arn;
+use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_types::QueueArn;
+use levada_wire::AwsError;
+use levada_wire::sqs::{Request, Response, SendMessageRequest};
+
+use crate::actions;
+use crate::service::Sqs;
+
+impl Target for Sqs {
+    fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
+        let QueueArn {
+            account,
+            region,
+            name,
+        } = route.target.parse().ok()?;
+        Some(match host.broker().known_queue(&(account, region, name)) {
+            Some(queue) => TargetInfo::of_queue(&queue),
+            None => TargetInfo::new("sqs:SendMessage", &Arn::parse(route.target)?, None),
+        })
+    }
+
+    fn write<'a>(&'a self, write: Write<'a>, mut record: Record) -> BoxFuture<'a, DeliveryResult> {
+        Box::pin(async move {
+            let Write {
+                host,
+                target,
+                caller,
+                ..
+            } = write;
+            let name = target.arn.rsplit(':').next().unwrap_or_default();
+            let needs_id = || {
+                Some(
+                    !host
+                        .broker()
+                        .known_queue(&(target.owner, target.region.clone(), name.parse().ok()?))?
+                        .settings
+                        .content_based_deduplication,
+                )
+            };
+            let request = SendMessageRequest {
+                queue_url: format!("/{}/{name}", target.owner),
+                message_body: record.take_text()?,
+                message_attributes: record.attributes,
+                message_group_id: record.key,
+                message_deduplication_id: record
+                    .deduplication_id
+                    .filter(|_| name.ends_with(".fifo") && needs_id() != Some(false)),
+                ..SendMessageRequest::default()
+            };
+            match actions::call(host, caller, Request::SendMessage(request)).await? {
+                Response::SendMessage(sent) => Ok(Some(sent.message_id)),
+                _ => Err(AwsError::internal_failure().into()),
+            }
+        })
+    }
+}

@@ -1,14 +1,16 @@
-//! The delivery loop that service workers share. It knows no service and no destination.
+//! What the background workers of all services share. It knows no service and no target.
 //!
-//! A service implements [`Worker`] and passes it to [`run`]. It reads shards with a [`ShardReader`], sizes requests with
-//! a [`BatchLimit`], and needs a [`Settled`] to delete a message or advance a checkpoint.
+//! A [`Supervisor`] starts a [`Worker`] for each resource that the node owns, and [`run`] drives it. The worker reads a
+//! [`QueueSource`] or a [`ShardSource`], follows a [`RetryPolicy`], and needs a [`Settled`] to delete a message or advance a checkpoint.
 //!
 //! ADR 61 gives the reasons.
 
 mod commit;
 mod lease;
 mod limits;
-mod shard;
+mod retry;
+mod source;
+mod supervisor;
 mod worker;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,8 +18,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub use commit::{Settled, delete};
 pub use lease::{LEASE, LEASE_RENEWAL, with_lease};
 pub use levada_broker::Shutdown;
-pub use limits::{Backoff, BatchLimit};
-pub use shard::{ClosedShards, STALE_READ_CANARY, ShardReader};
+pub use limits::BatchLimit;
+pub use retry::{Disposition, Failures, RetryPolicy};
+pub use source::internal_queue::InternalQueue;
+pub use source::queue::{QueueHandler, QueueSource, drain_queue};
+pub use source::shard::{ClosedShards, STALE_READ_CANARY, ShardSource};
+pub use supervisor::{Supervisor, Updater, publish};
 pub use worker::{ConfigSource, Worker, run};
 
 /// Makes [`compute`] run jobs on the calling thread. Only the simulator, which has one thread, sets it.

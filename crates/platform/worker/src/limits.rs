@@ -1,9 +1,4 @@
-//! The size of a batch, and the delay before a retry.
-
-use std::time::Duration;
-
-/// The fraction by which a delay varies, so that workers that fail together do not retry together.
-const JITTER: f64 = 0.15;
+//! The size of a batch.
 
 /// The maximum size of a batch. A record that exceeds it forms a batch of its own, so that it cannot block its source.
 #[derive(Clone, Copy, Debug)]
@@ -23,31 +18,5 @@ impl BatchLimit {
             bytes <= self.bytes
         });
         fitting.count().max(1).min(records.len())
-    }
-}
-
-/// Exponential backoff.
-#[derive(Clone, Copy, Debug)]
-pub struct Backoff {
-    first: Duration,
-    max: Duration,
-}
-
-impl Backoff {
-    /// Delays that double from `first` up to `max`.
-    pub const fn new(first: Duration, max: Duration) -> Self {
-        Self { first, max }
-    }
-
-    /// The delay after this many consecutive failures.
-    pub fn delay(self, failures: u32) -> Duration {
-        let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
-        self.first.saturating_mul(factor).min(self.max)
-    }
-
-    /// [`Self::delay`] with random jitter.
-    pub fn jittered(self, failures: u32) -> Duration {
-        self.delay(failures)
-            .mul_f64(1.0 + rand::random_range(-JITTER..JITTER))
     }
 }

@@ -6,7 +6,7 @@ use levada_broker::Shutdown;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::limits::Backoff;
+use crate::retry::RetryPolicy;
 
 /// Provides a worker's configuration.
 pub trait ConfigSource: Sync {
@@ -51,7 +51,7 @@ pub trait Worker<C>: Send {
     /// Why a step failed.
     type Error: Send;
     /// The delays after consecutive errors.
-    const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(1));
+    const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(1));
 
     /// Waits for capacity and for records. An update cancels it or discards its result, so it must remove none.
     fn read(&mut self, config: &C)
@@ -116,7 +116,7 @@ where
         worker.report(&config, error).await?;
         failures = failures.saturating_add(1);
         tokio::select! {
-            () = source.pause(&config, W::BACKOFF.jittered(failures)) => {}
+            () = source.pause(&config, W::RETRY.delay(failures)) => {}
             () = worker.woken() => {}
         }
     }
@@ -135,7 +135,7 @@ mod tests {
     impl Worker<u32> for Updater {
         type Batch = ();
         type Error = ();
-        const BACKOFF: Backoff = Backoff::new(HOUR, HOUR);
+        const RETRY: RetryPolicy = RetryPolicy::new(HOUR, HOUR);
 
         async fn read(&mut self, &version: &u32) -> Result<(), ()> {
             if version < 3 {

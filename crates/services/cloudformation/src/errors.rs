@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use levada_broker::RouteError;
 use levada_host::{Failure, Pending, random};
-use tokio::time::Instant;
+use levada_worker::RetryPolicy;
 
 /// A step fails once its errors have lasted this long.
 const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(10);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+const RETRY: RetryPolicy =
+    RetryPolicy::new(Duration::from_millis(10), Duration::from_secs(1)).with_age(RETRY_TIME_MAX);
 const RETRYABLE_CODES: [&str; 4] = [
     "ConcurrentModification",
     "OperationAborted",
@@ -51,18 +51,5 @@ pub(crate) fn reason(failure: Failure) -> String {
 pub(crate) fn retry<'a: 'b, 'b, T: Send + 'b>(
     attempt: &'b (dyn Fn() -> Pending<'a, T> + Sync),
 ) -> Pending<'b, T> {
-    Box::pin(async move {
-        let (mut deadline, mut delay) = (None, RETRY_DELAY_MIN);
-        loop {
-            match attempt().await {
-                Err(failure)
-                    if is_retryable(&failure)
-                        && Instant::now()
-                            < *deadline.get_or_insert(Instant::now() + RETRY_TIME_MAX) => {}
-                result => return result,
-            }
-            tokio::time::sleep(delay).await;
-            delay = RETRY_DELAY_MAX.min(delay * 2);
-        }
-    })
+    Box::pin(RETRY.run(attempt, is_retryable))
 }

@@ -7,12 +7,13 @@ use bytes::Bytes;
 use levada_broker::{Put, ShardEnds, Stream, StreamRecord};
 use levada_host::{Caller, Failure, Host};
 use levada_wire::kinesis::{CreateStreamRequest, KinesisErrorKind};
+use levada_worker::RetryPolicy;
 use tokio::sync::mpsc;
 use tracing::{error, warn};
 
 /// Records per write.
 const BATCH_MAX: usize = 500;
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(250), Duration::from_secs(1));
 /// Records per read.
 const READ_MAX: u64 = 200;
 const READ_BYTES_MAX: usize = 1 << 20;
@@ -44,12 +45,14 @@ impl Cursor {
 pub(crate) async fn write_events(host: &Host, name: &str, mut events: mpsc::Receiver<Bytes>) {
     let mut batch = Vec::with_capacity(BATCH_MAX);
     while events.recv_many(&mut batch, BATCH_MAX).await > 0 {
+        let mut failures = 0_u32;
         while let Err(error) = put_events(host, name, &mut batch).await {
             warn!(
                 stream = name,
                 error, "failed to write audit records; retrying"
             );
-            tokio::time::sleep(RETRY_PAUSE).await;
+            failures = failures.saturating_add(1);
+            tokio::time::sleep(RETRY.delay(failures)).await;
         }
     }
 }

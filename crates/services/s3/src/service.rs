@@ -200,13 +200,13 @@ impl Service for S3 {
             "levada_s3_notifications_sent_total",
             "counter",
             "Bucket notifications that this node delivered.",
-            self.notifications_sent.load(Ordering::Relaxed),
+            self.notifications.sent.load(Ordering::Relaxed),
         );
         page.single(
             "levada_s3_notifications_failed_total",
             "counter",
             "Failed attempts of this node to deliver a bucket notification.",
-            self.notifications_failed.load(Ordering::Relaxed),
+            self.notifications.failed.load(Ordering::Relaxed),
         );
     }
 

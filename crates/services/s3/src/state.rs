@@ -28,8 +28,7 @@ pub struct S3 {
     pub(crate) capacity: Capacity,
     pub(crate) transfers: TransferSlots,
     pub(crate) wakeups: Arc<Wakeups>,
-    pub(crate) notifications_sent: AtomicU64,
-    pub(crate) notifications_failed: AtomicU64,
+    pub(crate) notifications: Arc<NotificationCounts>,
 }
 
 impl S3 {
@@ -40,8 +39,7 @@ impl S3 {
             capacity: Capacity::new(bytes_max),
             transfers: TransferSlots::new(),
             wakeups: Arc::default(),
-            notifications_sent: AtomicU64::new(0),
-            notifications_failed: AtomicU64::new(0),
+            notifications: Arc::default(),
         }
     }
 }
@@ -66,4 +64,10 @@ impl Wakeups {
         self.changed.notified().await;
         std::mem::take(&mut self.buckets.lock().unwrap_or_else(PoisonError::into_inner))
     }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct NotificationCounts {
+    pub(crate) sent: AtomicU64,
+    pub(crate) failed: AtomicU64,
 }

@@ -16,6 +16,7 @@ use levada_types::Timestamp;
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_wire::sns::{Messages, ReplayPolicy, SubscriptionAttributes};
 use levada_wire::sqs::StoredMessage;
+use levada_worker::Supervisor;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
@@ -32,17 +33,13 @@ use crate::recipients;
 pub(crate) async fn carry_out_replays(host: Arc<Host>) {
     let broker = host.broker().clone();
     let mut watch = broker.watch_replays();
-    let mut tasks = JoinSet::new();
-    let mut running = HashMap::new();
+    let mut replays = Supervisor::new(&broker, "archive-replay");
     loop {
         // Before the round, so that a change during it is not missed.
         watch.mark_seen();
         for row in broker.replays_due() {
-            if tasks.len() >= REPLAYS_AT_ONCE_MAX {
+            if replays.handles().len() >= REPLAYS_AT_ONCE_MAX {
                 break;
-            }
-            if running.values().any(|number| *number == row.number) {
-                continue;
             }
             let replaying = Replaying {
                 broker: broker.clone(),
@@ -51,15 +48,11 @@ pub(crate) async fn carry_out_replays(host: Arc<Host>) {
                 subscription: row.number,
                 replay: row.replay,
             };
-            let task = tasks.spawn(replaying.run());
-            running.insert(task.id(), row.number);
+            replays.start(row.number, (), replaying, Replaying::run);
         }
         tokio::select! {
             () = watch.changed() => {}
-            Some(ended) = tasks.join_next_with_id(), if !tasks.is_empty() => {
-                let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
-                running.remove(&id);
-            }
+            Some(_) = replays.exited() => {}
         }
     }
 }
@@ -95,6 +88,7 @@ enum Step {
     Over,
 }
 
+#[derive(Clone)]
 struct Replaying {
     broker: Broker,
     host: Arc<Host>,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use levada_host::{Failure, Host};
 use levada_wire::AwsError;
-use tokio::task::{AbortHandle, JoinSet};
+use levada_worker::Supervisor;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -35,12 +35,11 @@ const ACCOUNT_OPERATIONS_MAX: usize = 16;
 
 pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallible {
     let store = Store::of(host);
-    let mut tasks = JoinSet::new();
-    let mut running: BTreeMap<String, (levada_types::AccountId, AbortHandle)> = BTreeMap::new();
+    let mut operations = Supervisor::new(host.broker(), "stack-operation");
     // When each version of a lease was first read. Expiry thus depends on no other node's clock.
     let mut first_seen: BTreeMap<Bytes, Instant> = BTreeMap::new();
     loop {
-        running.retain(|_, (_, task)| !task.is_finished());
+        operations.reap();
         let scanned = Instant::now();
         if store.0.exists()
             && let Ok(rows) = store.all(&Group::leases()).await
@@ -55,19 +54,17 @@ pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallibl
                 let is_available = lease.node == store.0.node().0
                     || scanned >= since + LEASE_TIME + WRITE_DRAIN_TIME;
                 let account = lease.stack.account;
-                let of_account = running
-                    .values()
-                    .filter(|(owner, _)| *owner == account)
+                let of_account = operations
+                    .handles()
+                    .filter(|owner| **owner == account)
                     .count();
                 if is_available
-                    && running.len() < OPERATIONS_MAX
+                    && operations.handles().len() < OPERATIONS_MAX
                     && of_account < ACCOUNT_OPERATIONS_MAX
                 {
-                    running.entry(key).or_insert_with(|| {
-                        (
-                            account,
-                            tasks.spawn(run(host.clone(), state.clone(), lease, bytes)),
-                        )
+                    let input = (host.clone(), state.clone(), lease, bytes);
+                    operations.start(key, account, input, |(host, state, lease, stored)| {
+                        run(host, state, lease, stored)
                     });
                 }
             }
@@ -75,10 +72,10 @@ pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallibl
         state
             .metrics
             .running
-            .store(running.len() as u64, Ordering::Relaxed);
+            .store(operations.handles().len() as u64, Ordering::Relaxed);
         tokio::select! {
             biased;
-            Some(_) = tasks.join_next() => {}
+            Some(_) = operations.exited() => {}
             () = state.operation_started.notified() => {}
             () = sleep(SCAN_INTERVAL) => {}
         }

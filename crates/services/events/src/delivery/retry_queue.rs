@@ -1,15 +1,12 @@
 //! The internal queue that stores a target's undelivered events. The first failure creates it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::{
-    Admission, Broker, DropReason, EVENT_RETRIES_REGION, Queue, RULE_ARN_ATTRIBUTE, RouteError,
+    Broker, DropReason, EVENT_RETRIES_REGION, Queue, RULE_ARN_ATTRIBUTE, RouteError,
 };
-use levada_engine::proto::{CreateQueue, NewMessage};
-use levada_host::random;
-use levada_types::AccountId;
-use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
+use levada_types::{AccountId, QueueName, Region};
+use levada_worker::InternalQueue;
 use prost::Message;
 
 use crate::delivery::error::DeliveryError;
@@ -29,40 +26,15 @@ pub(crate) struct FailedDelivery {
 
 /// The target's queue in the local catalog.
 pub(crate) fn find(broker: &Broker, account: AccountId, target_uuid: &str) -> Option<Arc<Queue>> {
-    broker.known_queue(&(
+    broker.known_queue(&key(account, target_uuid)?)
+}
+
+fn key(account: AccountId, target_uuid: &str) -> Option<(AccountId, Region, QueueName)> {
+    Some((
         account,
         EVENT_RETRIES_REGION.parse().ok()?,
         target_uuid.parse().ok()?,
     ))
-}
-
-async fn open(broker: &Broker, target: &CompiledTarget) -> Result<Arc<Queue>, RouteError> {
-    let account = target.rule.bus.account;
-    if let Some(queue) = find(broker, account, &target.row.uuid) {
-        return Ok(queue);
-    }
-    let broker = &broker.with_admission(Admission::Reserve);
-    let created = broker.create_queue(CreateQueue {
-        account: account.to_string(),
-        region: EVENT_RETRIES_REGION.to_owned(),
-        name: target.row.uuid.clone(),
-        attributes: BTreeMap::from([
-            // Events stay beyond their maximum age while the dead-letter queue is unavailable.
-            (
-                "MessageRetentionPeriod".to_owned(),
-                MESSAGE_RETENTION_SECS_MAX.to_string(),
-            ),
-            (RULE_ARN_ATTRIBUTE.to_owned(), target.rule.arn()),
-        ]),
-        reuse_after_ms: Some(0),
-        ..CreateQueue::default()
-    });
-    if let Ok(queue) = created.await? {
-        return Ok(queue);
-    }
-    // Another request created the queue first.
-    broker.catch_up_catalog().await?;
-    find(broker, account, &target.row.uuid).ok_or(RouteError::Unavailable)
 }
 
 /// Stores an event durably.
@@ -72,17 +44,18 @@ pub(super) async fn store(
     event: &Event,
     error: DeliveryError,
 ) -> Result<(), RouteError> {
-    let queue = open(broker, target).await?;
+    let queue = InternalQueue {
+        key: key(target.rule.bus.account, &target.row.uuid).ok_or(RouteError::Unavailable)?,
+        attribute: Some((RULE_ARN_ATTRIBUTE, &target.rule_arn)),
+    };
     let failed = FailedDelivery {
         event: event.clone(),
         error,
     };
-    let message = NewMessage {
-        message_id: random::uuid().0.to_vec().into(),
-        payload: failed.encode_to_vec().into(),
-        ..NewMessage::default()
-    };
-    broker.send(&queue, vec![message]).await.map(drop)
+    queue
+        .send(broker, failed.encode_to_vec(), None)
+        .await
+        .map(drop)
 }
 
 /// Deletes a queue if it is the retry queue of a removed target, and counts its events as dropped.

@@ -4,14 +4,14 @@ mod inventory;
 mod retry;
 mod scheduler;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{Broker, RouteError};
 use levada_host::Host;
-use tokio::task::{AbortHandle, JoinSet, yield_now};
+use levada_worker::Supervisor;
+use tokio::task::yield_now;
 use tokio::time::sleep;
 use tracing::debug;
 
@@ -38,13 +38,13 @@ pub(crate) async fn run(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infal
 async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible {
     let broker = host.broker();
     let mut rounds = broker.catalog_rounds();
-    let (mut tasks, mut inventory) = (JoinSet::new(), Inventory::default());
-    // By rule ARN for a schedule, and by target UUID for a retry queue.
-    let mut running = BTreeMap::<String, AbortHandle>::new();
+    let mut inventory = Inventory::default();
+    let mut schedules = Supervisor::new(broker, "schedule");
+    let mut retries = Supervisor::new(broker, "event-retries");
     loop {
         let leads_catalog = rounds.begin();
-        while tasks.try_join_next().is_some() {}
-        running.retain(|_, task| !task.is_finished());
+        schedules.reap();
+        retries.reap();
         dispatcher.rules.prune(broker);
         inventory.refresh(broker).await;
         for (count, rule) in (1..).zip(inventory.rules()) {
@@ -53,26 +53,21 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
             }
             let input = || (Arc::clone(host), Arc::clone(dispatcher), rule.key.clone());
             if leads_catalog && rule.is_scheduled {
-                running.entry(rule.key.arn()).or_insert_with(|| {
-                    tasks.spawn(broker.supervisor().run(
-                        "schedule",
-                        input(),
-                        |(host, dispatcher, rule)| scheduler::run(host, dispatcher, rule),
-                    ))
+                schedules.start(rule.key.arn(), (), input(), |(host, dispatcher, rule)| {
+                    scheduler::run(host, dispatcher, rule)
                 });
             }
             for uuid in &rule.target_uuids {
                 let queue = retry_queue::find(broker, rule.key.bus.account, uuid);
                 if let Some(queue) = queue.filter(|queue| retry::is_owner(broker, queue)) {
-                    running.entry(uuid.clone()).or_insert_with(|| {
-                        tasks.spawn(broker.supervisor().run(
-                            "event-retries",
-                            input(),
-                            move |(host, dispatcher, rule)| {
-                                retry::run(host, dispatcher, rule, queue.clone())
-                            },
-                        ))
-                    });
+                    retries.start(
+                        uuid.clone(),
+                        (),
+                        input(),
+                        move |(host, dispatcher, rule)| {
+                            retry::run(host, dispatcher, rule, queue.clone())
+                        },
+                    );
                 }
             }
         }

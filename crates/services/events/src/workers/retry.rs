@@ -2,20 +2,18 @@
 //!
 //! The receive count of a message is the number of its retry. Each attempt uses the target's current settings.
 
-use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use levada_broker::{Broker, DropReason, Queue, ReceiveOptions, ReceivedMessage, RouteError};
+use levada_broker::{Broker, DropReason, Queue, ReceivedMessage};
 use levada_host::Host;
 use levada_host::delivery::Record;
 use levada_types::PartitionId;
 use levada_wire::message::MessageAttributeValue;
-use levada_worker::{Backoff, ConfigSource, LEASE, Settled, Worker, with_lease};
+use levada_worker::{
+    ConfigSource, Disposition, Failures, QueueHandler, RetryPolicy, Settled, drain_queue,
+};
 use prost::Message as _;
-use tokio::time::sleep;
-use tracing::debug;
 
 use crate::delivery::dispatcher::Dispatcher;
 use crate::delivery::error::{DeliveryError, ErrorCode};
@@ -28,13 +26,8 @@ use crate::rules::target::CompiledTarget;
 use crate::shapes::Target;
 
 /// With these delays, the default number of retries lasts slightly longer than the default maximum age.
-const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(512));
+const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
 const WAIT_MAX: Duration = Duration::from_secs(60);
-/// The pause after an empty receive, which the limit on messages in flight can cause.
-const EMPTY_PAUSE: Duration = Duration::from_millis(100);
-const BATCH_MESSAGES_MAX: u32 = 10;
-/// Concurrent batches while the target accepts events. A failing target gets one.
-const BATCHES_MAX: usize = 8;
 
 /// The partition whose leader runs the queue's worker .
 fn home(queue: &Queue) -> PartitionId {
@@ -61,13 +54,7 @@ pub(super) async fn run(
         rule,
         queue,
     };
-    let mut poller = Poller {
-        retries: &retries,
-        batches: 1,
-        was_empty: false,
-    };
-    // `report` never returns an error.
-    let _ = levada_worker::run(retries.host.broker().shutdown(), &retries, &mut poller).await;
+    drain_queue(retries.host.broker(), &retries, &retries).await;
 }
 
 struct Retries {
@@ -104,208 +91,113 @@ impl ConfigSource for Retries {
     }
 }
 
-struct Poller<'a> {
-    retries: &'a Retries,
-    batches: usize,
-    was_empty: bool,
-}
+impl QueueHandler<Arc<CompiledTarget>> for Retries {
+    const BATCH_MESSAGES_MAX: usize = 10;
+    const BATCHES_MAX: usize = 8;
 
-impl Worker<Arc<CompiledTarget>> for Poller<'_> {
-    type Batch = ();
-    type Error = RouteError;
-
-    async fn read(&mut self, _: &Arc<CompiledTarget>) -> Result<(), RouteError> {
-        if self.was_empty {
-            sleep(EMPTY_PAUSE).await;
-        }
-        let Retries { host, queue, .. } = self.retries;
-        host.broker()
-            .await_claimable(queue, take(&mut self.was_empty), WAIT_MAX)
-            .await
+    fn queue(&self) -> Option<Arc<Queue>> {
+        Some(Arc::clone(&self.queue))
     }
 
-    async fn deliver(&mut self, target: &Arc<CompiledTarget>, (): ()) -> Result<(), RouteError> {
-        let retries = self.retries;
-        let mut is_settled = Vec::new();
-        for batch in join_all((0..self.batches).map(|_| retries.process_batch(target))).await {
-            is_settled.extend(batch?);
-        }
-        self.was_empty = is_settled.is_empty();
-        let is_draining =
-            is_settled.len() >= BATCH_MESSAGES_MAX as usize && !is_settled.contains(&false);
-        self.batches = if is_draining { BATCHES_MAX } else { 1 };
-        Ok(())
-    }
-
-    async fn report(
-        &mut self,
-        target: &Arc<CompiledTarget>,
-        error: RouteError,
-    ) -> Result<(), RouteError> {
-        debug!(%error, rule = %target.rule_arn, "failed to process the retry queue of a target");
-        Ok(())
-    }
-}
-
-enum Outcome {
-    Settled(Settled),
-    RetryAfter(Duration),
-}
-
-impl Retries {
-    /// Returns, for each received event, whether it has left the queue.
-    async fn process_batch(&self, target: &Arc<CompiledTarget>) -> Result<Vec<bool>, RouteError> {
-        let options = ReceiveOptions {
-            messages_max: BATCH_MESSAGES_MAX,
-            visibility_timeout_ms: Some(LEASE.as_millis() as u64),
-            attempt: None,
-            wait_ms: 0,
+    async fn handle(&self, target: &Arc<CompiledTarget>, message: ReceivedMessage) -> Disposition {
+        let Ok(FailedDelivery { event, mut error }) =
+            FailedDelivery::decode(message.record.payload)
+        else {
+            return Disposition::Settled(self.drop_event(target, DropReason::Rejected));
         };
-        let messages = self
-            .host
-            .broker()
-            .receive(&self.queue, options)
-            .await?
-            .messages;
-        join_all(
-            messages
-                .into_iter()
-                .map(|message| self.process(target, message)),
-        )
-        .await
-        .into_iter()
-        .collect()
-    }
-
-    async fn process(
-        &self,
-        target: &Arc<CompiledTarget>,
-        message: ReceivedMessage,
-    ) -> Result<bool, RouteError> {
-        let broker = self.host.broker();
-        let outcome = match FailedDelivery::decode(message.record.payload) {
-            Ok(failed) => {
-                let retry = self.retry(target, failed, message.receive_count);
-                let Some(outcome) =
-                    with_lease(broker, &self.queue, &[message.receipt], retry).await
-                else {
-                    return Ok(false);
-                };
-                outcome
-            }
-            Err(_) => self.drop_event(target, DropReason::Rejected),
+        let (event, settings) = (Arc::new(event), &target.row.settings);
+        let mut failures = Failures {
+            count: message.receive_count,
+            age: Duration::from_millis(self.host.now_ms().saturating_sub(event.ingested_ms)),
+            is_permanent: is_permanent(settings, error.code()),
         };
-        match outcome {
-            Outcome::Settled(settled) => {
-                levada_worker::delete(broker, &self.queue, &[message.receipt], settled)
-                    .await
-                    .map(|()| true)
-            }
-            Outcome::RetryAfter(delay) => {
-                let change = [(message.receipt, delay.as_millis() as u64)];
-                broker
-                    .change_visibility(&self.queue, &change)
-                    .await
-                    .map(|_| false)
-            }
-        }
-    }
-
-    async fn retry(
-        &self,
-        target: &Arc<CompiledTarget>,
-        failed: FailedDelivery,
-        receive_count: u32,
-    ) -> Outcome {
-        let (event, mut error) = (Arc::new(failed.event), failed.error);
-        let (broker, counters) = (self.host.broker(), &self.dispatcher.counters);
-        let policy = Policy::of(&target.row.settings);
-        let age = Duration::from_millis(broker.now_ms().saturating_sub(event.ingested_ms));
-        let mut retries = receive_count.saturating_sub(1);
-        if policy.reason_to_stop(error.code(), retries, age).is_none() {
-            retries += 1;
-            counters.increment(Counter::Retried, &target.rule_arn);
+        if policy(settings, error.code()).next(failures).is_ok() {
+            self.count(Counter::Retried, target);
             let Err(latest) = self
                 .dispatcher
                 .deliver(&self.host, target, &event, false)
                 .await
             else {
-                return Outcome::Settled(Settled::confirmed());
+                return Disposition::Settled(Settled::confirmed());
             };
             error = latest;
+            failures.count += 1;
+            failures.is_permanent = is_permanent(settings, error.code());
         }
+        let retries = retries_max(settings).min(failures.count.saturating_sub(1));
+        policy(settings, error.code())
+            .retry_or_dead_letter(failures, |reason| {
+                self.give_up(
+                    target,
+                    dead_letter(target, &event, error, reason, retries),
+                    reason,
+                )
+            })
+            .await
+    }
+}
 
-        let delay = RETRY_BACKOFF.jittered(receive_count);
-        let Some(reason) = policy.reason_to_stop(error.code(), retries, age) else {
-            return Outcome::RetryAfter(delay.min(policy.age_max - age));
-        };
+impl Retries {
+    async fn give_up(
+        &self,
+        target: &CompiledTarget,
+        dead_letter: Record,
+        reason: DropReason,
+    ) -> Option<Settled> {
         let Some(route) = target.dead_letter_route() else {
-            return self.drop_event(target, reason);
+            return Some(self.drop_event(target, reason));
         };
-        let request = dead_letter(
+        let is_sent = self.host.deliver(&route, dead_letter).await.is_ok();
+        self.count(
+            if is_sent {
+                Counter::DeadLettered
+            } else {
+                Counter::DeadLetterFailed
+            },
             target,
-            &event,
-            error,
-            reason,
-            retries.min(policy.retries_max),
         );
-        if self.host.deliver(&route, request).await.is_ok() {
-            counters.increment(Counter::DeadLettered, &target.rule_arn);
-            return Outcome::Settled(Settled::confirmed());
-        }
-        counters.increment(Counter::DeadLetterFailed, &target.rule_arn);
-        Outcome::RetryAfter(delay)
+        is_sent.then(Settled::confirmed)
     }
 
-    fn drop_event(&self, target: &CompiledTarget, reason: DropReason) -> Outcome {
+    fn drop_event(&self, target: &CompiledTarget, reason: DropReason) -> Settled {
+        self.count(Counter::Dropped, target);
+        Settled::dropped(self.host.broker(), SERVICE, &target.rule_arn, reason, 1)
+    }
+
+    fn count(&self, counter: Counter, target: &CompiledTarget) {
         self.dispatcher
             .counters
-            .increment(Counter::Dropped, &target.rule_arn);
-        Outcome::Settled(Settled::dropped(
-            self.host.broker(),
-            SERVICE,
-            &target.rule_arn,
-            reason,
-            1,
+            .increment(counter, &target.rule_arn);
+    }
+}
+
+fn retries_max(target: &Target) -> u32 {
+    target
+        .retry_policy
+        .as_ref()
+        .and_then(|policy| policy.maximum_retry_attempts)
+        .unwrap_or(RETRIES_MAX)
+}
+
+/// A target's policy after an error. A failure of the cluster does not exhaust the retries.
+fn policy(target: &Target, code: ErrorCode) -> RetryPolicy {
+    let age_secs = target
+        .retry_policy
+        .as_ref()
+        .and_then(|policy| policy.maximum_event_age_in_seconds);
+    RETRY
+        .with_retries((code != ErrorCode::Internal).then(|| retries_max(target)))
+        .with_age(Duration::from_secs(
+            age_secs.unwrap_or(EVENT_AGE_SECS_MAX).into(),
         ))
-    }
 }
 
-/// A target's `RetryPolicy` with its defaults.
-struct Policy {
-    retries_max: u32,
-    age_max: Duration,
-    has_dead_letter_queue: bool,
-}
-
-impl Policy {
-    fn of(target: &Target) -> Self {
-        let policy = target.retry_policy.clone().unwrap_or_default();
-        Self {
-            retries_max: policy.maximum_retry_attempts.unwrap_or(RETRIES_MAX),
-            age_max: Duration::from_secs(
-                policy
-                    .maximum_event_age_in_seconds
-                    .unwrap_or(EVENT_AGE_SECS_MAX)
-                    .into(),
-            ),
-            has_dead_letter_queue: target.dead_letter_arn().is_some(),
-        }
-    }
-
-    fn reason_to_stop(&self, code: ErrorCode, retries: u32, age: Duration) -> Option<DropReason> {
-        match code {
-            ErrorCode::InvalidJson | ErrorCode::InvalidParameter | ErrorCode::SecondHop => {
-                Some(DropReason::Rejected)
-            }
-            // AWS never retries these errors. Without a dead-letter queue that would lose the event.
-            ErrorCode::NoResource | ErrorCode::NoPermissions if self.has_dead_letter_queue => {
-                Some(DropReason::Rejected)
-            }
-            _ if age >= self.age_max => Some(DropReason::Expired),
-            ErrorCode::Internal => None,
-            _ => (retries >= self.retries_max).then_some(DropReason::RetriesExhausted),
-        }
+fn is_permanent(target: &Target, code: ErrorCode) -> bool {
+    match code {
+        ErrorCode::InvalidJson | ErrorCode::InvalidParameter | ErrorCode::SecondHop => true,
+        // AWS never retries these errors. Without a dead-letter queue that would lose the event.
+        ErrorCode::NoResource | ErrorCode::NoPermissions => target.dead_letter_arn().is_some(),
+        ErrorCode::Internal | ErrorCode::Throttling | ErrorCode::FromTarget => false,
     }
 }
 
@@ -353,18 +245,21 @@ mod tests {
 
     #[test]
     fn only_the_maximum_age_stops_retries_after_a_cluster_failure() {
-        let policy = Policy {
-            retries_max: 0,
-            ..Policy::of(&Target::default())
-        };
-        let reason = |code, age| policy.reason_to_stop(code, 0, age);
+        let target: Target = serde_json::from_str(
+            r#"{"Id": "a", "Arn": "b", "RetryPolicy": {"MaximumRetryAttempts": 0}}"#,
+        )
+        .unwrap();
+        let reason = |code, age| policy(&target, code).next(Failures::new(1, age)).err();
         assert_eq!(
             reason(ErrorCode::Throttling, Duration::ZERO),
             Some(DropReason::RetriesExhausted)
         );
         assert_eq!(reason(ErrorCode::Internal, Duration::ZERO), None);
         assert_eq!(
-            reason(ErrorCode::Internal, policy.age_max),
+            reason(
+                ErrorCode::Internal,
+                Duration::from_secs(EVENT_AGE_SECS_MAX.into())
+            ),
             Some(DropReason::Expired)
         );
     }
@@ -372,7 +267,7 @@ mod tests {
     #[test]
     fn the_default_retries_outlast_the_default_age() {
         let total: Duration = (1..RETRIES_MAX)
-            .map(|retry| RETRY_BACKOFF.delay(retry))
+            .map(|retry| RETRY.without_jitter().delay(retry))
             .sum();
         assert!(total.as_secs() > u64::from(EVENT_AGE_SECS_MAX));
     }

@@ -11,7 +11,7 @@ use levada_host::random;
 use levada_outbound::Invocation;
 use levada_outbound::limits::FUNCTION_ANSWER_BYTES_MAX;
 use levada_wire::kinesis::ShardId;
-use levada_worker::{Backoff, BatchLimit};
+use levada_worker::{BatchLimit, RetryPolicy};
 use serde::Serialize;
 
 use crate::error_record::RecordError;
@@ -34,7 +34,7 @@ const ORIGIN_OVERHEAD: usize = 256;
 /// JSON escapes a byte in at most six.
 const ESCAPE_FACTOR: usize = 6;
 /// The delays between invocations with the same records.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
+const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(60));
 pub(crate) const CONCURRENT_INVOCATIONS: usize = 4;
 /// Records in one event.
 const EVENT_RECORDS_MAX: usize = 10_000;
@@ -200,7 +200,7 @@ impl Function {
             if !is_final {
                 Progress::store_error(&invoker.context.broker, invoker.stream_key, &reason).await;
                 tokio::select! {
-                    () = tokio::time::sleep(BACKOFF.jittered(attempts)) => {}
+                    () = tokio::time::sleep(RETRY.delay(attempts)) => {}
                     () = invoker.updates.updated() => {}
                     // A long series of retries must not keep memory from other delivery streams.
                     () = invoker.context.endpoint_memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::select_all;
 use levada_broker::{Broker, RouteError};
-use levada_worker::ShardReader;
+use levada_worker::ShardSource;
 use rand::seq::SliceRandom as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -100,7 +100,7 @@ pub(super) async fn gather(
             let _scan = context.scans.acquire().await;
             let at = ends.get(&shard.number).copied();
             let mut at = at.unwrap_or_else(|| source.next(progress, shard.number));
-            let mut reader = ShardReader::new(broker, shard, at);
+            let mut reader = ShardSource::new(broker, shard, at);
             let read = reader.read_batch(READ_LIMIT, Duration::ZERO, Duration::ZERO);
             let read = match read.await {
                 Err(RouteError::TierUnreadable(cause)) => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_broker::Broker;
-use levada_worker::ShardReader;
+use levada_worker::ShardSource;
 
 use crate::model::checkpoint::Checkpoint;
 use crate::model::{Offset, Progress, SealedBatch};
@@ -100,7 +100,7 @@ pub(crate) async fn read(
         };
         let partial = sealed.partial.filter(|offset| offset.shard == number);
         let stop = end + u64::from(partial.is_some());
-        let mut reader = ShardReader::new(broker, shard, at);
+        let mut reader = ShardSource::new(broker, shard, at);
         while let Some(records) = reader
             .read_to(stop, READ_LIMIT)
             .await

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_worker::Backoff;
+use levada_worker::{Failures, RetryPolicy};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::info;
@@ -11,7 +11,8 @@ use crate::model::{Progress, StreamKey};
 use crate::workers::context::WorkerContext;
 
 /// The delays between attempts.
-pub(crate) const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(120));
+pub(crate) const RETRY: RetryPolicy =
+    RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(120));
 /// How long a request in flight may still take after its destination was updated.
 const UPDATE_GRACE: Duration = Duration::from_secs(10);
 
@@ -105,14 +106,16 @@ impl Attempts {
         stream_key: &StreamKey,
         reason: &str,
     ) -> Result<bool, Stop> {
-        let left = Duration::from_millis(self.retry_ms).saturating_sub(self.paused);
-        if !left.is_zero() {
+        let next = RETRY
+            .with_age(Duration::from_millis(self.retry_ms))
+            .next(Failures::new(self.failures + 1, self.paused));
+        if let Ok(pause) = next {
             if self.paused.is_zero() {
                 info!(stream = %stream_key, reason, "the destination did not accept records; retrying");
             }
             Progress::store_error(&context.broker, stream_key, reason).await;
             self.failures += 1;
-            let pause = BACKOFF.jittered(self.failures).min(left);
+
             self.paused += pause;
             self.resume_at = Instant::now() + pause;
             tokio::select! {
@@ -123,6 +126,6 @@ impl Attempts {
         if self.updates.is_updated() {
             return Err(Stop::Interrupted);
         }
-        Ok(!left.is_zero())
+        Ok(next.is_ok())
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, DropReason, RouteError};
 use levada_host::random;
-use levada_worker::{Backoff, ConfigSource, Settled};
+use levada_worker::{ConfigSource, RetryPolicy, Settled};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
@@ -23,7 +23,7 @@ use crate::workers::batcher::{Flush, gather};
 use crate::workers::context::WorkerContext;
 use crate::workers::objects::Objects;
 use crate::workers::output::Output;
-use crate::workers::retry::{Attempts, BACKOFF, Stop, Updates};
+use crate::workers::retry::{Attempts, RETRY, Stop, Updates};
 use crate::workers::source::Source;
 
 /// Runs until the delivery stream is deleted.
@@ -113,7 +113,7 @@ enum Step {
 impl levada_worker::Worker<Config> for Worker<'_> {
     type Batch = Step;
     type Error = String;
-    const BACKOFF: Backoff = BACKOFF;
+    const RETRY: RetryPolicy = RETRY;
 
     async fn read(&mut self, Config(row): &Config) -> Result<Step, String> {
         let (broker, stream_key) = (&self.context.broker, self.stream_key);

@@ -1,18 +1,17 @@
 //! Deletes processed messages in the background, combining the batches that finish while a delete is in flight.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, Queue, WorkGuard};
+use levada_broker::{Broker, WorkGuard};
 use levada_types::{QueueId, Receipt};
-use levada_worker::Settled;
+use levada_worker::{RetryPolicy, Settled, delete};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tracing::warn;
 
 const BATCHES_MAX: usize = 64;
-const ATTEMPTS_MAX: usize = 5;
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY: RetryPolicy =
+    RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(1)).with_retries(Some(4));
 
 /// The guard keeps the node running until the messages are deleted.
 type Batch = (Vec<Receipt>, Settled, WorkGuard);
@@ -53,21 +52,13 @@ async fn run(broker: Broker, queue: QueueId, mut done: mpsc::Receiver<Batch>) {
             .copied()
             .collect();
         // The queue may have been deleted.
-        if let Some(queue) = broker.queue(queue) {
-            delete(&broker, &queue, &receipts, settled).await;
+        if let Some(queue) = broker.queue(queue)
+            && let Err(error) = RETRY
+                .run(|| delete(&broker, &queue, &receipts, settled), |_| true)
+                .await
+        {
+            warn!(%error, queue = &*queue.arn, "failed to delete processed messages");
         }
         gathered.clear();
-    }
-}
-
-async fn delete(broker: &Broker, queue: &Arc<Queue>, receipts: &[Receipt], settled: Settled) {
-    for _ in 0..ATTEMPTS_MAX {
-        match levada_worker::delete(broker, queue, receipts, settled).await {
-            Ok(()) => return,
-            Err(error) => {
-                warn!(%error, queue = &*queue.arn, "failed to delete processed messages")
-            }
-        }
-        tokio::time::sleep(RETRY_DELAY).await;
     }
 }

@@ -6,12 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{DropReason, RouteError};
+use levada_broker::{DropReason, Queue, ReceivedMessage, RouteError};
 use levada_host::delivery::{BusEvent, Record};
 use levada_wire::lambda::LATEST;
-use levada_worker::{Settled, Worker, with_lease};
+use levada_worker::{Disposition, QueueHandler, RetryPolicy, Settled, drain_queue};
+use prost::Message as _;
 use tokio::sync::watch;
-use tracing::{debug, warn};
+use tracing::warn;
 
 use crate::metrics::Metric;
 use crate::model::function::Function;
@@ -24,13 +25,7 @@ use crate::{bucket_destination, destination, recursion};
 
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
-/// An event's retry delay grows by this much with each attempt, up to the maximum.
-const RETRY_STEP: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
-/// The pause after a failed retry. It limits the load that a broken destination causes.
-const FAILURE_PAUSE: Duration = Duration::from_millis(50);
-/// The longest wait for an event.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(30));
 
 /// Removes a finished event from the pending queue, after delivering it or storing it for a retry.
 pub(crate) async fn finish(
@@ -74,7 +69,7 @@ async fn store(
     event: &StoredEvent,
 ) -> Result<Settled, RouteError> {
     EventQueue::Undelivered
-        .send(&cx.broker, key, event, Some(RETRY_STEP))
+        .send(&cx.broker, key, event, Some(RETRY.delay(1)))
         .await
 }
 
@@ -84,61 +79,38 @@ pub(crate) async fn run(
     key: ResourceKey,
     functions: watch::Receiver<Option<Arc<Function>>>,
 ) {
-    let broker = cx.broker.clone();
-    let mut retrier = Retrier {
-        cx,
-        key,
-        was_empty: false,
-    };
-    let _ = levada_worker::run(broker.shutdown(), &functions, &mut retrier).await;
+    drain_queue(&cx.broker.clone(), &functions, &Retrier { cx, key }).await;
 }
 
 struct Retrier {
     cx: WorkerContext,
     key: ResourceKey,
-    was_empty: bool,
 }
 
-impl Worker<Arc<Function>> for Retrier {
-    type Batch = ();
-    type Error = RouteError;
+impl QueueHandler<Arc<Function>> for Retrier {
+    const BATCH_MESSAGES_MAX: usize = 1;
+    const BATCHES_MAX: usize = 4;
 
-    async fn read(&mut self, _: &Arc<Function>) -> Result<(), RouteError> {
-        let (broker, was_empty) = (&self.cx.broker, std::mem::take(&mut self.was_empty));
-        let queue = EventQueue::Undelivered.open(broker, &self.key).await?;
-        broker.await_claimable(&queue, was_empty, WAIT_MAX).await
+    fn queue(&self) -> Option<Arc<Queue>> {
+        EventQueue::Undelivered.find(&self.cx.broker, &self.key)
     }
 
-    async fn deliver(&mut self, _: &Arc<Function>, (): ()) -> Result<(), RouteError> {
-        let (cx, key, broker) = (&self.cx, &self.key, &self.cx.broker);
-        let received = EventQueue::Undelivered.receive(broker, key);
-        let Some(mut received) = received.await? else {
-            self.was_empty = true;
-            return Ok(());
+    async fn handle(&self, _: &Arc<Function>, message: ReceivedMessage) -> Disposition {
+        let Self { cx, key } = self;
+        let Ok(mut event) = StoredEvent::decode(message.record.payload) else {
+            return Disposition::Settled(cx.drop_records(key, DropReason::Rejected, 1));
         };
         let progress = |event: &StoredEvent| (event.is_record_sent, event.is_dead_letter_sent);
-        let before = progress(&received.event);
-        let delivery = deliver(cx, key, &mut received.event);
-        let Some(result) = with_lease(broker, &received.queue, &[received.receipt], delivery).await
-        else {
-            return Ok(());
+        let before = progress(&event);
+        let settled = match deliver(cx, key, &mut event).await {
+            Ok(settled) => Some(settled),
+            Err(_) if progress(&event) == before => None,
+            Err(_) => store(cx, key, &event).await.ok(),
         };
-        let settled = match result {
-            Ok(settled) => settled,
-            Err(_) if progress(&received.event) == before => {
-                let delay = (RETRY_STEP * received.receive_count).min(RETRY_DELAY_MAX);
-                received.hide_for(broker, delay).await?;
-                tokio::time::sleep(FAILURE_PAUSE).await;
-                return Ok(());
-            }
-            Err(_) => store(cx, key, &received.event).await?,
-        };
-        received.delete(broker, settled).await
-    }
-
-    async fn report(&mut self, _: &Arc<Function>, error: RouteError) -> Result<(), RouteError> {
-        debug!(%error, function = %self.key, "failed to retry an undelivered event");
-        Ok(())
+        settled.map_or(
+            Disposition::RetryAfter(RETRY.delay(message.receive_count)),
+            Disposition::Settled,
+        )
     }
 }
 

@@ -2,12 +2,11 @@
 //!
 //! Settings are read from the catalog at each step, so an update applies to events that are already stored.
 
-use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::RouteError;
-use levada_worker::{Worker, with_lease};
+use levada_broker::{DropReason, RouteError};
+use levada_worker::{Failures, QueueSource, RetryPolicy, Worker, with_lease};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -31,10 +30,9 @@ use crate::workers::invocation_record::{
 const AGE_SECS_MAX: u32 = 6 * 60 * 60;
 /// The default of `MaximumRetryAttempts`.
 const RETRIES: u32 = 2;
-/// The delay before the first retry. It doubles for the second.
-const RETRY_DELAY: Duration = Duration::from_secs(60);
-/// The longest wait for an event.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+/// As on AWS, the retries follow after one minute and after two more.
+const RETRY: RetryPolicy =
+    RetryPolicy::new(Duration::from_secs(60), Duration::from_secs(120)).without_jitter();
 /// The delay of an event that found no worker.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The limit of events in flight while they are received before a worker is reserved.
@@ -58,7 +56,7 @@ pub(crate) async fn run(
         cx,
         key,
         running: JoinSet::new(),
-        was_empty: false,
+        source: QueueSource::default(),
     };
     let _ = levada_worker::run(broker.shutdown(), &functions, &mut poller).await;
     while poller.running.join_next().await.is_some() {}
@@ -68,7 +66,7 @@ struct Poller {
     cx: WorkerContext,
     key: ResourceKey,
     running: JoinSet<()>,
-    was_empty: bool,
+    source: QueueSource,
 }
 
 enum Arrival {
@@ -96,9 +94,7 @@ impl Worker<Arc<Function>> for Poller {
         {
             return Ok(Arrival::NoWorker);
         }
-        broker
-            .await_claimable(&queue, take(&mut self.was_empty), WAIT_MAX)
-            .await?;
+        self.source.wait(broker, &queue).await?;
         Ok(Arrival::Event)
     }
 
@@ -112,7 +108,7 @@ impl Worker<Arc<Function>> for Poller {
             return sweep(&cx, &key).await;
         }
         let Some((reservation, received)) = claim(&cx, &key, function).await? else {
-            self.was_empty = true;
+            self.source.was_empty = true;
             return Ok(());
         };
         let work = cx.broker.shutdown().track_long_work();
@@ -157,9 +153,7 @@ async fn sweep(cx: &WorkerContext, key: &ResourceKey) -> Result<(), RouteError> 
         && let Some(function) = Function::find(&cx.broker, key)
         && let Some(mut received) = EventQueue::Pending.receive(&cx.broker, key).await?
     {
-        if let Some(condition) =
-            failure_condition(key, &function, &received.event, cx.broker.now_ms())
-        {
+        if let Err(condition) = next_attempt(key, &function, &received.event, cx.broker.now_ms()) {
             resolve_version(&function, &mut received.event);
             destinations::finish(cx, key, received, condition).await?;
         } else {
@@ -181,31 +175,34 @@ fn resolve_version(function: &Function, event: &mut StoredEvent) {
     }
 }
 
-/// The time until an event reaches its maximum age.
-fn time_left(function: &Function, event: &StoredEvent, now_ms: u64) -> Duration {
-    let settings = function.event_settings(event.qualifier.as_deref());
-    let age_max = settings.and_then(|settings| settings.age_max_secs);
-    let age = Duration::from_millis(now_ms.saturating_sub(event.at_ms));
-    Duration::from_secs(age_max.unwrap_or(AGE_SECS_MAX).into()).saturating_sub(age)
-}
-
-/// Why an event must not be attempted again, if so.
-fn failure_condition(
+/// The delay before an event's next attempt, or the condition with which it has failed.
+fn next_attempt(
     key: &ResourceKey,
     function: &Function,
     event: &StoredEvent,
     now_ms: u64,
-) -> Option<&'static str> {
-    let settings = function.event_settings(event.qualifier.as_deref());
-    let retries = settings.and_then(|settings| settings.retries_max);
+) -> Result<Duration, &'static str> {
     if recursion::is_loop(&event.trace, key, function) {
-        Some(RECURSIVE_LOOP)
-    } else if event.attempts > retries.unwrap_or(RETRIES) {
-        Some(RETRIES_EXHAUSTED)
-    } else if time_left(function, event, now_ms).is_zero() {
-        Some(AGE_EXCEEDED)
-    } else {
-        function.is_throttled().then_some(ZERO_CONCURRENCY)
+        return Err(RECURSIVE_LOOP);
+    }
+    let settings = function.event_settings(event.qualifier.as_deref());
+    let retries = settings
+        .and_then(|settings| settings.retries_max)
+        .unwrap_or(RETRIES);
+    let age_secs = settings
+        .and_then(|settings| settings.age_max_secs)
+        .unwrap_or(AGE_SECS_MAX);
+    let policy = RETRY
+        .with_retries(Some(retries))
+        .with_age(Duration::from_secs(age_secs.into()));
+    match policy.next(Failures::new(
+        event.attempts,
+        Duration::from_millis(now_ms.saturating_sub(event.at_ms)),
+    )) {
+        Err(DropReason::Expired) => Err(AGE_EXCEEDED),
+        Err(_) => Err(RETRIES_EXHAUSTED),
+        Ok(_) if function.is_throttled() => Err(ZERO_CONCURRENCY),
+        Ok(delay) => Ok(delay),
     }
 }
 
@@ -221,8 +218,7 @@ async fn process(
     let Some(function) = Function::find(broker, key) else {
         return Ok(());
     };
-    if let Some(condition) = failure_condition(key, &function, &received.event, cx.broker.now_ms())
-    {
+    if let Err(condition) = next_attempt(key, &function, &received.event, cx.broker.now_ms()) {
         drop(reservation);
         resolve_version(&function, &mut received.event);
         return destinations::finish(cx, key, received, condition).await;
@@ -270,12 +266,11 @@ async fn process(
     let Some(function) = Function::find(broker, key) else {
         return Ok(());
     };
-    if let Some(condition) = failure_condition(key, &function, event, cx.broker.now_ms()) {
-        return destinations::finish(cx, key, received, condition).await;
-    }
-    // The extra pause ensures that an event delayed until its maximum age has reached it.
-    let delay =
-        (RETRY_DELAY * event.attempts).min(time_left(&function, event, cx.broker.now_ms()) + PAUSE);
+    let delay = match next_attempt(key, &function, event, broker.now_ms()) {
+        // The extra pause ensures that an event delayed until its maximum age has reached it.
+        Ok(delay) => RETRY.delay(event.attempts).min(delay + PAUSE),
+        Err(condition) => return destinations::finish(cx, key, received, condition).await,
+    };
     let requeued = EventQueue::Pending
         .send(broker, key, event, Some(delay))
         .await?;

@@ -1,22 +1,18 @@
 //! The internal queues that store a function's asynchronous events. They are in regions that hold no user's queues.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{
-    Admission, Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, ReceiveOptions, RouteError,
-    UNDELIVERED_EVENTS_SUFFIX,
+    Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, RouteError, UNDELIVERED_EVENTS_SUFFIX,
 };
-use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_host::Caller;
-use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use levada_types::{AccountId, QueueName, Receipt, Region};
-use levada_worker::{LEASE, Settled, delete};
+use levada_worker::{Disposition, InternalQueue, QueueSource, Settled, delete};
 use prost::Message;
 
-use crate::format::{millis, new_id};
+use crate::format::new_id;
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::workers::context::SERVICE;
 
@@ -90,7 +86,7 @@ impl StoredEvent {
 pub(crate) struct ReceivedEvent {
     pub(crate) queue: Arc<Queue>,
     pub(crate) receipt: Receipt,
-    pub(crate) receive_count: u32,
+
     pub(crate) event: StoredEvent,
 }
 
@@ -100,11 +96,13 @@ impl ReceivedEvent {
     }
 
     pub(crate) async fn hide_for(&self, broker: &Broker, time: Duration) -> Result<(), RouteError> {
-        let change = [(self.receipt, millis(time))];
-        broker
-            .change_visibility(&self.queue, &change)
-            .await
-            .map(drop)
+        QueueSource::finish(
+            broker,
+            &self.queue,
+            self.receipt,
+            Disposition::RetryAfter(time),
+        )
+        .await
     }
 }
 
@@ -115,12 +113,6 @@ pub(crate) enum EventQueue {
     Pending,
     /// Finished events that their destination or dead-letter queue has not accepted yet.
     Undelivered,
-}
-
-/// Retention must outlast the maximum event age, or events would expire before they reach a failure destination.
-fn attributes() -> BTreeMap<String, String> {
-    let retention = MESSAGE_RETENTION_SECS_MAX.to_string();
-    BTreeMap::from([("MessageRetentionPeriod".to_owned(), retention)])
 }
 
 impl EventQueue {
@@ -147,7 +139,7 @@ impl EventQueue {
         key: &ResourceKey,
     ) -> Result<Arc<Queue>, RouteError> {
         let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
-        let wanted = attributes();
+        let wanted = InternalQueue::attributes();
         if wanted
             .iter()
             .all(|(name, value)| queue.attributes.get(name) == Some(value))
@@ -158,30 +150,6 @@ impl EventQueue {
         changed.map_err(|_| RouteError::NoSuchQueue)
     }
 
-    async fn create(self, broker: &Broker, key: &ResourceKey) -> Result<Arc<Queue>, RouteError> {
-        let (account, region, name) = self.key(key).ok_or(RouteError::Unavailable)?;
-        if let Some(found) = broker.find_queue(account, &region, &name).await? {
-            return Ok(found);
-        }
-        let broker = &broker.with_admission(Admission::Reserve);
-        let created = broker.create_queue(CreateQueue {
-            account: account.to_string(),
-            region: region.to_string(),
-            name: name.to_string(),
-            attributes: attributes(),
-            reuse_after_ms: Some(0),
-            ..CreateQueue::default()
-        });
-        match created.await? {
-            Ok(queue) => Ok(queue),
-            // Another request created it first.
-            Err(_) => {
-                let found = broker.find_queue(account, &region, &name).await?;
-                found.ok_or(RouteError::Unavailable)
-            }
-        }
-    }
-
     /// Stores an event durably.
     pub(crate) async fn send(
         self,
@@ -190,15 +158,11 @@ impl EventQueue {
         event: &StoredEvent,
         delay: Option<Duration>,
     ) -> Result<Settled, RouteError> {
-        let queue = self.create(broker, key).await?;
-        let message = NewMessage {
-            message_id: rand::random::<[u8; 16]>().to_vec().into(),
-            payload: event.encode_to_vec().into(),
-            delay_ms: delay.map(millis),
-            ..NewMessage::default()
+        let queue = InternalQueue {
+            key: self.key(key).ok_or(RouteError::Unavailable)?,
+            attribute: None,
         };
-        broker.send(&queue, vec![message]).await?;
-        Ok(Settled::confirmed())
+        queue.send(broker, event.encode_to_vec(), delay).await
     }
 
     /// Receives one event without waiting. A message that is not an event is counted and deleted.
@@ -208,12 +172,7 @@ impl EventQueue {
         key: &ResourceKey,
     ) -> Result<Option<ReceivedEvent>, RouteError> {
         let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
-        let options = ReceiveOptions {
-            messages_max: 1,
-            visibility_timeout_ms: Some(millis(LEASE)),
-            attempt: None,
-            wait_ms: 0,
-        };
+        let options = QueueSource::lease(1);
         let Some(message) = broker.receive(&queue, options).await?.messages.pop() else {
             return Ok(None);
         };
@@ -225,7 +184,7 @@ impl EventQueue {
         Ok(Some(ReceivedEvent {
             queue,
             receipt: message.receipt,
-            receive_count: message.receive_count,
+
             event,
         }))
     }

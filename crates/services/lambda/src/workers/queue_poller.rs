@@ -7,16 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use levada_broker::{Queue, ReceiveOptions, RouteError};
+use levada_broker::{Queue, RouteError};
 use levada_types::QueueId;
 use levada_types::limits::RECEIVE_MESSAGES_MAX;
-use levada_worker::{LEASE, Worker};
+use levada_worker::{LEASE, QueueSource, Worker};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tracing::debug;
 
 use crate::dispatch::pool::Reservation;
-use crate::format::millis;
 use crate::limits::BATCH_EVENT_BYTES_MAX;
 use crate::workers::context::{
     AUTHORIZE_INTERVAL, ConfigWatch, MappingConfig, Updates, WorkerContext, updated,
@@ -25,8 +24,6 @@ use crate::workers::deleter::Deleter;
 use crate::workers::limiter::{BatchStats, Limiter};
 use crate::workers::queue_batch::{Held, Message, bytes, take_batch};
 
-/// The long-poll timeout.
-const WAIT_MAX: Duration = Duration::from_secs(60);
 /// Concurrent receives of one mapping.
 const RECEIVES_MAX: usize = 16;
 /// Bytes of messages at which one round of receives ends.
@@ -45,7 +42,7 @@ pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
         running: JoinSet::new(),
         bytes_in_flight: 0,
         limiter: Limiter::default(),
-        was_empty: false,
+        source: QueueSource::default(),
     };
     // A mapping can be disabled and enabled again before the reconciler notices.
     while updates.borrow_and_update().is_some() {
@@ -63,7 +60,7 @@ struct Poller<'a> {
     running: JoinSet<BatchStats>,
     bytes_in_flight: usize,
     limiter: Limiter,
-    was_empty: bool,
+    source: QueueSource,
 }
 
 impl Poller<'_> {
@@ -101,9 +98,9 @@ impl Worker<Arc<MappingConfig>> for Poller<'_> {
         drop(cx.pool.reserve(&groups).await);
         let queue = cx.broker.queue(QueueId(mapping.source_id));
         let queue = queue.ok_or_else(|| format!("the queue {} was deleted", mapping.source_arn))?;
-        let ready = cx.broker.await_claimable(&queue, self.was_empty, WAIT_MAX);
+        let ready = self.source.wait(&cx.broker, &queue);
         ready.await.map_err(|error| error.to_string())?;
-        self.was_empty = false;
+
         // Batches that failed meanwhile lower the limit.
         self.wait_for_capacity(config).await;
         Ok((queue, groups))
@@ -128,7 +125,7 @@ impl Worker<Arc<MappingConfig>> for Poller<'_> {
         )
         .await;
         let batches = batches.map_err(|error| error.to_string())?;
-        self.was_empty = batches.is_empty();
+        self.source.was_empty = batches.is_empty();
         for (reservation, held) in batches {
             self.bytes_in_flight += bytes(&held.messages);
             let context = (cx.clone(), updates.clone(), Arc::clone(config));
@@ -226,14 +223,7 @@ struct Receiver<'a> {
 
 impl Receiver<'_> {
     async fn receive(&self, max: usize) -> Result<Vec<Message>, RouteError> {
-        let options = ReceiveOptions {
-            messages_max: u32::try_from(max)
-                .unwrap_or(u32::MAX)
-                .min(RECEIVE_MESSAGES_MAX),
-            visibility_timeout_ms: Some(millis(LEASE)),
-            attempt: None,
-            wait_ms: 0,
-        };
+        let options = QueueSource::lease(max);
         let host = &self.cx.host;
         host.ports
             .queues()?

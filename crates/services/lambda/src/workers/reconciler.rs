@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use levada_host::Host;
+use levada_worker::{Supervisor, Updater};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 use crate::dispatch::dispatcher::Dispatcher;
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
-use crate::workers::context::{MappingConfig, WorkerContext};
+use crate::workers::context::{MappingConfig, Updates, WorkerContext};
 use crate::workers::event_queue::EventQueue;
 use crate::workers::{destinations, event_poller, queue_poller, stream_poller};
 
@@ -31,13 +31,10 @@ struct Rows {
     mappings: BTreeMap<String, Mapping>,
 }
 
-/// Running workers and their update channels. Sending `None` stops a worker.
-#[derive(Default)]
 struct Tasks {
-    mappings: BTreeMap<String, watch::Sender<Option<Arc<MappingConfig>>>>,
-    events: BTreeMap<(String, EventQueue), watch::Sender<Option<Arc<Function>>>>,
+    mappings: Supervisor<String, Updater<Arc<MappingConfig>>>,
+    events: Supervisor<(String, EventQueue), Updater<Arc<Function>>>,
     mapping_count: Arc<AtomicUsize>,
-    running: JoinSet<()>,
 }
 
 /// Runs on every node.
@@ -45,14 +42,19 @@ pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible
     let mut rounds = dispatcher.broker.catalog_rounds();
     let shutdown = dispatcher.broker.shutdown();
     let mut rows = Rows::default();
-    let mut tasks = Tasks::default();
+    let mut tasks = Tasks {
+        mappings: Supervisor::new(&dispatcher.broker, "event-source-mapping"),
+        events: Supervisor::new(&dispatcher.broker, "asynchronous-events"),
+        mapping_count: Arc::default(),
+    };
     loop {
         // Only marks the catalog as seen; leadership of the catalog is irrelevant here.
         rounds.begin();
         let was_stopping = shutdown.has_begun();
         rows.read(dispatcher);
         tasks.reconcile(&rows, dispatcher, host);
-        while tasks.running.try_join_next().is_some() {}
+        tasks.mappings.reap();
+        tasks.events.reap();
         tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
         tokio::select! {
             () = rounds.next(RECONCILE_INTERVAL_MAX) => {}
@@ -76,25 +78,6 @@ impl Rows {
     }
 }
 
-/// Notifies a worker if its configuration has changed.
-fn publish<T: PartialEq>(to: &watch::Sender<Option<Arc<T>>>, now: Arc<T>) {
-    to.send_if_modified(|previous| {
-        let has_changed = previous.as_ref() != Some(&now);
-        if has_changed {
-            *previous = Some(now);
-        }
-        has_changed
-    });
-}
-
-/// Stops an unwanted worker. Returns `is_wanted`, for use with `retain`.
-fn stop_unless<T>(sender: &watch::Sender<Option<Arc<T>>>, is_wanted: bool) -> bool {
-    if !is_wanted {
-        sender.send_replace(None);
-    }
-    is_wanted
-}
-
 impl Tasks {
     fn reconcile(&mut self, rows: &Rows, dispatcher: &Dispatcher, host: &Arc<Host>) {
         let is_local = |key: &str| rows.functions.contains_key(key) && dispatcher.is_local(key);
@@ -104,7 +87,7 @@ impl Tasks {
         let mappings = rows.mappings.values();
         let running = mappings.filter(|row| row.is_enabled && is_local(&row.function));
         self.mapping_count.store(running.count(), Ordering::Relaxed);
-        let supervisor = dispatcher.broker.supervisor();
+
         let cx = |key: &str| WorkerContext {
             broker: dispatcher.broker.clone(),
             host: Arc::clone(host),
@@ -117,21 +100,18 @@ impl Tasks {
             pool.limit(function.reserved_concurrency.map(|max| max as usize));
         }
         // A worker holds its function's pool, so a mapping that moves to another function gets a new worker.
-        self.mappings.retain(|_, sender| {
-            let previous = sender.borrow().clone();
-            let config = previous.and_then(|previous| previous.refresh(&dispatcher.broker));
-            let Some(config) = config.filter(|config| is_local(&config.mapping.function)) else {
-                return stop_unless(sender, false);
-            };
+        self.mappings.update(|_, previous| {
+            let config = previous
+                .refresh(&dispatcher.broker)
+                .filter(|config| is_local(&config.mapping.function))?;
             // Only updates the status of an idle mapping: workers check before each batch.
             let _ = cx(&config.mapping.function).authorize(&config);
-            publish(sender, config);
-            true
+            Some(config)
         });
         for (row, mapping) in &rows.mappings {
             if !mapping.is_enabled
                 || !is_local(&mapping.function)
-                || self.mappings.contains_key(row)
+                || self.mappings.get(row).is_some()
             {
                 continue;
             }
@@ -141,29 +121,17 @@ impl Tasks {
                 continue;
             };
             let (sender, updates) = watch::channel(Some(config));
-            self.mappings.insert(row.clone(), sender);
-            let (cx, uuid, source) = (cx(&mapping.function), mapping.uuid.clone(), mapping.source);
-            let pool = Arc::clone(&cx.pool);
-            pool.begin_mapping(&uuid);
-            let worker = supervisor.run(
-                "event-source-mapping",
-                (cx, updates),
-                move |(cx, updates)| async move {
-                    match source {
-                        SourceKind::Queue => queue_poller::run(cx, updates).await,
-                        SourceKind::Stream | SourceKind::Consumer => {
-                            stream_poller::run(cx, updates).await
-                        }
-                    }
-                },
+            let cx = cx(&mapping.function);
+            cx.pool.begin_mapping(&mapping.uuid);
+            self.mappings.start(
+                row.clone(),
+                sender,
+                (cx, updates, mapping.uuid.clone(), mapping.source),
+                run_mapping,
             );
-            self.running.spawn(async move {
-                worker.await;
-                pool.end_mapping(&uuid);
-            });
         }
         self.events
-            .retain(|(name, _), sender| stop_unless(sender, is_local(name)));
+            .update(|(name, _), _| rows.functions.get(name).filter(|_| is_local(name)).cloned());
         for (name, function) in &rows.functions {
             if !is_local(name) {
                 continue;
@@ -173,15 +141,14 @@ impl Tasks {
             };
             for queue in EventQueue::ALL {
                 let task = (name.clone(), queue);
-                if let Some(sender) = self.events.get(&task) {
-                    publish(sender, Arc::clone(function));
-                } else if queue.find(&dispatcher.broker, &key).is_some() {
+                if self.events.get(&task).is_none()
+                    && queue.find(&dispatcher.broker, &key).is_some()
+                {
                     let (sender, functions) = watch::channel(Some(Arc::clone(function)));
-                    self.events.insert(task, sender);
-                    let input = (cx(name), key.clone(), functions);
-                    self.running.spawn(supervisor.run(
-                        "asynchronous-events",
-                        input,
+                    self.events.start(
+                        task,
+                        sender,
+                        (cx(name), key.clone(), functions),
                         move |(cx, key, functions)| async move {
                             match queue {
                                 EventQueue::Pending => event_poller::run(cx, key, functions).await,
@@ -190,9 +157,18 @@ impl Tasks {
                                 }
                             }
                         },
-                    ));
+                    );
                 }
             }
         }
     }
+}
+
+async fn run_mapping((cx, updates, uuid, source): (WorkerContext, Updates, String, SourceKind)) {
+    let pool = Arc::clone(&cx.pool);
+    match source {
+        SourceKind::Queue => queue_poller::run(cx, updates).await,
+        SourceKind::Stream | SourceKind::Consumer => stream_poller::run(cx, updates).await,
+    }
+    pool.end_mapping(&uuid);
 }

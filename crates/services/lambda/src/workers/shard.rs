@@ -11,7 +11,7 @@ use levada_broker::{DropReason, RouteError, ShardRead};
 use levada_engine::proto::{Record, ShardRow};
 use levada_host::delivery;
 use levada_wire::kinesis::ShardId;
-use levada_worker::{BatchLimit, ConfigSource as _, Settled, ShardReader, Worker};
+use levada_worker::{BatchLimit, ConfigSource as _, Settled, ShardSource, Worker};
 use tokio::sync::Mutex;
 use tracing::warn;
 
@@ -161,7 +161,7 @@ impl Worker<Arc<MappingConfig>> for &Shard {
             bytes: share.clamp(1, READ_BYTES_MAX),
         };
         let window = Duration::from_secs(mapping.window_secs.into());
-        let mut reader = ShardReader::new(broker, &self.row, progress.next);
+        let mut reader = ShardSource::new(broker, &self.row, progress.next);
         let read = reader.read_batch(limit, wait, window).await;
         if let Err(RouteError::TierUnreadable(cause)) = &read {
             let message = format!("{PROBLEM}{}: {cause}", self.id());
@@ -408,8 +408,7 @@ impl Shard {
         if self
             .watch
             .current()
-            .and_then(|current| current.mapping.retries_max)
-            .is_some_and(|max| batch.attempts > max)
+            .is_some_and(|current| batch.is_exhausted(current.mapping.retries_max))
         {
             self.record_failure(config, batch, &reason, None);
             return self

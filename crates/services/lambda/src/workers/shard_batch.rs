@@ -12,7 +12,7 @@ use bytes::Bytes;
 use levada_engine::proto::{self, ShardRow};
 use levada_host::expressions::{Budget, Expressions};
 use levada_wire::kinesis::{ShardId, aggregated};
-use levada_worker::Backoff;
+use levada_worker::{Failures, RetryPolicy};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -27,7 +27,8 @@ use crate::workers::stream_event::{
 };
 
 /// The delays between attempts with the same batch.
-const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
+const RETRY: RetryPolicy =
+    RetryPolicy::new(Duration::from_millis(200), Duration::from_secs(60)).without_jitter();
 /// Kinesis's limit for a partition key. An aggregate with a longer one is malformed, and is delivered whole.
 const KEY_CHARS_MAX: usize = 256;
 /// Bytes of an event outside its records and its window's state.
@@ -246,9 +247,17 @@ impl Batch {
         })
     }
 
+    /// Whether the mapping allows no further attempt.
+    pub(crate) fn is_exhausted(&self, retries_max: Option<u32>) -> bool {
+        RETRY
+            .with_retries(retries_max)
+            .next(Failures::new(self.attempts, Duration::ZERO))
+            .is_err()
+    }
+
     /// The pause before the next attempt.
     pub(crate) fn pause(&self) -> Duration {
-        BACKOFF.delay(self.attempts)
+        RETRY.delay(self.attempts)
     }
 
     /// The message for the mapping's failure destination. The last invocation of a window has no records.

@@ -161,7 +161,7 @@ impl Shard {
             };
             let mapping = &self.current()?.mapping;
             let age_secs = self.cx.broker.now_ms().saturating_sub(end_ms) / 1_000;
-            let is_exhausted = mapping.retries_max.is_some_and(|max| batch.attempts > max);
+            let is_exhausted = batch.is_exhausted(mapping.retries_max);
             if is_exhausted
                 || mapping
                     .age_max_secs

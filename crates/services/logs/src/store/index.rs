@@ -9,7 +9,7 @@ use std::time::Duration;
 use levada_broker::{Broker, RouteError};
 use levada_engine::proto::Record;
 use levada_types::Timestamp;
-use levada_worker::{BatchLimit, ShardReader};
+use levada_worker::{BatchLimit, ShardSource};
 use prost::Message;
 use tokio::time::timeout;
 
@@ -149,7 +149,7 @@ async fn visit_since(
 ) -> Result<(), RouteError> {
     let (index, events) = (group.index_shard(), group.event_shard());
     let ends = broker.shard_ends(index, since).await?;
-    let mut reader = ShardReader::new(broker, index, ends.since.min(ends.next.saturating_sub(1)));
+    let mut reader = ShardSource::new(broker, index, ends.since.min(ends.next.saturating_sub(1)));
     let mut covered = 0;
     while let Some(records) = reader.read_to(ends.next, SEGMENT).await? {
         for record in &records {
@@ -163,7 +163,7 @@ async fn visit_since(
         tokio::task::yield_now().await;
     }
     let end = broker.shard_ends(events, None).await?.next;
-    let mut reader = ShardReader::new(broker, events, covered);
+    let mut reader = ShardSource::new(broker, events, covered);
     let mut is_contiguous = true;
     while let Some(records) = reader.read_to(end, SEGMENT).await? {
         let summary = Summary::of(&records)?;

@@ -10,7 +10,7 @@ use levada_broker::RouteError;
 use levada_engine::proto::Record;
 use levada_host::Host;
 use levada_host::expressions::{Budget, WorkLimitExceeded};
-use levada_worker::ShardReader;
+use levada_worker::ShardSource;
 
 use super::index::{self, SEGMENT, Span, Summary};
 use super::records::{Entry, Event, EventId, decode};
@@ -208,7 +208,7 @@ pub(crate) async fn search(
     })
     .await?;
     while let Some(positions) = search.next_segment() {
-        let mut reader = ShardReader::new(broker, group.event_shard(), positions.start);
+        let mut reader = ShardSource::new(broker, group.event_shard(), positions.start);
         while let Some(records) = reader.read_to(positions.end, SEGMENT).await? {
             let scan = |work: &Budget| search.scan(&records, work);
             match host.expressions.run_metered(group.account(), scan).await? {

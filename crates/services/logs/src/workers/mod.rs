@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_host::Host;
-use tokio::task::{AbortHandle, JoinSet};
+use levada_worker::Supervisor;
 
 use crate::model::Group;
 use crate::store::progress;
@@ -24,18 +24,16 @@ const STARTED_MAX: usize = 100_000;
 pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
     let broker = host.broker();
     let mut rounds = broker.catalog_rounds();
-    let mut tasks = JoinSet::new();
-    let mut workers: BTreeMap<String, AbortHandle> = BTreeMap::new();
+    let mut workers = Supervisor::new(broker, "log-subscription");
     let mut needs_cleanup = true;
     // The versions of the groups whose workers have been started, by ID.
     let mut started = BTreeMap::new();
     loop {
-        while tasks.try_join_next().is_some() {
+        if workers.reap() {
             needs_cleanup = true;
             started.clear();
         }
         if rounds.begin() {
-            workers.retain(|_, worker| !worker.is_finished());
             if started.len() > STARTED_MAX {
                 started.clear();
             }
@@ -46,20 +44,15 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
                 started.insert(group.id(), group.stream.row.version);
                 tokio::task::yield_now().await;
                 for filter in &group.settings.filters {
-                    workers.entry(filter.id.clone()).or_insert_with(|| {
-                        let input = (Arc::clone(host), group.id(), filter.id.clone());
-                        tasks.spawn(broker.supervisor().run(
-                            "log-subscription",
-                            input,
-                            |(host, group, filter)| subscription::run(host, group, filter),
-                        ))
+                    let input = (Arc::clone(host), group.id(), filter.id.clone());
+                    workers.start(filter.id.clone(), (), input, |(host, group, filter)| {
+                        subscription::run(host, group, filter)
                     });
                 }
             }
             needs_cleanup = needs_cleanup && progress::remove_orphans(broker).await.is_err();
         } else {
-            tasks.abort_all();
-            workers.clear();
+            workers.retain(|_, ()| false);
             started.clear();
             needs_cleanup = true;
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use levada_broker::{Broker, DropReason};
 use levada_host::Host;
-use levada_worker::{Backoff, ConfigSource, Settled, ShardReader, Worker, compute};
+use levada_worker::{ConfigSource, RetryPolicy, Settled, ShardSource, Worker, compute};
 use tracing::warn;
 
 use super::batch::{self, Payload};
@@ -158,7 +158,8 @@ impl Subscription<'_> {
 impl Worker<Config> for Subscription<'_> {
     type Batch = Batch;
     type Error = DeliveryError;
-    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(10));
+    const RETRY: RetryPolicy =
+        RetryPolicy::new(Duration::from_millis(200), Duration::from_secs(10));
 
     async fn read(&mut self, config: &Config) -> Result<Batch, DeliveryError> {
         let position = self.position(config).await?;
@@ -169,7 +170,7 @@ impl Worker<Config> for Subscription<'_> {
         {
             return Ok(batch);
         }
-        let mut reader = ShardReader::new(self.host.broker(), config.group.event_shard(), position);
+        let mut reader = ShardSource::new(self.host.broker(), config.group.event_shard(), position);
         let read = reader.read_batch(SEGMENT, IDLE_WAIT, BATCH_WINDOW).await?;
         // A replaced leader must not deliver new events with an old pattern or to an old destination.
         self.host.broker().catch_up_catalog().await?;

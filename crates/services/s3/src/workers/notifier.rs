@@ -2,19 +2,16 @@
 //!
 //! A worker runs for each bucket and destination while it has a backlog, so a failing destination delays no other.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::future::join_all;
-use futures::stream::FuturesUnordered;
-use levada_broker::DropReason;
 use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
 use levada_host::Host;
 use levada_host::delivery::{BusEvent, DeliveryResult, Record};
-use levada_worker::{Backoff, ConfigSource, Settled, Worker};
+use levada_worker::{ConfigSource, Failures, RetryPolicy, Settled, Supervisor, Worker};
 use tokio::time::MissedTickBehavior;
 
 use crate::destination::{record, route};
@@ -22,7 +19,7 @@ use crate::error::{Error, Result, describe};
 use crate::limits::NOTIFICATION_RETENTION;
 use crate::model::event::{Envelope, Event};
 use crate::model::{from_json, keys};
-use crate::state::S3;
+use crate::state::{NotificationCounts, S3};
 use crate::storage::bucket::{Bucket, page_of};
 
 /// Finds the backlogs of newly led partitions, and those whose wake-up was lost.
@@ -30,19 +27,16 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Notifications in flight to one destination.
 const BATCH_MAX: u64 = 64;
 
-pub(crate) async fn run(service: &S3, host: &Host) -> Infallible {
+pub(crate) async fn run(service: &S3, host: &Arc<Host>) -> Infallible {
     let broker = host.broker();
-    let (mut active, mut workers) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut workers: Supervisor<(String, String)> = Supervisor::new(broker, "bucket-notifications");
     let mut scans = tokio::time::interval(SCAN_INTERVAL);
     scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let buckets = tokio::select! {
             _ = scans.tick() => Bucket::all(broker),
             names = service.wakeups.take() => names.iter().filter_map(|name| Bucket::local(broker, name)).collect(),
-            Some(id) = workers.next() => {
-                active.remove(&id);
-                continue;
-            }
+            Some(key) = workers.exited() => Bucket::local(broker, &key.0).into_iter().collect(),
         };
         for bucket in buckets {
             let request = ListBlobs {
@@ -57,34 +51,39 @@ pub(crate) async fn run(service: &S3, host: &Host) -> Infallible {
                 let destination = keys::name(&prefix)
                     .trim_end_matches(keys::SEPARATOR)
                     .to_owned();
-                if active.insert((bucket.store.id(), destination.clone())) {
-                    workers.push(drain(
-                        service,
-                        host,
-                        Backlog {
-                            bucket: bucket.clone(),
-                            destination,
-                        },
-                    ));
-                }
+                let key = (bucket.name().to_owned(), destination.clone());
+                let backlog = Backlog {
+                    bucket: bucket.clone(),
+                    destination,
+                };
+                workers.start(
+                    key,
+                    (),
+                    (
+                        Arc::clone(&service.notifications),
+                        Arc::clone(host),
+                        backlog,
+                    ),
+                    drain,
+                );
             }
         }
     }
 }
 
-async fn drain(service: &S3, host: &Host, backlog: Backlog) -> (u64, String) {
+async fn drain((counts, host, backlog): (Arc<NotificationCounts>, Arc<Host>, Backlog)) {
     let mut notifier = Notifier {
-        service,
-        host,
+        counts: &counts,
+        host: &host,
         backlog: &backlog,
         cursor: String::new(),
     };
     // `report` never stops the worker.
     let _ = levada_worker::run(host.broker().shutdown(), &backlog, &mut notifier).await;
-    (backlog.bucket.store.id(), backlog.destination)
 }
 
 /// The pending notifications of one bucket for one destination.
+#[derive(Clone)]
 struct Backlog {
     bucket: Bucket,
     destination: String,
@@ -120,7 +119,7 @@ impl ConfigSource for Backlog {
 }
 
 struct Notifier<'a> {
-    service: &'a S3,
+    counts: &'a NotificationCounts,
     host: &'a Host,
     backlog: &'a Backlog,
     /// Moves past failed notifications, so that they cannot block later ones.
@@ -130,7 +129,9 @@ struct Notifier<'a> {
 impl Worker<()> for Notifier<'_> {
     type Batch = Vec<Blob>;
     type Error = Error;
-    const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
+    const RETRY: RetryPolicy =
+        RetryPolicy::new(Duration::from_millis(250), Duration::from_secs(10))
+            .with_age(NOTIFICATION_RETENTION);
 
     async fn read(&mut self, (): &()) -> Result<Vec<Blob>> {
         // Half of each batch is the oldest notifications, so that they are retried and expire even if the backlog grows.
@@ -180,21 +181,16 @@ impl Notifier<'_> {
     /// Delivers a notification. It is dropped if it fails after its retention, or if a removed destination rejects it.
     async fn settle(&self, blob: &Blob, is_configured: bool) -> Result<Settled> {
         let Err(error) = self.send(blob).await else {
-            self.service
-                .notifications_sent
-                .fetch_add(1, Ordering::Relaxed);
+            self.counts.sent.fetch_add(1, Ordering::Relaxed);
             return Ok(Settled::confirmed());
         };
-        self.service
-            .notifications_failed
-            .fetch_add(1, Ordering::Relaxed);
-        let reason = if Duration::from_millis(self.host.now_ms().saturating_sub(blob.modified_at))
-            > NOTIFICATION_RETENTION
-        {
-            DropReason::Expired
-        } else if !is_configured && !error.kind.is_transient() {
-            DropReason::Rejected
-        } else {
+        self.counts.failed.fetch_add(1, Ordering::Relaxed);
+        let failures = Failures {
+            count: 1,
+            age: Duration::from_millis(self.host.now_ms().saturating_sub(blob.modified_at)),
+            is_permanent: !is_configured && !error.kind.is_transient(),
+        };
+        let Err(reason) = Self::RETRY.next(failures) else {
             return Err((*error.cause).into());
         };
         Ok(Settled::dropped(

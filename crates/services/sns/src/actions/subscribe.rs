@@ -13,6 +13,7 @@ use levada_wire::sns::{
     PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeRequest, SubscribeResponse,
     SubscriptionAttributes, SubscriptionProtocol,
 };
+use levada_worker::InternalQueue;
 
 use super::context::Context;
 use super::{confirmation, large_messages, on_behalf, platforms, refusal, replay_policies};
@@ -87,7 +88,7 @@ async fn subscribe(
     attributes: &SubscriptionAttributes,
 ) -> Result<Subscribed, Failure> {
     for _ in 0..CHANGE_ATTEMPTS_MAX {
-        let delivery = (protocol != SubscriptionProtocol::Sqs).then(delivery_queue);
+        let delivery = (protocol != SubscriptionProtocol::Sqs).then(InternalQueue::attributes);
         let subscribed = cx.broker.subscribe(row.clone(), delivery).await;
         let subscribed = subscribed
             .map_err(refusal::of_route)?
@@ -155,12 +156,6 @@ fn needs_token(
     let queue: Result<QueueArn, _> = endpoint.parse();
     let queue = queue.map_err(|_| SnsError::invalid_parameter("SQS endpoint ARN"))?;
     Ok(queue.account != cx.caller.account)
-}
-
-/// The attributes of a delivery queue: undelivered messages are kept for as long as a queue can keep them.
-pub(super) fn delivery_queue() -> BTreeMap<String, String> {
-    let retention = MESSAGE_RETENTION_SECS_MAX.to_string();
-    BTreeMap::from([("MessageRetentionPeriod".to_owned(), retention)])
 }
 
 fn response(topic: &Topic, subscribed: &Subscribed, wants_arn: bool) -> SubscribeResponse {

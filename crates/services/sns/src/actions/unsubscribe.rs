@@ -9,6 +9,7 @@ use levada_broker::Topic;
 use levada_engine::Subscription;
 use levada_engine::proto::{CatalogRefusal, Replay, SubscriptionRow};
 use levada_wire::sns::{NoResult, SubscriptionProtocol, UnsubscribeRequest};
+use levada_worker::InternalQueue;
 use tracing::debug;
 
 use super::context::Context;
@@ -87,7 +88,7 @@ async fn notify(
         token: random::uuid().0.to_vec().into(),
         ..ended.to_row()
     };
-    let delivery = Some(subscribe::delivery_queue());
+    let delivery = Some(InternalQueue::attributes());
     let subscribed = cx.broker.subscribe(again, delivery).await;
     let subscribed = subscribed
         .map_err(refusal::of_route)?

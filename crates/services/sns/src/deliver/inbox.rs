@@ -21,7 +21,7 @@ use levada_host::Host;
 use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
 use levada_wire::sns::SubscriptionAttributes;
-use levada_worker::Settled;
+use levada_worker::{Disposition, QueueSource, Settled};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
@@ -156,12 +156,7 @@ impl PartInbox {
     async fn receive(&self, max: usize) -> Result<Vec<ReceivedMessage>, RouteError> {
         let (sender, receiver) = oneshot::channel();
         let (broker, queue, partition) = (self.broker.clone(), self.queue.clone(), self.partition);
-        let options = ReceiveOptions {
-            messages_max: u32::try_from(max).unwrap_or(1),
-            visibility_timeout_ms: Some(millis(CLAIM_TIME_MIN)),
-            attempt: None,
-            wait_ms: 0,
-        };
+        let options = QueueSource::lease(max);
         tokio::spawn(async move {
             let received = broker.receive_from_part(&queue, partition, options).await;
             let Err(Ok(unwanted)) = sender.send(received.map(|received| received.messages)) else {
@@ -247,6 +242,16 @@ impl PartInbox {
         levada_worker::delete(&self.broker, &self.queue, &[claim.receipt], settled).await
     }
 
+    async fn hide(&self, claim: &Claim, delay: Duration) -> Result<(), RouteError> {
+        QueueSource::finish(
+            &self.broker,
+            &self.queue,
+            claim.receipt,
+            Disposition::RetryAfter(delay),
+        )
+        .await
+    }
+
     async fn dead_letter_queue(&self) -> Result<DeadLetterQueue, RouteError> {
         let row = self.broker.find_subscription(self.number).await?;
         let attributes =
@@ -291,8 +296,7 @@ impl PartInbox {
                 self.count(Counted::NotRedriven);
                 let age = Timestamp::from_millis(self.broker.now_ms()) - claim.first_claimed_at;
                 let delay = age.clamp(DEAD_LETTER_RETRY_MIN, DEAD_LETTER_RETRY_MAX);
-                let change = [(claim.receipt, millis(delay))];
-                self.broker.change_visibility(&self.queue, &change).await?;
+                self.hide(claim, delay).await?;
             }
             DeadLetterQueue::Available(to) => {
                 let id: [u8; 16] = rand::random();
@@ -307,10 +311,6 @@ impl PartInbox {
         }
         Ok(())
     }
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 impl Inbox for PartInbox {
@@ -347,10 +347,8 @@ impl Inbox for PartInbox {
     }
 
     async fn renew(&self, claim: &Claim) -> Result<(), InboxError> {
-        let change = [(claim.receipt, millis(CLAIM_TIME_MIN))];
-        let changed = self.broker.change_visibility(&self.queue, &change).await;
-        changed
-            .map(drop)
+        self.hide(claim, CLAIM_TIME_MIN)
+            .await
             .map_err(|error| InboxError(error.to_string()))
     }
 
@@ -369,9 +367,7 @@ impl Inbox for PartInbox {
         report: &Report,
     ) -> Result<(), InboxError> {
         self.note(report);
-        let change = [(claim.receipt, millis(delay))];
-        let changed = self.broker.change_visibility(&self.queue, &change).await;
-        self.settled(changed.map(drop))
+        self.settled(self.hide(claim, delay).await)
     }
 
     async fn give_up(&self, claim: &Claim, why: GiveUp, report: &Report) -> Result<(), InboxError> {

@@ -7,6 +7,7 @@ use tokio::sync::{Notify, watch};
 use super::limits::{CONTENDED_LINGER, LINGER};
 
 /// Signals from the worker pool to one worker.
+#[derive(Clone)]
 pub(super) struct Wakeup {
     /// Notified when the worker's part has messages.
     pub(super) messages: Arc<Notify>,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use levada_types::clock::Clock;
-use levada_worker::{Backoff, ConfigSource};
+use levada_worker::{ConfigSource, RetryPolicy};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
@@ -201,7 +201,7 @@ struct Worker<I, C> {
 impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for Worker<I, C> {
     type Batch = Vec<Claimed<I::Claim, I::Message>>;
     type Error = InboxError;
-    const BACKOFF: Backoff = Backoff::new(INBOX_PAUSE, INBOX_PAUSE);
+    const RETRY: RetryPolicy = RetryPolicy::new(INBOX_PAUSE, INBOX_PAUSE);
 
     async fn read(&mut self, (): &()) -> Result<Self::Batch, InboxError> {
         let (inbox, max) = (Arc::clone(&self.inbox), self.wait_for_capacity().await);

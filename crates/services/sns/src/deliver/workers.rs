@@ -9,6 +9,7 @@ use std::sync::Arc;
 use levada_broker::{Broker, Queue};
 use levada_host::Host;
 use levada_types::{PartitionId, QueueId};
+use levada_worker::{Supervisor, publish};
 use tokio::sync::{Notify, watch};
 use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
@@ -37,9 +38,7 @@ pub(super) async fn run(
         transport,
         statuses,
         stop: stop.clone(),
-        running: BTreeMap::new(),
-        keys: HashMap::new(),
-        tasks: JoinSet::new(),
+        running: Supervisor::new(&broker, "subscription"),
         waiting: VecDeque::new(),
         is_waiting: BTreeSet::new(),
         is_contended: watch::Sender::new(false),
@@ -50,9 +49,7 @@ pub(super) async fn run(
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
-            Some(ended) = workers.tasks.join_next_with_id(), if !workers.tasks.is_empty() => {
-                workers.ended(ended.map_or_else(|error| error.id(), |(id, ())| id));
-            }
+            Some(key) = workers.running.exited() => workers.ended(key),
             parts = &mut ready => {
                 for (queue, partition) in parts {
                     workers.woken((queue.id, partition));
@@ -64,7 +61,7 @@ pub(super) async fn run(
         workers.start_waiting();
     }
     // They stop by themselves, as their tokens are children of `stop`.
-    while workers.tasks.join_next().await.is_some() {}
+    while workers.running.exited().await.is_some() {}
 }
 
 struct Running {
@@ -78,9 +75,7 @@ struct Workers {
     transport: Arc<Dispatcher>,
     statuses: Arc<Statuses>,
     stop: CancellationToken,
-    running: BTreeMap<Key, Running>,
-    keys: HashMap<Id, Key>,
-    tasks: JoinSet<()>,
+    running: Supervisor<Key, Running>,
     /// Parts that wait for a worker, each once.
     waiting: VecDeque<Key>,
     is_waiting: BTreeSet<Key>,
@@ -97,18 +92,14 @@ impl Workers {
         }
     }
 
-    fn ended(&mut self, id: Id) {
-        let Some(key) = self.keys.remove(&id) else {
-            return;
-        };
-        self.running.remove(&key);
+    fn ended(&mut self, key: Key) {
         if self.host.broker().has_claimable(key.0, key.1) {
             self.woken(key);
         }
     }
 
     fn start_waiting(&mut self) {
-        while self.running.len() < WORKERS_MAX
+        while self.running.handles().len() < WORKERS_MAX
             && let Some(key) = self.waiting.pop_front()
         {
             self.is_waiting.remove(&key);
@@ -119,8 +110,7 @@ impl Workers {
             }
         }
         let is_contended = !self.waiting.is_empty();
-        self.is_contended
-            .send_if_modified(|value| std::mem::replace(value, is_contended) != is_contended);
+        publish(&self.is_contended, is_contended);
     }
 
     fn start(&mut self, key: Key, queue: Arc<Queue>) {
@@ -129,27 +119,30 @@ impl Workers {
             stop: self.stop.child_token(),
             since: Instant::now(),
         };
-        let work = work(
+        let wake = Wakeup {
+            messages: Arc::clone(&running.wake),
+            is_contended: self.is_contended.subscribe(),
+        };
+        let shared = (
             Arc::clone(&self.host),
-            queue,
-            key.1,
             Arc::clone(&self.transport),
             Arc::clone(&self.statuses),
-            Wakeup {
-                messages: Arc::clone(&running.wake),
-                is_contended: self.is_contended.subscribe(),
-            },
-            running.stop.clone(),
         );
-        let task = self.tasks.spawn(work);
-        self.keys.insert(task.id(), key);
-        self.running.insert(key, running);
+        let input = (shared, queue, wake, running.stop.clone());
+        self.running.start(
+            key,
+            running,
+            input,
+            move |((host, transport, statuses), queue, wake, stop)| {
+                work(host, queue, key.1, transport, statuses, wake, stop)
+            },
+        );
     }
 
     /// Stops as many workers as there are waiting parts, of those whose turn is over, the longest running first.
     fn take_turns(&mut self) {
         let now = Instant::now();
-        let mut over: Vec<&Running> = self.running.values().collect();
+        let mut over: Vec<&Running> = self.running.handles().collect();
         over.retain(|running| now - running.since >= TURN && !running.stop.is_cancelled());
         over.sort_by_key(|running| running.since);
         for running in over.into_iter().take(self.waiting.len()) {

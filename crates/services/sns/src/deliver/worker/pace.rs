@@ -1,6 +1,6 @@
 //! Limits the messages in flight to an endpoint by how well it answers.
 
-use levada_worker::Backoff;
+use levada_worker::RetryPolicy;
 use tokio::time::Instant;
 
 use crate::limits::{
@@ -67,7 +67,8 @@ impl Pace {
                 self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
                 self.window = (self.window / 2).max(1);
                 if let Some(beyond) = self.failures_in_a_row.checked_sub(FAILURES_TO_FAILING) {
-                    let backoff = Backoff::new(FAILING_PAUSE_MIN, FAILING_PAUSE_MAX);
+                    let backoff =
+                        RetryPolicy::new(FAILING_PAUSE_MIN, FAILING_PAUSE_MAX).without_jitter();
                     self.pause(now + backoff.delay(beyond + 1));
                 }
             }

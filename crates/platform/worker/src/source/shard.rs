@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::limits::BatchLimit;
 
-/// Makes [`ShardReader::read_to`] trust a lagging replica. The simulator must detect the resulting loss.
+/// Makes [`ShardSource::read_to`] trust a lagging replica. The simulator must detect the resulting loss.
 pub static STALE_READ_CANARY: AtomicBool = AtomicBool::new(false);
 
 /// A longer gap is not a number of records: a shard that was lost in a recovery resumes at a far higher position.
@@ -20,14 +20,14 @@ pub static STALE_READ_CANARY: AtomicBool = AtomicBool::new(false);
 const EXPIRED_MAX: u64 = 1 << 48;
 
 /// A cursor in a shard.
-pub struct ShardReader<'a> {
+pub struct ShardSource<'a> {
     broker: &'a Broker,
     shard: &'a ShardRow,
     next: u64,
     expired: u64,
 }
 
-impl<'a> ShardReader<'a> {
+impl<'a> ShardSource<'a> {
     /// Starts at `from`. Positions start at 1, and 0 also means the first.
     pub fn new(broker: &'a Broker, shard: &'a ShardRow, from: u64) -> Self {
         Self {

@@ -1,0 +1,223 @@
+//! When a failed attempt is repeated, and when a record goes to its failure destination instead.
+
+use std::time::Duration;
+
+use levada_broker::DropReason;
+use tokio::time::{Instant, sleep};
+
+use crate::commit::Settled;
+
+/// The fraction by which a delay varies, so that workers that fail together do not retry together.
+const JITTER: f64 = 0.15;
+
+/// Exponential backoff, with optional limits on the number of retries and on a record's age.
+#[derive(Clone, Copy, Debug)]
+pub struct RetryPolicy {
+    first: Duration,
+    max: Duration,
+    has_jitter: bool,
+    retries_max: Option<u32>,
+    age_max: Option<Duration>,
+}
+
+/// The failed attempts to deliver a record.
+#[derive(Clone, Copy, Debug)]
+pub struct Failures {
+    /// Their number.
+    pub count: u32,
+    /// The record's age.
+    pub age: Duration,
+    /// Whether the last error rules out a retry.
+    pub is_permanent: bool,
+}
+
+impl Failures {
+    /// Failures that a retry may overcome.
+    pub const fn new(count: u32, age: Duration) -> Self {
+        Self {
+            count,
+            age,
+            is_permanent: false,
+        }
+    }
+}
+
+/// What a source does with a record after an attempt.
+#[derive(Clone, Copy, Debug)]
+#[must_use]
+pub enum Disposition {
+    /// It removes the record.
+    Settled(Settled),
+    /// It retains the record.
+    RetryAfter(Duration),
+}
+
+impl RetryPolicy {
+    /// Unlimited retries, with delays that double from `first` up to `max`.
+    pub const fn new(first: Duration, max: Duration) -> Self {
+        Self {
+            first,
+            max,
+            has_jitter: true,
+            retries_max: None,
+            age_max: None,
+        }
+    }
+
+    /// Uses exact delays.
+    #[must_use]
+    pub const fn without_jitter(self) -> Self {
+        Self {
+            has_jitter: false,
+            ..self
+        }
+    }
+
+    /// Limits the attempts after the first.
+    #[must_use]
+    pub const fn with_retries(self, retries_max: Option<u32>) -> Self {
+        Self {
+            retries_max,
+            ..self
+        }
+    }
+
+    /// Limits the age at which an attempt can start.
+    #[must_use]
+    pub const fn with_age(self, age_max: Duration) -> Self {
+        Self {
+            age_max: Some(age_max),
+            ..self
+        }
+    }
+
+    /// The delay after this many consecutive failures, regardless of the limits.
+    pub fn delay(self, failures: u32) -> Duration {
+        let delay = self
+            .first
+            .saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)))
+            .min(self.max);
+        if self.has_jitter {
+            delay.mul_f64(1.0 + rand::random_range(-JITTER..JITTER))
+        } else {
+            delay
+        }
+    }
+
+    /// The delay before the next attempt. It ends no later than the maximum age.
+    ///
+    /// # Errors
+    /// There must be no further attempt.
+    pub fn next(self, failures: Failures) -> Result<Duration, DropReason> {
+        let left = self
+            .age_max
+            .map_or(Duration::MAX, |max| max.saturating_sub(failures.age));
+        if failures.is_permanent {
+            Err(DropReason::Rejected)
+        } else if self.retries_max.is_some_and(|max| failures.count > max) {
+            Err(DropReason::RetriesExhausted)
+        } else if left.is_zero() {
+            Err(DropReason::Expired)
+        } else {
+            Ok(self.delay(failures.count).min(left))
+        }
+    }
+
+    /// Schedules a retry, or calls `dead_letter`. If that fails to settle the record, the source retains it beyond the limits.
+    pub async fn retry_or_dead_letter<F: Future<Output = Option<Settled>>>(
+        self,
+        failures: Failures,
+        dead_letter: impl FnOnce(DropReason) -> F,
+    ) -> Disposition {
+        match self.next(failures) {
+            Ok(delay) => Disposition::RetryAfter(delay),
+            Err(reason) => dead_letter(reason).await.map_or_else(
+                || Disposition::RetryAfter(self.delay(failures.count)),
+                Disposition::Settled,
+            ),
+        }
+    }
+
+    /// Repeats an operation in this task. The age counts from the first failure.
+    ///
+    /// # Errors
+    /// The last error, once it is not retryable or a limit is reached.
+    pub async fn run<T, E, F: Future<Output = Result<T, E>>>(
+        self,
+        mut attempt: impl FnMut() -> F,
+        is_retryable: impl Fn(&E) -> bool,
+    ) -> Result<T, E> {
+        let (mut count, mut since) = (0_u32, None);
+        loop {
+            let error = match attempt().await {
+                Ok(output) => return Ok(output),
+                Err(error) => error,
+            };
+            count = count.saturating_add(1);
+            let failures = Failures {
+                count,
+                age: since.get_or_insert_with(Instant::now).elapsed(),
+                is_permanent: !is_retryable(&error),
+            };
+            let delay = self.next(failures).map_err(|_| error)?;
+            sleep(delay).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const POLICY: RetryPolicy = RetryPolicy::new(SECOND, Duration::from_secs(3))
+        .without_jitter()
+        .with_retries(Some(3))
+        .with_age(Duration::from_secs(10));
+
+    #[test]
+    fn delays_grow_until_a_limit_is_reached() {
+        let next = |(count, age)| {
+            POLICY
+                .next(Failures::new(count, SECOND * age))
+                .map(|delay| delay.as_secs())
+        };
+        assert_eq!(
+            [(1, 0), (2, 0), (3, 0), (3, 9), (3, 10), (4, 0)].map(next),
+            [
+                Ok(1),
+                Ok(2),
+                Ok(3),
+                Ok(1),
+                Err(DropReason::Expired),
+                Err(DropReason::RetriesExhausted)
+            ]
+        );
+    }
+
+    #[tokio::test]
+    async fn a_record_stays_until_its_failure_destination_accepts_it() {
+        let failures = Failures::new(9, SECOND * 99);
+        assert!(
+            matches!(POLICY.retry_or_dead_letter(failures, async |_| None).await, Disposition::RetryAfter(delay) if delay == SECOND * 3)
+        );
+        assert!(matches!(
+            POLICY
+                .retry_or_dead_letter(failures, async |_| Some(Settled::confirmed()))
+                .await,
+            Disposition::Settled(_)
+        ));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_operation_ends_with_its_last_error() {
+        for (permanent, expected) in [(2, 2), (9, 4)] {
+            let mut errors = 1..;
+            let result = POLICY.run(
+                || std::future::ready(Err::<(), _>(errors.next().unwrap())),
+                |error| *error != permanent,
+            );
+            assert_eq!(result.await, Err(expected));
+        }
+    }
+}

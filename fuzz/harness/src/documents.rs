@@ -7,10 +7,12 @@ use levada_client::{profile, xml};
 use levada_cloudwatch::Point;
 use levada_cloudwatch::query::{self, DataQuery};
 use levada_host::search::Matcher;
+use levada_kinesis::codec as kinesis;
 use levada_policy::iam;
+use levada_sns::codec as sns;
+use levada_sqs::codec as sqs;
 use levada_types::calendar::BasicTime;
 use levada_types::{Number, QueueArn, json, text_of};
-use levada_wire::{kinesis, sns, sqs};
 use serde_json::{Value, json};
 
 use crate::private::{

@@ -4,12 +4,16 @@ use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use http::Request;
+use levada_dynamodb::codec as tables;
+use levada_dynamodb::codec::expression::{Variables, key_query};
+use levada_kinesis::codec as kinesis;
 use levada_shapes::Source;
+use levada_sns::codec as sns;
+use levada_sqs::codec as sqs;
 use levada_types::attribute::{decode_item, encode_item};
 use levada_types::calendar::BasicTime;
-use levada_wire::dynamodb::expression::{Variables, key_query};
 use levada_wire::sigv4::{self, Signed, SigningKey};
-use levada_wire::{Api, ApiRequest, AwsError, Route, dynamodb as tables, kinesis, sns, sqs};
+use levada_wire::{Api, ApiRequest, AwsError, Route};
 
 use crate::private::{answers_challenge, cloudwatch, firehose, lambda, web_tokens};
 

@@ -2,10 +2,14 @@
 //! ids are. Each service has its own words for what is wrong.
 
 use levada_types::limits::{BATCH_ENTRIES_MAX, BATCH_ENTRY_ID_LEN_MAX};
+use serde::Serialize;
+
+use crate::protocol::xml::XmlWriter;
+use crate::sqs::SqsError;
 
 /// What is wrong with a batch as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BatchFault<'a> {
+pub enum BatchFault<'a> {
     /// It has no entries.
     Empty,
     /// It has this many, which is too many.
@@ -17,7 +21,7 @@ pub(crate) enum BatchFault<'a> {
 }
 
 /// Checks the number of the entries and their ids.
-pub(crate) fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(), BatchFault<'a>> {
+pub fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(), BatchFault<'a>> {
     match ids.len() {
         0 => return Err(BatchFault::Empty),
         1..=BATCH_ENTRIES_MAX => {}
@@ -38,4 +42,49 @@ pub(crate) fn check<'a>(ids: impl ExactSizeIterator<Item = &'a str>) -> Result<(
         seen.push(id);
     }
     Ok(())
+}
+
+/// An entry of a batch that failed, while others may not have.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct BatchResultErrorEntry {
+    /// The entry.
+    pub id: String,
+    /// Whether the caller did wrong.
+    pub sender_fault: bool,
+    /// The Query protocol's code, in both protocols.
+    pub code: String,
+    /// For people.
+    pub message: String,
+}
+
+impl BatchResultErrorEntry {
+    /// An entry that was refused.
+    pub fn refused(id: impl Into<String>, error: &SqsError) -> Self {
+        Self {
+            id: id.into(),
+            sender_fault: true,
+            code: error.kind.query_code().to_owned(),
+            message: error.message.clone().into_owned(),
+        }
+    }
+
+    /// An entry that failed through a fault of ours, and may be sent again.
+    pub fn internal(id: impl Into<String>) -> Self {
+        let error = crate::AwsError::internal_failure();
+        Self {
+            id: id.into(),
+            sender_fault: false,
+            code: "InternalError".to_owned(),
+            message: error.message.into_owned(),
+        }
+    }
+
+    /// Writes its members.
+    pub fn write(&self, xml: &mut XmlWriter) {
+        xml.text_element("Id", &self.id);
+        xml.text_element("Code", &self.code);
+        xml.text_element("Message", &self.message);
+        xml.plain_element("SenderFault", self.sender_fault);
+    }
 }

@@ -1,15 +1,15 @@
-//! The AWS protocols and the typed shapes of each action.
+//! The AWS protocols .
 //!
-//! [`Route`] finds the service and action of a request among the [`Api`]s that it is given. SQS, SNS, Kinesis and DynamoDB have
-//! hand-tuned codecs here, with one file per action or group of actions: request, response and validation.
+//! [`Route`] finds the service and action of a request among the [`Api`]s that it is given. The hand-tuned codecs of SQS, SNS, Kinesis
+//! and DynamoDB are in those services, and are built from [`protocol`] and [`model`].
 //!
 //! This crate holds no state, and knows neither the engine nor sockets.
 
 #[macro_use]
-mod names;
+pub mod names;
 
 pub mod api;
-mod batch;
+pub mod batch;
 pub mod dynamodb;
 pub mod error;
 mod footprint;
@@ -17,7 +17,7 @@ pub mod iam;
 pub mod kinesis;
 pub mod lambda;
 pub mod message;
-mod model;
+pub mod model;
 pub mod printed;
 pub mod protocol;
 mod route;
@@ -25,7 +25,7 @@ pub mod s3;
 pub mod sigv4;
 pub mod sns;
 pub mod sqs;
-mod statements;
+pub mod statements;
 
 pub use api::{Api, BODY_BYTES_MAX};
 pub use error::{AwsError, Fault};

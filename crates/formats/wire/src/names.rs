@@ -1,7 +1,7 @@
 //! Words on the wire: closed sets of names, each an enum whose variants are spelt as the wire spells them, and yes or no.
 
 /// A yes-or-no value, which AWS takes in any letter case: `True` is how Python spells one.
-pub(crate) fn yes_or_no(text: &str) -> Option<bool> {
+pub fn yes_or_no(text: &str) -> Option<bool> {
     if text.eq_ignore_ascii_case("true") {
         Some(true)
     } else if text.eq_ignore_ascii_case("false") {
@@ -12,9 +12,10 @@ pub(crate) fn yes_or_no(text: &str) -> Option<bool> {
 }
 
 /// An enum `Action` of a service's actions: as [`names!`], with `name` besides.
+#[macro_export]
 macro_rules! action_names {
     ($($name:ident),* $(,)?) => {
-        names! {
+        $crate::names! {
             /// An action's name.
             Action { $($name),* }
         }
@@ -32,6 +33,7 @@ macro_rules! action_names {
 }
 
 /// An enum of names: `ALL`, `from_name`, `as_str`.
+#[macro_export]
 macro_rules! names {
     ($(#[$doc:meta])* $names:ident { $($name:ident),* $(,)? }) => {
         $(#[$doc])*

@@ -12,7 +12,7 @@ use crate::error::AwsError;
 use crate::footprint::Decoded;
 use crate::protocol::form::Form;
 use crate::protocol::{self, Encoded, Protocol, encode_error, gzip};
-use crate::{s3, sigv4, sqs};
+use crate::{s3, sigv4};
 
 /// Services that Levada lacks and whose REST clients expect XML errors.
 const REST_XML_SERVICES: [&str; 3] = ["cloudfront", "route53", "s3control"];
@@ -62,14 +62,14 @@ impl Route {
         let Some((prefix, name)) = target(&head.headers) else {
             let api = scoped(apis, scope(head).as_deref()).filter(|api| api.query.is_some());
             return Self {
-                api: api.unwrap_or(&sqs::API),
+                api: api.unwrap_or_else(|| fallback(apis)),
                 protocol: query_protocol(&head.headers),
                 action: None,
             };
         };
         let api = find(apis, |api| api.is_target(prefix));
         Self {
-            api: api.unwrap_or(&sqs::API),
+            api: api.unwrap_or_else(|| fallback(apis)),
             protocol: protocol_of_content_type(&head.headers),
             action: api.and_then(|api| api.action(name)),
         }
@@ -250,7 +250,7 @@ impl Route {
             let rest = find(apis, |api| api.rest.is_some());
             (self.protocol, self.api) = match rest {
                 Some(api) if !REST_XML_SERVICES.contains(&&*service) => (Protocol::RestJson, api),
-                _ => (Protocol::Query, &sqs::API),
+                _ => (Protocol::Query, fallback(apis)),
             };
         }
         AwsError {
@@ -350,4 +350,10 @@ fn protocol_of_content_type(headers: &HeaderMap) -> Protocol {
         .into_iter()
         .find(|p| content_type.starts_with(p.content_type()))
         .unwrap_or(Protocol::Json10)
+}
+
+/// A request for an unknown service gets its error in SQS's format.
+fn fallback(apis: &[&'static Api]) -> &'static Api {
+    static UNKNOWN: Api = Api::new("unknown", &[]);
+    scoped(apis, Some("sqs")).unwrap_or(&UNKNOWN)
 }

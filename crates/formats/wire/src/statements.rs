@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 /// A policy: its statements, and what else its document holds.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Statements {
+pub struct Statements {
     document: Map<String, Value>,
     list: Vec<Value>,
     /// It was read with one statement that stood for itself.
@@ -17,7 +17,7 @@ pub(crate) struct Statements {
 
 impl Statements {
     /// An empty policy with this `Id`.
-    pub(crate) fn new(id: String) -> Self {
+    pub fn new(id: String) -> Self {
         let mut document = Map::new();
         document.insert("Version".to_owned(), json!("2008-10-17"));
         document.insert("Id".to_owned(), Value::String(id));
@@ -29,7 +29,7 @@ impl Statements {
     }
 
     /// The policy that the text is; `None` if it is none.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let Ok(Value::Object(mut document)) = crate::protocol::tree::from_slice(text.as_bytes())
         else {
             return None;
@@ -47,7 +47,7 @@ impl Statements {
     }
 
     /// A policy as AWS answers it that was read from `text`: as it was set, but always with a list of statements.
-    pub(crate) fn into_answered(self, text: &str) -> String {
+    pub fn into_answered(self, text: &str) -> String {
         if self.was_single {
             self.into_text()
         } else {
@@ -56,36 +56,36 @@ impl Statements {
     }
 
     /// The text of a policy whose only statement stands without a list, with one, as it is read of AWS; `None` of any other.
-    pub(crate) fn listed(text: &str) -> Option<String> {
+    pub fn listed(text: &str) -> Option<String> {
         let document: Value = serde_json::from_str(text).ok()?;
         let is_alone = document.get("Statement")?.is_object();
         is_alone.then(|| Self::parse(text).map(Self::into_text))?
     }
 
     /// How many there are.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.list.len()
     }
 
     /// The statements.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Value> {
+    pub fn iter(&self) -> impl Iterator<Item = &Value> {
         self.list.iter()
     }
 
     /// Whether one has this label.
-    pub(crate) fn has(&self, label: &str) -> bool {
+    pub fn has(&self, label: &str) -> bool {
         self.list.iter().any(|s| has_label(s, label))
     }
 
     /// Takes those of this label away. Whether there were any.
-    pub(crate) fn remove(&mut self, label: &str) -> bool {
+    pub fn remove(&mut self, label: &str) -> bool {
         let before = self.list.len();
         self.list.retain(|s| !has_label(s, label));
         self.list.len() != before
     }
 
     /// Adds a statement that allows the accounts to do the actions, which are written in full: `SQS:SendMessage`.
-    pub(crate) fn allow(
+    pub fn allow(
         &mut self,
         label: &str,
         accounts: &[String],
@@ -109,7 +109,7 @@ impl Statements {
     }
 
     /// The policy's text.
-    pub(crate) fn into_text(mut self) -> String {
+    pub fn into_text(mut self) -> String {
         self.document
             .insert("Statement".to_owned(), Value::Array(self.list));
         Value::Object(self.document).to_string()
@@ -117,7 +117,7 @@ impl Statements {
 }
 
 /// The root user of an account, as policies of that partition of AWS name it.
-pub(crate) fn root_arn(partition: &str, account: AccountId) -> String {
+pub fn root_arn(partition: &str, account: AccountId) -> String {
     format!("arn:{partition}:iam::{account}:root")
 }
 

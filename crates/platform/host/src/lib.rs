@@ -15,6 +15,7 @@ pub mod fair;
 mod host;
 pub mod limits;
 mod options;
+pub mod pagination;
 pub mod ports;
 pub mod prometheus;
 pub mod quotas;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::{Queue, ReceiveOptions, RouteError, Stream};
-
 use levada_types::{AccountId, Receipt, Region};
-use levada_wire::kinesis::{CreateStreamRequest, KinesisError};
-use levada_wire::sqs::{SqsError, StoredMessage};
+use levada_wire::kinesis::KinesisError;
+use levada_wire::message::StoredMessage;
+use levada_wire::sqs::SqsError;
 
 use crate::auth::caller::Caller;
 use crate::buckets::{BucketActor, ObjectLocation};
@@ -91,13 +91,8 @@ pub trait Topics: Send + Sync {
 
 /// Kinesis Data Streams.
 pub trait Streams: Send + Sync {
-    /// Creates a stream.
-    fn create<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        request: CreateStreamRequest,
-    ) -> Pending<'a, ()>;
+    /// Creates a stream with one shard.
+    fn create<'a>(&'a self, host: &'a Host, caller: &'a Caller, name: &str) -> Pending<'a, ()>;
 
     /// Whether a stream can be read and written.
     fn is_usable(&self, stream: &Stream) -> bool;

@@ -21,6 +21,8 @@ use http::request::Parts;
 use levada_broker::{Broker, DropReason};
 use levada_host::admin::AdminOperation;
 use levada_host::web::endpoint::Denial;
+use levada_host::{Caller, random};
+use levada_types::clock;
 use levada_wire::message::UuidText;
 use levada_wire::sigv4::Signature;
 use levada_wire::{AwsError, Route};
@@ -29,9 +31,6 @@ use tokio::sync::mpsc;
 use tracing::{error, info};
 
 use crate::options::GatewayOptions;
-use levada_host::Caller;
-use levada_host::random;
-use levada_types::clock;
 use record::{Call, End, OPERATED, shortened};
 
 /// Bytes that wait while the file cannot be written. When they are full, what is refused is not noted any more.
@@ -386,7 +385,9 @@ fn append(file: &Path, lines: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use levada_wire::{dynamodb, kinesis, sqs};
+    use levada_dynamodb::codec as dynamodb;
+    use levada_kinesis::codec as kinesis;
+    use levada_sqs::codec as sqs;
 
     use super::*;
 

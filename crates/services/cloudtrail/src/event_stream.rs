@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Put, ShardEnds, Stream, StreamRecord};
 use levada_host::{Caller, Failure, Host};
-use levada_wire::kinesis::{CreateStreamRequest, KinesisErrorKind};
+use levada_wire::kinesis::KinesisErrorKind;
 use levada_worker::RetryPolicy;
 use tokio::sync::mpsc;
 use tracing::{error, warn};
@@ -90,16 +90,11 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
         host.options.default_account,
         host.options.default_region.clone(),
     );
-    let request = CreateStreamRequest {
-        stream_name: Some(name.to_owned()),
-        shard_count: Some(1),
-        ..CreateStreamRequest::default()
-    };
     match host
         .ports
         .streams()
         .map_err(|e| e.to_string())?
-        .create(host, &caller, request)
+        .create(host, &caller, name)
         .await
     {
         Err(Failure::Route(e)) => return Err(e.to_string()),

@@ -2,12 +2,14 @@
 
 use levada_host::auth::caller::NamedTag;
 use levada_host::{Context, tags};
-use levada_wire::{AwsError, dynamodb as wire};
+use levada_wire::AwsError;
+
+use crate::codec;
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.
 pub(crate) fn authorize_account_action(
     cx: Context<'_>,
-    request: &wire::Request,
+    request: &codec::Request,
 ) -> Result<(), AwsError> {
     let caller = cx.caller;
     if caller.principal().is_none() {
@@ -15,8 +17,8 @@ pub(crate) fn authorize_account_action(
     }
     caller.note_tags(named_tags(request));
     let name = match request {
-        wire::Request::CreateTable(r) => r.table_name.as_deref().unwrap_or_default(),
-        wire::Request::ListTables(_) => "*",
+        codec::Request::CreateTable(r) => r.table_name.as_deref().unwrap_or_default(),
+        codec::Request::ListTables(_) => "*",
         _ => return Ok(()),
     };
     let resource = caller.regional_arn("dynamodb", &format!("table/{name}"));
@@ -27,11 +29,11 @@ pub(crate) fn authorize_account_action(
 }
 
 /// The tags that a request sets or removes, for policy conditions.
-fn named_tags(request: &wire::Request) -> Vec<NamedTag> {
+fn named_tags(request: &codec::Request) -> Vec<NamedTag> {
     let tags = match request {
-        wire::Request::CreateTable(r) => &r.tags,
-        wire::Request::TagResource(r) => &r.tags,
-        wire::Request::UntagResource(r) => return tags::removed(r.tag_keys.iter().flatten()),
+        codec::Request::CreateTable(r) => &r.tags,
+        codec::Request::TagResource(r) => &r.tags,
+        codec::Request::UntagResource(r) => return tags::removed(r.tag_keys.iter().flatten()),
         _ => return Vec::new(),
     };
     let tags = tags.iter().flatten();

@@ -5,6 +5,7 @@
 
 mod actions;
 mod authorization;
+pub mod codec;
 mod resource_types;
 mod service;
 mod tagging;

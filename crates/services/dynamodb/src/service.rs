@@ -3,14 +3,13 @@
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::tags::Taggable;
 use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
-use levada_wire::dynamodb as wire;
 use levada_wire::{Api, ApiRequest};
 
-use crate::actions;
 use crate::authorization::authorize_account_action;
 use crate::tagging::Tagging;
+use crate::{actions, codec};
 
-pub use wire::API;
+pub use codec::API;
 
 /// Amazon DynamoDB.
 #[derive(Debug)]
@@ -30,7 +29,7 @@ impl Service for DynamoDb {
         cx: Context<'a>,
         request: ApiRequest<'_>,
     ) -> Result<Pending<'a>, Failure> {
-        let request = wire::Request::decode(wire::Action::ALL[request.action], &request.body)?;
+        let request = codec::Request::decode(codec::Action::ALL[request.action], &request.body)?;
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
             let encoded = actions::call(cx.host, cx.caller, request).await?;

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use levada_host::auth::resource::Arn;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::{Caller, Host, Pending};
-use levada_wire::dynamodb::API;
 
 use crate::actions;
+use crate::codec::API;
 
 pub(crate) struct Tagging;
 

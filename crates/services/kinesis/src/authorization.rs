@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 
 use levada_host::auth::caller::NamedTag;
 use levada_host::{Context, tags};
-use levada_wire::{AwsError, kinesis as wire};
+use levada_wire::AwsError;
+
+use crate::codec;
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.
 pub(crate) fn authorize_account_action(
     cx: Context<'_>,
-    request: &wire::Request,
+    request: &codec::Request,
 ) -> Result<(), AwsError> {
     let caller = cx.caller;
     if caller.principal().is_none() {
@@ -20,14 +22,14 @@ pub(crate) fn authorize_account_action(
         caller.regional_arn("kinesis", &format!("{kind}/{}", name.unwrap_or_default()))
     };
     let resource = match request {
-        wire::Request::CreateStream(r) => arn("stream", r.stream_name.as_deref()),
-        wire::Request::CreateQueue(r) => arn("queue", r.queue_name.as_deref()),
-        wire::Request::CreateChannel(r) => arn("channel", r.channel_name.as_deref()),
+        codec::Request::CreateStream(r) => arn("stream", r.stream_name.as_deref()),
+        codec::Request::CreateQueue(r) => arn("queue", r.queue_name.as_deref()),
+        codec::Request::CreateChannel(r) => arn("channel", r.channel_name.as_deref()),
         _ if is_about_account(request.action()) => "*".to_owned(),
         _ => return Ok(()),
     };
     let tag_action = match request {
-        wire::Request::CreateStream(_) => "kinesis:AddTagsToStream",
+        codec::Request::CreateStream(_) => "kinesis:AddTagsToStream",
         _ => "kinesis:TagResource",
     };
     let action = format!("kinesis:{}", request.action().name());
@@ -36,8 +38,8 @@ pub(crate) fn authorize_account_action(
         .permit_new(caller, &action, &resource, tag_action)
 }
 
-const fn is_about_account(action: wire::Action) -> bool {
-    use wire::Action as A;
+const fn is_about_account(action: codec::Action) -> bool {
+    use codec::Action as A;
     matches!(
         action,
         A::DescribeAccountSettings
@@ -50,8 +52,8 @@ const fn is_about_account(action: wire::Action) -> bool {
 }
 
 /// The tags that a request sets or removes, for policy conditions.
-fn named_tags(request: &wire::Request) -> Vec<NamedTag> {
-    use wire::Request as R;
+fn named_tags(request: &codec::Request) -> Vec<NamedTag> {
+    use codec::Request as R;
     let map = |tags: &Option<BTreeMap<String, String>>| tags::added(tags.iter().flatten());
     match request {
         R::AddTagsToStream(r) => map(&r.tags),

@@ -10,15 +10,13 @@ use levada_host::ports::{self, Ports};
 use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
-use levada_wire::kinesis as wire;
 use levada_wire::{Api, ApiRequest};
 
-use crate::actions;
-use crate::admin;
 use crate::authorization::authorize_account_action;
 use crate::tagging::Tagging;
+use crate::{actions, admin, codec};
 
-pub use wire::API;
+pub use codec::API;
 
 /// Amazon Kinesis Data Streams.
 #[derive(Debug)]
@@ -38,8 +36,8 @@ impl Service for Kinesis {
         cx: Context<'a>,
         request: ApiRequest<'_>,
     ) -> Result<Pending<'a>, Failure> {
-        let request = wire::Request::decode(
-            wire::Action::ALL[request.action],
+        let request = codec::Request::decode(
+            codec::Action::ALL[request.action],
             cx.protocol,
             &request.body,
         )?;
@@ -96,17 +94,17 @@ impl Service for Kinesis {
 }
 
 impl ports::Streams for Kinesis {
-    fn create<'a>(
-        &'a self,
-        host: &'a Host,
-        caller: &'a Caller,
-        request: wire::CreateStreamRequest,
-    ) -> Pending<'a, ()> {
+    fn create<'a>(&'a self, host: &'a Host, caller: &'a Caller, name: &str) -> Pending<'a, ()> {
+        let request = codec::CreateStreamRequest {
+            stream_name: Some(name.to_owned()),
+            shard_count: Some(1),
+            ..codec::CreateStreamRequest::default()
+        };
         Box::pin(async move {
             actions::call(
                 host,
                 caller,
-                wire::Request::CreateStream(request),
+                codec::Request::CreateStream(request),
                 levada_wire::Protocol::Json11,
             )
             .await
@@ -123,7 +121,7 @@ impl ports::Streams for Kinesis {
         host: &Host,
         caller: &Caller,
         stream: &Stream,
-    ) -> Result<(), wire::KinesisError> {
+    ) -> Result<(), codec::KinesisError> {
         actions::check_key(host, caller, stream, actions::TO_READ)
     }
 }

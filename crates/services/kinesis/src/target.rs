@@ -5,10 +5,10 @@ use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
 use levada_wire::Protocol;
-use levada_wire::kinesis::{PutRecordRequest, Request};
 use levada_wire::protocol::member::Blob;
 
 use crate::actions;
+use crate::codec::{PutRecordRequest, Request};
 use crate::service::Kinesis;
 
 impl Target for Kinesis {

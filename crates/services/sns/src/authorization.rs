@@ -2,12 +2,14 @@
 
 use levada_host::auth::caller::NamedTag;
 use levada_host::{Context, tags};
-use levada_wire::{AwsError, sns as wire};
+use levada_wire::AwsError;
+
+use crate::codec;
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.
 pub(crate) fn authorize_account_action(
     cx: Context<'_>,
-    request: &wire::Request,
+    request: &codec::Request,
 ) -> Result<(), AwsError> {
     let caller = cx.caller;
     if caller.principal().is_none() {
@@ -15,10 +17,11 @@ pub(crate) fn authorize_account_action(
     }
     caller.note_tags(named_tags(request));
     let resource = match request {
-        wire::Request::CreateTopic(r) => caller.regional_arn("sns", &r.name),
+        codec::Request::CreateTopic(r) => caller.regional_arn("sns", &r.name),
         // `TargetArn` can name a topic as well.
-        wire::Request::Publish(r)
-            if r.topic_arn.is_some() || matches!(r.target(), Ok(wire::PublishTarget::Topic(_))) =>
+        codec::Request::Publish(r)
+            if r.topic_arn.is_some()
+                || matches!(r.target(), Ok(codec::PublishTarget::Topic(_))) =>
         {
             return Ok(());
         }
@@ -32,8 +35,8 @@ pub(crate) fn authorize_account_action(
 }
 
 /// Whether the action's handler authorizes it against a topic.
-const fn is_about_topic(action: wire::Action) -> bool {
-    use wire::Action as A;
+const fn is_about_topic(action: codec::Action) -> bool {
+    use codec::Action as A;
     matches!(
         action,
         A::AddPermission
@@ -57,15 +60,15 @@ const fn is_about_topic(action: wire::Action) -> bool {
 }
 
 /// The tags that a request sets or removes, for policy conditions.
-fn named_tags(request: &wire::Request) -> Vec<NamedTag> {
+fn named_tags(request: &codec::Request) -> Vec<NamedTag> {
     match request {
-        wire::Request::CreateTopic(r) => {
+        codec::Request::CreateTopic(r) => {
             tags::added(r.tags.iter().map(|tag| (&tag.key, &tag.value)))
         }
-        wire::Request::TagResource(r) => {
+        codec::Request::TagResource(r) => {
             tags::added(r.tags.iter().map(|tag| (&tag.key, &tag.value)))
         }
-        wire::Request::UntagResource(r) => tags::removed(&r.tag_keys),
+        codec::Request::UntagResource(r) => tags::removed(&r.tag_keys),
         _ => Vec::new(),
     }
 }

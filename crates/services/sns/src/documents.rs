@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use levada_types::boxed;
-use levada_wire::sqs::StoredMessage;
+use levada_wire::message::StoredMessage;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{OnceCell, Semaphore};
 use tokio::time::Instant;
@@ -145,7 +145,7 @@ fn cores() -> usize {
 mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
-    use levada_wire::sns::StoredNotification;
+    use crate::codec::StoredNotification;
 
     use super::*;
 

@@ -13,12 +13,13 @@ use levada_engine::proto::Record;
 use levada_host::expressions::{Budget, Expressions, WorkLimitExceeded};
 use levada_policy::filter::{FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope};
 use levada_types::AccountId;
-use levada_wire::sns::{
-    FilterPolicyScope, MessageAttributeMap, Messages, SubscriptionAttributes, SubscriptionProtocol,
-};
-use levada_wire::sqs::StoredMessage;
+use levada_wire::message::StoredMessage;
 use serde_json::Value;
 use tokio::sync::{OwnedRwLockReadGuard, RwLock};
+
+use crate::codec::{
+    FilterPolicyScope, MessageAttributeMap, Messages, SubscriptionAttributes, SubscriptionProtocol,
+};
 
 /// The work of comparing a subscription with its previous version, as bytes of a policy.
 const SUBSCRIPTION_BYTES: usize = 16;

@@ -2,7 +2,7 @@
 //!
 //! A form is stored once for all subscriptions that get it. An archive keeps the first form.
 
-use levada_wire::sns::{Messages, SubscriptionProtocol};
+use crate::codec::{Messages, SubscriptionProtocol};
 
 /// Selects the text that a subscription gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

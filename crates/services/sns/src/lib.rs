@@ -10,6 +10,7 @@ mod actions;
 mod admin;
 mod authorization;
 mod certificates;
+pub mod codec;
 pub mod deliver;
 mod documents;
 mod filters;

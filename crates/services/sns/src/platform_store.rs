@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use levada_broker::{Before, Broker, RouteError, ShelfPut};
-use levada_wire::sns::{PlatformApplicationArn, PlatformEndpointArn};
+use levada_wire::message::Uuid;
 use sha2::{Digest as _, Sha256};
 
+use crate::codec::{PlatformApplicationArn, PlatformEndpointArn};
 use crate::limits::CHANGE_ATTEMPTS_MAX;
-use levada_wire::message::Uuid;
 
 /// Attributes as they were set.
 pub(crate) type Attributes = BTreeMap<String, String>;

@@ -16,13 +16,12 @@ use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 use levada_wire::message::{StoredMessage, StoredNotification, Uuid};
-use levada_wire::sns::{self, Messages, SnsError, TopicAttributes, TopicFacts};
 
-use crate::filters;
+use crate::codec::{self, Messages, SnsError, TopicAttributes, TopicFacts};
 use crate::forms::{Form, Forms};
 use crate::limits::PUBLISH_ATTEMPTS_MAX;
-use crate::recipients;
 use crate::topic::attributes_for_publishing;
+use crate::{filters, recipients};
 
 /// `SenderId` of what topics send to queues. AWS has one for each region, of a user of its own; this is one of them.
 pub(crate) const SENDER_ID: &str = "AIDAIT2UOQQY3AUEKVGXU";
@@ -30,7 +29,7 @@ pub(crate) const SENDER_ID: &str = "AIDAIT2UOQQY3AUEKVGXU";
 /// A validated message, with the id that it keeps in each attempt.
 #[derive(Debug)]
 pub(crate) struct Message<'a> {
-    outgoing: sns::Outgoing<'a>,
+    outgoing: codec::Outgoing<'a>,
     texts: Messages<'a>,
     id: Uuid,
     /// Whether another node may publish it too, under the same id.
@@ -42,7 +41,7 @@ pub(crate) struct Message<'a> {
 impl<'a> Message<'a> {
     /// `outgoing` must have been validated against its topic.
     pub(crate) fn new(
-        outgoing: sns::Outgoing<'a>,
+        outgoing: codec::Outgoing<'a>,
         topic: &TopicFacts,
         time_ms: u64,
     ) -> Result<Self, SnsError> {
@@ -282,7 +281,7 @@ impl Publisher<'_> {
         let notification = form
             .has_notification
             .then(|| self.notification(topic, message, form, version));
-        let mut stored = StoredMessage::published(
+        let mut stored = crate::codec::published(
             &message.outgoing,
             form.text,
             SENDER_ID,

@@ -11,9 +11,9 @@ use levada_host::Host;
 use levada_host::delivery::{DeliveryError, ErrorKind, Route};
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_types::{AccountId, QueueArn, QueueId, QueueName, Region};
-use levada_wire::sns::{PlatformEndpointArn, SubscriptionAttributes, SubscriptionProtocol};
-use levada_wire::sqs::StoredMessage;
+use levada_wire::message::StoredMessage;
 
+use crate::codec::{PlatformEndpointArn, SubscriptionAttributes, SubscriptionProtocol};
 use crate::forms::{Forms, TextFor};
 use crate::queue_policy::{SENDER, VerdictCache};
 use crate::subscription_arn;

@@ -14,20 +14,19 @@ use levada_engine::proto::{Record, Replay, ReplayOutcome, ReplayStatus, Replayed
 use levada_host::Host;
 use levada_types::Timestamp;
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
-use levada_wire::sns::{Messages, ReplayPolicy, SubscriptionAttributes};
-use levada_wire::sqs::StoredMessage;
+use levada_wire::message::StoredMessage;
 use levada_worker::Supervisor;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
 
-use crate::filters;
+use crate::codec::{Messages, ReplayPolicy, SubscriptionAttributes};
 use crate::forms::Forms;
 use crate::limits::{
     REPLAY_CLOCKS_APART_MS, REPLAY_PAUSE, REPLAY_RETRY_PAUSE, REPLAY_STEP_BYTES_MAX,
     REPLAY_STEP_MESSAGES_MAX, REPLAY_WAITING_ITEMS_MAX, REPLAYS_AT_ONCE_MAX,
 };
-use crate::recipients;
+use crate::{filters, recipients};
 
 /// Carries out the replays of the topics whose parts this node leads. Runs until it is dropped.
 pub(crate) async fn carry_out_replays(host: Arc<Host>) {
@@ -344,10 +343,10 @@ impl DestinationCache {
 mod tests {
     #![expect(clippy::disallowed_methods, reason = "tests run without a node")]
 
+    use crate::codec::StoredNotification;
+    use crate::codec::{MessageAttributeMap, MessageAttributeValue, Outgoing};
     use levada_policy::filter::{FilterPolicy, FilterScope};
     use levada_policy::work::Budget;
-    use levada_wire::sns::StoredNotification;
-    use levada_wire::sns::{MessageAttributeMap, MessageAttributeValue, Outgoing};
 
     use super::*;
 
@@ -369,7 +368,7 @@ mod tests {
             ..StoredNotification::default()
         };
         let notification = Some(notification);
-        let stored = StoredMessage::published(&outgoing, "text", "S", Some("d"), notification);
+        let stored = crate::codec::published(&outgoing, "text", "S", Some("d"), notification);
         Record {
             position,
             group: "g".into(),

@@ -15,19 +15,17 @@ use levada_host::topology::Topology;
 use levada_host::web::endpoint::{Endpoint, EndpointRequest};
 use levada_host::web::response::HttpResponse;
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
-use levada_wire::sns as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
 
-use crate::actions;
-use crate::admin;
 use crate::authorization::authorize_account_action;
 use crate::deliver::{Deliveries, ExitSettings, share_certificate};
 use crate::documents::DocumentSigner;
 use crate::signer::MessageSigner;
 use crate::state::State;
 use crate::tagging::Tagging;
+use crate::{actions, admin, codec};
 
-pub use wire::API;
+pub use codec::API;
 
 /// Amazon SNS.
 pub struct Sns {
@@ -84,7 +82,7 @@ impl Service for Sns {
         cx: Context<'a>,
         request: ApiRequest<'_>,
     ) -> Result<Pending<'a>, Failure> {
-        let request = wire::Request::from_form(wire::Action::ALL[request.action], &request.form)?;
+        let request = codec::Request::from_form(codec::Action::ALL[request.action], &request.form)?;
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
             let response = actions::call(&self.state, cx.host, cx.caller, request).await?;
@@ -196,7 +194,10 @@ pub struct SnsOptions {
 }
 
 impl ports::Topics for Sns {
-    fn sign<'a>(&'a self, message: &'a mut levada_wire::sqs::StoredMessage) -> BoxFuture<'a, ()> {
+    fn sign<'a>(
+        &'a self,
+        message: &'a mut levada_wire::message::StoredMessage,
+    ) -> BoxFuture<'a, ()> {
         Box::pin(async {
             if let Some(signer) = &self.envelope_signer {
                 signer.sign(message).await;

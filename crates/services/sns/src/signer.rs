@@ -1,6 +1,6 @@
 //! Signatures of notifications. The server provides a [`MessageSigner`].
 
-use levada_wire::sns::Signature;
+use crate::codec::Signature;
 
 /// Signs messages to subscribers.
 pub trait MessageSigner: std::fmt::Debug + Send + Sync {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use levada_broker::{Broker, RouteError};
 use levada_types::{AccountId, Region};
-use levada_wire::sns::MessageAttributeMap;
 
+use crate::codec::MessageAttributeMap;
 use crate::platform_store::{self, Attributes};
 
 /// The kind under which the settings are stored, by account and region.

@@ -3,10 +3,10 @@
 
 use levada_broker::Topic;
 use levada_engine::Subscription;
-use levada_wire::sns::SubscriptionArn;
+use levada_wire::message::Uuid;
 use sha2::{Digest as _, Sha256};
 
-use levada_wire::message::Uuid;
+use crate::codec::SubscriptionArn;
 
 /// The bits of a number that fit into a UUID, beside its variant.
 const NUMBER_BITS: u32 = 62;

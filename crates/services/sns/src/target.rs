@@ -6,9 +6,9 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
     BusEvent, DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
 };
-use levada_wire::sns::{PublishRequest, TopicArn};
 
 use crate::actions;
+use crate::codec::{PublishRequest, TopicArn};
 use crate::service::Sns;
 use crate::topic::attributes_for_publishing;
 

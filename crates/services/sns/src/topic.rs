@@ -1,7 +1,8 @@
 //! Parses a topic's stored attributes.
 
 use levada_engine::proto::TopicRow;
-use levada_wire::sns::TopicAttributes;
+
+use crate::codec::TopicAttributes;
 
 /// Where a topic's row keeps its data protection policy, which is no attribute of SNS's.
 pub(crate) const DATA_PROTECTION: &str = "DataProtectionPolicy";

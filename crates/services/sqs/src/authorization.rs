@@ -2,12 +2,14 @@
 
 use levada_host::auth::caller::NamedTag;
 use levada_host::{Context, tags};
-use levada_wire::{AwsError, sqs as wire};
+use levada_wire::AwsError;
+
+use crate::codec;
 
 /// Authorizes the actions that name no existing resource. All others are authorized once their resource is found.
 pub(crate) fn authorize_account_action(
     cx: Context<'_>,
-    request: &wire::Request,
+    request: &codec::Request,
 ) -> Result<(), AwsError> {
     let caller = cx.caller;
     if caller.principal().is_none() {
@@ -15,8 +17,8 @@ pub(crate) fn authorize_account_action(
     }
     caller.note_tags(named_tags(request));
     let resource = match request {
-        wire::Request::CreateQueue(r) => caller.regional_arn("sqs", &r.queue_name),
-        wire::Request::ListQueues(_) => caller.regional_arn("sqs", ""),
+        codec::Request::CreateQueue(r) => caller.regional_arn("sqs", &r.queue_name),
+        codec::Request::ListQueues(_) => caller.regional_arn("sqs", ""),
         _ => return Ok(()),
     };
     let action = format!("sqs:{}", request.action().name().to_ascii_lowercase());
@@ -26,11 +28,11 @@ pub(crate) fn authorize_account_action(
 }
 
 /// The tags that a request sets or removes, for policy conditions.
-fn named_tags(request: &wire::Request) -> Vec<NamedTag> {
+fn named_tags(request: &codec::Request) -> Vec<NamedTag> {
     match request {
-        wire::Request::CreateQueue(r) => tags::added(&r.tags),
-        wire::Request::TagQueue(r) => tags::added(&r.tags),
-        wire::Request::UntagQueue(r) => tags::removed(&r.tag_keys),
+        codec::Request::CreateQueue(r) => tags::added(&r.tags),
+        codec::Request::TagQueue(r) => tags::added(&r.tags),
+        codec::Request::UntagQueue(r) => tags::removed(&r.tag_keys),
         _ => Vec::new(),
     }
 }

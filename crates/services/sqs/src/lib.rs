@@ -6,6 +6,7 @@
 mod actions;
 mod admin;
 mod authorization;
+pub mod codec;
 mod declare;
 mod resource_types;
 mod service;

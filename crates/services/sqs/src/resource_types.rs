@@ -5,9 +5,10 @@ use levada_host::stacks::{
     Attributes, JsonText, Optional as _, Physical, Provider, ResourceType, Retention, Schema,
     StackContext, TagList, attribute_changes, attributes,
 };
-use levada_wire::sqs::API;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+
+use crate::codec::API;
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[

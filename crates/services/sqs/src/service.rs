@@ -10,15 +10,13 @@ use levada_host::ports::{self, Claimed, Ports};
 use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
-use levada_wire::sqs as wire;
 use levada_wire::{Api, ApiRequest, AwsError};
 
-use crate::actions;
-use crate::admin;
 use crate::authorization::authorize_account_action;
 use crate::tagging::Tagging;
+use crate::{actions, admin, codec};
 
-pub use wire::API;
+pub use codec::API;
 
 /// Amazon SQS.
 pub struct Sqs {
@@ -47,7 +45,7 @@ impl Service for Sqs {
         cx: Context<'a>,
         request: ApiRequest<'_>,
     ) -> Result<Pending<'a>, Failure> {
-        let request = wire::decode(request)?;
+        let request = codec::decode(request)?;
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
             let response = actions::call(cx.host, cx.caller, request).await?;
@@ -115,7 +113,12 @@ impl ports::Queues for Sqs {
         Box::pin(actions::receive_for_function(host, queue, options))
     }
 
-    fn check_key(&self, host: &Host, caller: &Caller, queue: &Queue) -> Result<(), wire::SqsError> {
+    fn check_key(
+        &self,
+        host: &Host,
+        caller: &Caller,
+        queue: &Queue,
+    ) -> Result<(), codec::SqsError> {
         actions::check_key(host, caller, queue, actions::TO_RECEIVE)
     }
 }

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use levada_host::auth::resource::Arn;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::{Caller, Host, Pending};
-use levada_wire::sqs::API;
+
+use crate::codec::API;
 
 pub(crate) struct Tagging;
 

@@ -6,9 +6,9 @@ use levada_host::auth::resource::Arn;
 use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
 use levada_types::QueueArn;
 use levada_wire::AwsError;
-use levada_wire::sqs::{Request, Response, SendMessageRequest};
 
 use crate::actions;
+use crate::codec::{Request, Response, SendMessageRequest};
 use crate::service::Sqs;
 
 impl Target for Sqs {

@@ -18,16 +18,28 @@ use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAcce
 use serde::ser::{SerializeMap, Serializer};
 
 use super::DynamoDbError;
-use super::shape::check_attribute_name;
 use crate::error::AwsError;
-use crate::protocol::json::{self, NOT_BASE64, from_base64};
+use crate::protocol::json::{self, JsonStructure, NOT_BASE64, from_base64};
 use crate::protocol::member::Member;
+
+/// AWS's limit on the name of any attribute, in characters.
+pub const ATTRIBUTE_NAME_LEN_MAX: usize = 65_535;
+
+/// Checks an attribute name that is a key or a value of a map.
+pub fn check_attribute_name(name: &str) -> Result<(), String> {
+    if name.len() <= ATTRIBUTE_NAME_LEN_MAX || name.chars().count() <= ATTRIBUTE_NAME_LEN_MAX {
+        return Ok(());
+    }
+    Err(format!(
+        "An attribute name must have at most {ATTRIBUTE_NAME_LEN_MAX} characters"
+    ))
+}
 
 /// What stands before words that are a `ValidationException`'s.
 const INVALID: &str = "\u{1}invalid: ";
 
 /// Reads a body, and tells what is wrong with a value in the words that it is told in.
-pub(super) fn from_slice<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AwsError> {
+pub fn from_slice<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, AwsError> {
     json::from_slice(body).map_err(|error| match error.message.strip_prefix(INVALID) {
         Some(message) => DynamoDbError::validation(message.to_owned()).into(),
         None => error,
@@ -155,8 +167,21 @@ macro_rules! collections {
 
 collections! {
     AttributeValue, Item;
-    AttributeValue, super::ExpectedAttributeValue, super::AttributeValueUpdate, super::Condition,
-    super::KeysAndAttributes, Vec<super::WriteRequest>
+    AttributeValue
+}
+
+impl<'de, T: JsonStructure + serde::Deserialize<'de>> Member<'de> for Option<BTreeMap<String, T>> {
+    fn read<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        any_map(d)
+    }
+}
+
+impl<'de, T: JsonStructure + serde::Deserialize<'de>> Member<'de>
+    for Option<BTreeMap<String, Vec<T>>>
+{
+    fn read<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
+        any_map(d)
+    }
 }
 
 impl<'de> Member<'de> for Option<AttributeValue> {
@@ -300,7 +325,7 @@ impl<'de, A: MapAccess<'de>> Deserializer<'de> for Value<'_, A> {
 }
 
 /// A value that is written.
-pub(super) struct Json<'a>(pub(super) &'a AttributeValue);
+pub struct Json<'a>(pub(super) &'a AttributeValue);
 
 impl Serialize for Json<'_> {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
@@ -325,7 +350,7 @@ impl Serialize for Json<'_> {
 }
 
 /// An item that is written.
-pub(super) struct JsonItem<'a>(pub(super) &'a Item);
+pub struct JsonItem<'a>(pub &'a Item);
 
 impl Serialize for JsonItem<'_> {
     fn serialize<S: Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
@@ -363,7 +388,7 @@ where
 }
 
 /// For `serialize_with`: an item, where there is one.
-pub(super) fn opt_item<S: Serializer>(item: &Option<Item>, s: S) -> Result<S::Ok, S::Error> {
+pub fn opt_item<S: Serializer>(item: &Option<Item>, s: S) -> Result<S::Ok, S::Error> {
     item.as_ref().map(JsonItem).serialize(s)
 }
 

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 
 use levada_types::AccountId;
 
-use super::{Action, ShardId};
+use super::ShardId;
 use crate::error::{AwsError, Fault};
 
 macro_rules! kinds {
@@ -136,11 +136,11 @@ impl KinesisError {
     /// A policy keeps the caller from an action. `why` says which one.
     pub fn access_denied(
         principal: &str,
-        action: Action,
+        action: &str,
         resource: &str,
         why: impl FnOnce(&str) -> String,
     ) -> Self {
-        let action = format!("kinesis:{}", action.name());
+        let action = format!("kinesis:{action}");
         let message = format!(
             "User: {principal} is not authorized to perform: {action} on resource: {resource}{}",
             why(&action)
@@ -154,7 +154,7 @@ impl KinesisError {
     }
 
     /// A hash key above 2^128-1.
-    pub(super) fn hash_key_out_of_range(member: &str, value: &str) -> Self {
+    pub fn hash_key_out_of_range(member: &str, value: &str) -> Self {
         Self::invalid_argument(format!(
             "Invalid {member}. {member} must be in the range: [0, 2^128-1]. Specified value was {value}"
         ))

@@ -5,34 +5,31 @@ use levada_types::limits::STREAM_ARN_LEN_MAX;
 use crate::model::Pattern;
 
 /// A name of a stream or a consumer, or a shard's id.
-pub(crate) static NAME: Pattern = Pattern::new("[a-zA-Z0-9_.-]+", is_name);
+pub static NAME: Pattern = Pattern::new("[a-zA-Z0-9_.-]+", is_name);
 
 /// A stream's ARN.
-pub(super) static STREAM_ARN: Pattern =
-    Pattern::new(r"arn:aws.*:kinesis:.*:\d{12}:stream/\S+", |s| {
-        any_resource(s, |resource| is_path(resource, &["stream/"]))
-    });
+pub static STREAM_ARN: Pattern = Pattern::new(r"arn:aws.*:kinesis:.*:\d{12}:stream/\S+", |s| {
+    any_resource(s, |resource| is_path(resource, &["stream/"]))
+});
 
 /// A queue's ARN.
-pub(super) static QUEUE_ARN: Pattern =
-    Pattern::new(r"arn:aws.*:kinesis:.*:\d{12}:queue/\S+", |s| {
-        any_resource(s, |resource| is_path(resource, &["queue/"]))
-    });
+pub static QUEUE_ARN: Pattern = Pattern::new(r"arn:aws.*:kinesis:.*:\d{12}:queue/\S+", |s| {
+    any_resource(s, |resource| is_path(resource, &["queue/"]))
+});
 
 /// A channel's ARN.
-pub(super) static CHANNEL_ARN: Pattern =
-    Pattern::new(r"arn:aws.*:kinesis:.*:\d{12}:channel/\S+", |s| {
-        any_resource(s, |resource| is_path(resource, &["channel/"]))
-    });
+pub static CHANNEL_ARN: Pattern = Pattern::new(r"arn:aws.*:kinesis:.*:\d{12}:channel/\S+", |s| {
+    any_resource(s, |resource| is_path(resource, &["channel/"]))
+});
 
 /// A consumer's ARN.
-pub(super) static CONSUMER_ARN: Pattern = Pattern::new(
+pub static CONSUMER_ARN: Pattern = Pattern::new(
     r"^(arn):aws.*:kinesis:.*:\d{12}:.*stream\/[a-zA-Z0-9_.-]+\/consumer\/[a-zA-Z0-9_.-]+:[0-9]+",
     |s| any_resource(s, is_consumer),
 );
 
 /// The ARN of what can have tags and a policy: a stream, a consumer of one, a channel, a queue.
-pub(super) static RESOURCE_ARN: Pattern = Pattern::new(
+pub static RESOURCE_ARN: Pattern = Pattern::new(
     r"arn:aws.*:kinesis:.*:\d{12}:.*(stream|channel|queue)/\S+",
     |s| {
         any_resource(s, |resource| {
@@ -45,10 +42,10 @@ pub(super) static RESOURCE_ARN: Pattern = Pattern::new(
 );
 
 /// A hash key, as far as its digits go.
-pub(super) static HASH_KEY: Pattern = Pattern::new(r"^(0|([1-9]\d{0,38}))$", |s| is_decimal(s, 39));
+pub static HASH_KEY: Pattern = Pattern::new(r"^(0|([1-9]\d{0,38}))$", |s| is_decimal(s, 39));
 
 /// A sequence number, as far as its digits go.
-pub(super) static SEQUENCE_NUMBER: Pattern =
+pub static SEQUENCE_NUMBER: Pattern =
     Pattern::new(r"^(0|([1-9]\d{0,128}))$", |s| is_decimal(s, 129));
 
 fn is_name(s: &str) -> bool {

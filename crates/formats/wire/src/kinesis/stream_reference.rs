@@ -9,6 +9,7 @@ use levada_types::{AccountId, Region};
 use super::{KinesisError, pattern};
 
 /// The full name of a resource of one kind: `arn:<partition>:kinesis:<region>:<account>:<kind>/<name>`.
+#[macro_export]
 macro_rules! named_arn {
     ($(#[$doc:meta])* $name:ident, $kind:literal) => {
         $(#[$doc])*
@@ -37,7 +38,7 @@ macro_rules! named_arn {
         impl std::str::FromStr for $name {
             type Err = levada_types::names::InvalidName;
             fn from_str(s: &str) -> Result<Self, Self::Err> {
-                let parts = crate::kinesis::stream_reference::named(s, concat!($kind, "/"));
+                let parts = $crate::kinesis::stream_reference::named(s, concat!($kind, "/"));
                 let (region, account, name) = parts.ok_or(levada_types::names::InvalidName)?;
                 Ok(Self {
                     region,
@@ -49,15 +50,13 @@ macro_rules! named_arn {
     };
 }
 
-pub(super) use named_arn;
-
 named_arn! {
     /// A stream's full name: `arn:<partition>:kinesis:<region>:<account>:stream/<name>`.
     StreamArn, "stream"
 }
 
 /// The parts of an ARN of Kinesis whose resource is of this kind and has a name.
-pub(super) fn named(arn: &str, kind: &str) -> Option<(Region, AccountId, Box<str>)> {
+pub fn named(arn: &str, kind: &str) -> Option<(Region, AccountId, Box<str>)> {
     let (partition, rest) = arn.strip_prefix("arn:")?.split_once(":kinesis:")?;
     let (region, rest) = rest.split_once(':')?;
     let (account, resource) = rest.split_once(':')?;
@@ -119,7 +118,7 @@ pub struct StreamReference<'a> {
 
 impl<'a> StreamReference<'a> {
     /// From the two members. One must be there, and both must name one stream.
-    pub(super) fn of(name: Option<&'a str>, arn: Option<&'a str>) -> Result<Self, KinesisError> {
+    pub fn of(name: Option<&'a str>, arn: Option<&'a str>) -> Result<Self, KinesisError> {
         let Some(arn) = arn else {
             // AWS documents the rule and not what it answers; the wording follows that of `ListShards`.
             let name = name.ok_or_else(|| {
@@ -143,12 +142,12 @@ impl<'a> StreamReference<'a> {
 }
 
 /// An ARN that satisfies the model's loose pattern and names no stream. From memory.
-pub(super) fn not_a_stream(arn: &str) -> KinesisError {
+pub fn not_a_stream(arn: &str) -> KinesisError {
     KinesisError::invalid_argument(format!("{arn} is not a valid StreamARN."))
 }
 
 /// The consumer that an ARN names, which satisfies the model's loose pattern. From memory.
-pub(super) fn consumer(arn: &str) -> Result<ConsumerArn, KinesisError> {
+pub fn consumer(arn: &str) -> Result<ConsumerArn, KinesisError> {
     arn.parse()
         .map_err(|_| KinesisError::invalid_argument(format!("{arn} is not a valid ConsumerARN.")))
 }

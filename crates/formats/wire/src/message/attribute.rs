@@ -51,7 +51,7 @@ impl MessageAttributeValue {
     }
 
     /// The value's bytes, whichever its type.
-    pub(crate) fn value_bytes(&self) -> &[u8] {
+    pub fn value_bytes(&self) -> &[u8] {
         match (self.is_binary(), &self.binary_value, &self.string_value) {
             (true, Some(binary), _) => binary,
             (false, _, Some(string)) => string.as_bytes(),
@@ -59,7 +59,8 @@ impl MessageAttributeValue {
         }
     }
 
-    pub(crate) fn from_form(form: &Form) -> Result<Self, AwsError> {
+    /// Reads an attribute from a Query request.
+    pub fn from_form(form: &Form) -> Result<Self, AwsError> {
         Ok(Self {
             data_type: form.text("DataType"),
             string_value: form.opt_text("StringValue"),
@@ -70,7 +71,8 @@ impl MessageAttributeValue {
     }
 }
 
-pub(crate) fn base_type(data_type: &str) -> &str {
+/// A data type without its custom suffix.
+pub fn base_type(data_type: &str) -> &str {
     data_type
         .split_once('.')
         .map_or(data_type, |(base, _)| base)

@@ -45,7 +45,7 @@ impl Md5 {
     }
 
     /// As it is shown.
-    pub(crate) fn digits(self) -> [u8; 32] {
+    pub fn digits(self) -> [u8; 32] {
         let mut digits = [0; 32];
         levada_types::write_hex(&self.0, &mut digits);
         digits

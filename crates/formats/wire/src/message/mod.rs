@@ -7,9 +7,9 @@ mod id;
 mod stored;
 mod text;
 
-pub(crate) use attribute::base_type;
+pub use attribute::base_type;
 pub use attribute::{MessageAttributeMap, MessageAttributeValue};
 pub use digest::Md5;
 pub use id::{Uuid, UuidText};
 pub use stored::{StoredAttribute, StoredMessage, StoredNotification};
-pub(crate) use text::{VALID_CHARACTERS, is_message_text, is_number};
+pub use text::{VALID_CHARACTERS, is_message_text, is_number};

@@ -136,7 +136,8 @@ impl StoredMessage {
 }
 
 impl StoredAttribute {
-    pub(crate) fn from_sent((name, value): (String, MessageAttributeValue)) -> Self {
+    /// Converts a validated attribute.
+    pub fn from_sent((name, value): (String, MessageAttributeValue)) -> Self {
         let is_binary = value.is_binary();
         let bytes = if is_binary {
             value.binary_value

@@ -1,12 +1,12 @@
 //! What a message and its attributes may be made of.
 
 /// The characters that a message may hold, in AWS's words.
-pub(crate) const VALID_CHARACTERS: &str =
+pub const VALID_CHARACTERS: &str =
     "#x9 | #xA | #xD | #x20 to #xD7FF | #xE000 to #xFFFD | #x10000 to #x10FFFF";
 
 /// Whether every character is one that a message may hold: `#x9 #xA #xD #x20-#xD7FF #xE000-#xFFFD
 /// #x10000-#x10FFFF`.
-pub(crate) fn is_message_text(text: &str) -> bool {
+pub fn is_message_text(text: &str) -> bool {
     // One pass without a branch, which the compiler vectorises. U+FFFE and U+FFFF are EF BF BE and EF BF BF.
     let (mut allowed, mut has_ef) = (true, false);
     for b in text.bytes() {
@@ -17,7 +17,7 @@ pub(crate) fn is_message_text(text: &str) -> bool {
 }
 
 /// A decimal number, with a sign, a fraction and an exponent if need be. Any number of digits.
-pub(crate) fn is_number(text: &str) -> bool {
+pub fn is_number(text: &str) -> bool {
     let text = text.trim();
     !text.is_empty()
         && text

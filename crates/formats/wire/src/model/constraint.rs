@@ -15,7 +15,7 @@ const VIOLATIONS_MAX: usize = 10;
 
 /// What the model says of a string.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Text {
+pub struct Text {
     pattern: Option<&'static Pattern>,
     len_min: usize,
     len_max: usize,
@@ -23,11 +23,8 @@ pub(crate) struct Text {
 }
 
 impl Text {
-    pub(crate) const fn new(
-        pattern: Option<&'static Pattern>,
-        len_min: usize,
-        len_max: usize,
-    ) -> Self {
+    /// A constraint on the pattern and the length.
+    pub const fn new(pattern: Option<&'static Pattern>, len_min: usize, len_max: usize) -> Self {
         Self {
             pattern,
             len_min,
@@ -37,7 +34,7 @@ impl Text {
     }
 
     /// The same, of a member that must be there.
-    pub(crate) const fn required(self) -> Self {
+    pub const fn required(self) -> Self {
         Self {
             required: true,
             ..self
@@ -68,7 +65,7 @@ pub struct Violations {
 
 impl Violations {
     /// What tells them, if there are any. Every service with this framework words it so.
-    pub(crate) fn message(self) -> Option<String> {
+    pub fn message(self) -> Option<String> {
         let errors = match self.messages.len() {
             0 => return None,
             1 => "1 validation error".to_owned(),
@@ -78,18 +75,15 @@ impl Violations {
     }
 
     /// Makes checks whose violations do not quote the value.
-    pub(crate) fn unquoted(&mut self, check: impl FnOnce(&mut Self)) {
+    #[inline]
+    pub fn unquoted(&mut self, check: impl FnOnce(&mut Self)) {
         let before = std::mem::replace(&mut self.hides_values, true);
         check(self);
         self.hides_values = before;
     }
 
-    pub(crate) fn add(
-        &mut self,
-        path: &str,
-        value: Option<&dyn Display>,
-        constraint: impl Display,
-    ) {
+    /// Records a violation.
+    pub fn add(&mut self, path: &str, value: Option<&dyn Display>, constraint: impl Display) {
         if self.messages.len() >= VIOLATIONS_MAX {
             return;
         }
@@ -112,7 +106,7 @@ impl Violations {
     }
 
     /// A string.
-    pub(crate) fn text<T: AsRef<str>>(&mut self, path: &str, value: &Option<T>, shape: &Text) {
+    pub fn text<T: AsRef<str>>(&mut self, path: &str, value: &Option<T>, shape: &Text) {
         if shape.required {
             self.required(path, value);
         }
@@ -134,7 +128,7 @@ impl Violations {
     }
 
     /// The length of whatever it is that is shown as `value`.
-    pub(crate) fn length(
+    pub fn length(
         &mut self,
         path: &str,
         value: &dyn Display,
@@ -158,7 +152,7 @@ impl Violations {
     }
 
     /// An integer within bounds, both allowed.
-    pub(crate) fn int(&mut self, path: &str, value: Option<i64>, bounds: RangeInclusive<u32>) {
+    pub fn int(&mut self, path: &str, value: Option<i64>, bounds: RangeInclusive<u32>) {
         let Some(value) = value else { return };
         let (least, most) = bounds.into_inner();
         if value < i64::from(least) {
@@ -172,7 +166,7 @@ impl Violations {
     }
 
     /// One of a closed set.
-    pub(crate) fn one_of<T: Values>(&mut self, path: &str, value: &Option<String>) {
+    pub fn one_of<T: Values>(&mut self, path: &str, value: &Option<String>) {
         if value.as_ref().is_some_and(|v| T::from_name(v).is_none()) {
             let names: Vec<&str> = T::ALL.iter().map(|v| v.as_str()).collect();
             self.one_of_names(path, value, &names);
@@ -180,7 +174,8 @@ impl Violations {
     }
 
     /// Checks an enum that has no Rust type, because its value has no effect.
-    pub(crate) fn one_of_names(&mut self, path: &str, value: &Option<String>, names: &[&str]) {
+    #[inline]
+    pub fn one_of_names(&mut self, path: &str, value: &Option<String>, names: &[&str]) {
         if let Some(value) = value.as_ref().filter(|v| !names.contains(&v.as_str())) {
             let constraint = format!("Member must satisfy enum value set: [{}]", names.join(", "));
             self.add(path, Some(value), constraint);
@@ -188,7 +183,7 @@ impl Violations {
     }
 
     /// Checks a list's minimum length and each of its strings.
-    pub(crate) fn texts(
+    pub fn texts(
         &mut self,
         path: &str,
         values: &Option<Vec<String>>,
@@ -203,7 +198,7 @@ impl Violations {
     }
 
     /// A list of a closed set's values.
-    pub(crate) fn some_of<T: Values>(
+    pub fn some_of<T: Values>(
         &mut self,
         path: &str,
         values: &Option<Vec<String>>,
@@ -223,7 +218,9 @@ impl Violations {
     }
 }
 
-pub(crate) fn list(values: &[String]) -> String {
+/// A list as AWS's error messages show it.
+#[inline]
+pub fn list(values: &[String]) -> String {
     format!("[{}]", values.join(", "))
 }
 

@@ -4,7 +4,7 @@ mod constraint;
 mod pattern;
 mod shape;
 
-pub(crate) use constraint::{Text, list};
+pub use crate::{input, output, values};
+pub use constraint::{Text, list};
 pub use constraint::{Values, Violations};
-pub(crate) use pattern::Pattern;
-pub(crate) use shape::{input, output, values};
+pub use pattern::Pattern;

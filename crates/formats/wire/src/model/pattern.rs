@@ -3,9 +3,9 @@
 use std::fmt;
 
 /// A regular expression as the model writes it, and what decides whether a value matches.
-pub(crate) struct Pattern {
+pub struct Pattern {
     /// As a violation quotes it.
-    pub(crate) text: &'static str,
+    pub text: &'static str,
     matches: fn(&str) -> bool,
 }
 
@@ -17,12 +17,13 @@ impl fmt::Debug for Pattern {
 
 impl Pattern {
     /// A pattern, whose file is beside its service's.
-    pub(crate) const fn new(text: &'static str, matches: fn(&str) -> bool) -> Self {
+    pub const fn new(text: &'static str, matches: fn(&str) -> bool) -> Self {
         Self { text, matches }
     }
 
     /// Whether the whole value matches.
-    pub(crate) fn matches(&self, value: &str) -> bool {
+    #[inline]
+    pub fn matches(&self, value: &str) -> bool {
         (self.matches)(value)
     }
 }

@@ -4,6 +4,7 @@
 //! holds its members and nothing else.
 
 /// A structure that is read: every member by the reader of its type, absent if it is not there.
+#[macro_export]
 macro_rules! input {
     ($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
@@ -14,16 +15,17 @@ macro_rules! input {
         pub struct $name {
             $(
                 $(#[$member_doc])*
-                #[serde(deserialize_with = "crate::protocol::member::read")]
+                #[serde(deserialize_with = "levada_wire::protocol::member::read")]
                 pub $member: $kind,
             )*
         }
 
-        impl crate::protocol::json::JsonStructure for $name {}
+        impl $crate::protocol::json::JsonStructure for $name {}
     };
 }
 
 /// A structure that is written: what is `None` is left out.
+#[macro_export]
 macro_rules! output {
     ($(#[$doc:meta])* pub struct $name:ident {
         $($(#[$member_doc:meta])* pub $member:ident: $kind:ty,)*
@@ -34,17 +36,18 @@ macro_rules! output {
         pub struct $name {
             $(
                 $(#[$member_doc])*
-                #[serde(skip_serializing_if = "crate::protocol::member::Absent::is_absent")]
+                #[serde(skip_serializing_if = "levada_wire::protocol::member::Absent::is_absent")]
                 pub $member: $kind,
             )*
         }
 
-        impl crate::protocol::member::Absent for $name {}
+        impl $crate::protocol::member::Absent for $name {}
     };
 }
 
 /// A closed set of values: an enum, its names on the wire, and all of them in the order in which a
 /// violation lists them.
+#[macro_export]
 macro_rules! values {
     ($(#[$doc:meta])* pub enum $name:ident {
         $($(#[$value_doc:meta])* $value:ident = $text:literal,)*
@@ -55,7 +58,7 @@ macro_rules! values {
             $($(#[$value_doc])* $value,)*
         }
 
-        impl crate::model::Values for $name {
+        impl $crate::model::Values for $name {
             const ALL: &'static [Self] = &[$(Self::$value,)*];
 
             fn as_str(self) -> &'static str {
@@ -65,12 +68,10 @@ macro_rules! values {
 
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
-                s.serialize_str(crate::model::Values::as_str(*self))
+                s.serialize_str($crate::model::Values::as_str(*self))
             }
         }
 
-        impl crate::protocol::member::Absent for $name {}
+        impl $crate::protocol::member::Absent for $name {}
     };
 }
-
-pub(crate) use {input, output, values};

@@ -3,8 +3,7 @@
 //! The only importer of `ciborium`. Maps, lists and strings of indefinite length are read; blobs are byte
 //! strings; a time is tag 1 with whole *milliseconds* since the epoch, where RFC 8949 would have seconds.
 
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use ciborium::tag::{Accepted, Required};
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error, IgnoredAny, Visitor};
@@ -49,7 +48,7 @@ pub(super) fn write<T: Serialize>(value: &T, out: impl io::Write) -> Result<(), 
 /// The shape is none that the protocol can carry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("failed to encode the value as CBOR")]
-pub(crate) struct CannotEncode;
+pub struct CannotEncode;
 
 /// Writes a time.
 pub(super) fn write_epoch_millis<S: Serializer>(millis: i64, s: S) -> Result<S::Ok, S::Error> {

@@ -49,12 +49,14 @@ impl Encoded {
 
     /// Bytes of the whole body.
     #[must_use]
+    #[inline]
     pub fn len(&self) -> usize {
         self.body.len() + self.rest.iter().map(Bytes::len).sum::<usize>()
     }
 
     /// Whether there is no body.
     #[must_use]
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.body.is_empty()
     }
@@ -101,11 +103,11 @@ pub fn encode_output<T: Output>(
 }
 
 /// What writes the members of a result, without the element around them.
-pub(crate) type WriteResult<'a> = &'a dyn Fn(&mut XmlWriter<'_>);
+pub type WriteResult<'a> = &'a dyn Fn(&mut XmlWriter<'_>);
 
 /// Encodes what `action` of `api` answered in the Query protocol, without a result element if it has no result.
 /// `size_hint` is a guess at the bytes of the result.
-pub(crate) fn encode_query(
+pub fn encode_query(
     write_result: Option<WriteResult<'_>>,
     size_hint: usize,
     protocol: Protocol,
@@ -188,7 +190,7 @@ pub fn encode_document<T: Serialize>(
 }
 
 /// A document in JSON or CBOR: a whole body, or the payload of an event.
-pub(crate) fn document<T: Serialize>(
+pub fn document<T: Serialize>(
     value: &T,
     size_hint: usize,
     protocol: Protocol,
@@ -269,11 +271,14 @@ impl serde_json::ser::Formatter for Json {
     }
 }
 
+/// The body of an error in JSON or CBOR.
 #[derive(Serialize)]
-pub(crate) struct ServiceErrorBody<'a> {
-    pub(crate) __type: &'a str,
+pub struct ServiceErrorBody<'a> {
+    /// The error code.
+    pub __type: &'a str,
+    /// The error message.
     #[serde(skip_serializing_if = "str::is_empty")]
-    pub(crate) message: &'a str,
+    pub message: &'a str,
 }
 
 /// The one error whose member AWS spells with a capital.
@@ -360,7 +365,7 @@ mod tests {
             .collect();
         for protocol in [Protocol::Json11, Protocol::Cbor11] {
             let one = document(&blobs, 0, protocol).unwrap();
-            let encoded = encode_document(&blobs, one.len(), protocol, &crate::kinesis::API);
+            let encoded = encode_document(&blobs, one.len(), protocol, &Api::new("kinesis", &[]));
             let pieces = std::iter::once(&encoded.body).chain(&encoded.rest);
             let sizes: Vec<usize> = pieces.clone().map(Bytes::len).collect();
             assert!(sizes.len() > 2 && sizes[..sizes.len() - 1].iter().all(|n| *n == PIECE_BYTES));

@@ -60,16 +60,19 @@ impl Form {
     }
 
     /// Whether nothing was asked.
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.value.is_none() && self.children.is_empty()
     }
 
     /// The text at `key`, which holds no dot.
+    #[inline]
     pub fn get(&self, key: &str) -> Option<&str> {
         self.children.get(key)?.value.as_deref()
     }
 
     /// Sets the text at `key` unless the request did.
+    #[inline]
     pub fn set_default(&mut self, key: &str, value: &str) {
         self.children
             .entry(key.to_owned())
@@ -79,11 +82,13 @@ impl Form {
     }
 
     /// The text at `key`, empty if there is none.
+    #[inline]
     pub fn text(&self, key: &str) -> String {
         self.get(key).unwrap_or("").to_owned()
     }
 
     /// The text at `key`.
+    #[inline]
     pub fn opt_text(&self, key: &str) -> Option<String> {
         self.get(key).map(str::to_owned)
     }
@@ -112,6 +117,7 @@ impl Form {
     }
 
     /// The part of the form below `key`.
+    #[inline]
     pub fn below(&self, key: &str) -> Option<&Form> {
         self.children.get(key)
     }
@@ -143,6 +149,7 @@ impl Form {
     }
 
     /// Whether something stands at `key` that is not an empty list.
+    #[inline]
     pub fn has(&self, key: &str) -> bool {
         self.children
             .get(key)
@@ -155,6 +162,7 @@ impl Form {
     }
 
     /// The texts of the list at `key`.
+    #[inline]
     pub fn texts(&self, key: &str) -> Vec<String> {
         self.list(key)
             .into_iter()
@@ -163,11 +171,13 @@ impl Form {
     }
 
     /// The texts of the list at `key`, if there is one, be it empty.
+    #[inline]
     pub fn opt_texts(&self, key: &str) -> Option<Vec<String>> {
         self.children.contains_key(key).then(|| self.texts(key))
     }
 
     /// The map at `key`, written as `key.1.Name` and `key.1.Value`, or under other member names.
+    #[inline]
     pub fn text_map(&self, key: &str, name: &str, value: &str) -> BTreeMap<String, String> {
         self.list(key)
             .into_iter()

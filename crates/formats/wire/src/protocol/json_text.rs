@@ -5,7 +5,7 @@ const BLOCK: usize = 32;
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
 /// Appends a text, which is UTF-8, as a string of JSON.
-pub(crate) fn write_text(json: &mut Vec<u8>, text: &[u8]) {
+pub fn write_text(json: &mut Vec<u8>, text: &[u8]) {
     json.push(b'"');
     let (blocks, rest) = text.as_chunks::<BLOCK>();
     for block in blocks {

@@ -4,16 +4,17 @@ pub mod cbor;
 mod encode;
 pub mod event_stream;
 pub mod form;
-pub(crate) mod gzip;
+pub mod gzip;
 pub mod json;
 mod json_text;
 pub mod member;
 pub mod tree;
 pub mod xml;
 
+pub use encode::document;
 pub use encode::{Encoded, Output, encode_document, encode_error, encode_output};
-pub(crate) use encode::{ServiceErrorBody, WriteResult, document, encode_query};
-pub(crate) use json_text::write_text;
+pub use encode::{ServiceErrorBody, WriteResult, encode_query};
+pub use json_text::write_text;
 
 /// The header that names service and action in the protocols of JSON and CBOR.
 pub(crate) const TARGET: &str = "x-amz-target";

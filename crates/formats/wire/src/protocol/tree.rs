@@ -7,9 +7,9 @@ use serde::de::{Deserialize, Error as _};
 /// Estimated memory of one tree, besides its strings: about 45,000 objects or 500,000 scalars.
 pub const TREE_BYTES_MAX: usize = 32 << 20;
 /// The first node of a `BTreeMap` with string keys.
-pub(crate) const MAP_BYTES: usize = 640;
+pub const MAP_BYTES: usize = 640;
 /// One element of a collection, including spare capacity.
-pub(crate) const ELEMENT_BYTES: usize = 64;
+pub const ELEMENT_BYTES: usize = 64;
 
 /// What a JSON text contains outside its strings. The text need not be valid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -61,6 +61,7 @@ pub struct FlatList {
 
 impl<'a> XmlWriter<'a> {
     /// Writes XML at the end of `out`.
+    #[inline]
     pub fn new(out: &'a mut Vec<u8>) -> Self {
         Self {
             out,
@@ -69,6 +70,7 @@ impl<'a> XmlWriter<'a> {
     }
 
     /// Writes JSON at the end of `out`.
+    #[inline]
     pub fn json(out: &'a mut Vec<u8>) -> Self {
         Self { out, is_json: true }
     }
@@ -141,6 +143,7 @@ impl<'a> XmlWriter<'a> {
     }
 
     /// [`Self::text_element`] if there is a text. JSON says that there is none.
+    #[inline]
     pub fn optional_element(&mut self, name: &str, text: Option<&str>) {
         match text {
             Some(text) => self.text_element(name, text),
@@ -178,6 +181,7 @@ impl<'a> XmlWriter<'a> {
     }
 
     /// An element that holds bytes in base64.
+    #[inline]
     pub fn base64_element(&mut self, name: &str, value: &[u8]) {
         self.text_element(name, &BASE64_STANDARD.encode(value));
     }
@@ -258,6 +262,7 @@ impl<'a> XmlWriter<'a> {
     }
 
     /// JSON: an object without a name.
+    #[inline]
     pub fn object(&mut self, write: impl FnOnce(&mut Self)) {
         self.out.push(b'{');
         write(self);

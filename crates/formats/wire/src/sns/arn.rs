@@ -271,7 +271,7 @@ impl fmt::Display for PlatformEndpointArn {
 }
 
 /// Whether the text is the ARN of a resource of `service`, in any region or none.
-pub(super) fn is_arn_of(text: &str, service: &str, resource: &str) -> bool {
+pub fn is_arn_of(text: &str, service: &str, resource: &str) -> bool {
     let mut elements = text.splitn(ARN_PARTS, ':');
     let head = (elements.next(), elements.next(), elements.next());
     let (Some("arn"), Some(partition), Some(its_service)) = head else {

@@ -214,13 +214,11 @@ impl SqsError {
     /// A policy keeps the caller from an action. `why` says which one, of the action as SQS writes it: in lower case.
     pub fn access_denied(
         principal: &str,
-        action: super::Action,
+        action: &str,
         queue: &QueueArn,
         why: impl FnOnce(&str) -> String,
     ) -> Self {
-        // A batch is called by what it is many of.
-        let action = action.permission().unwrap_or(action);
-        let action = format!("sqs:{}", action.name().to_ascii_lowercase());
+        let action = format!("sqs:{}", action.to_ascii_lowercase());
         let message = format!(
             "User: {principal} is not authorized to perform: {action} on resource: {queue}{}",
             why(&action)

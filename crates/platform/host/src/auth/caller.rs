@@ -8,8 +8,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use levada_identity::Principal;
 use levada_types::{AccountId, QueueArn, QueueName, Region};
+use levada_wire::message::StoredMessage;
 use levada_wire::sigv4::Signature;
-use levada_wire::sqs::StoredMessage;
 
 use crate::options::Options;
 use crate::web::hostnames::may_be_told;

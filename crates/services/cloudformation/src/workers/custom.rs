@@ -177,10 +177,13 @@ impl<'a> CustomResource<'a> {
     async fn send(&self, cx: &StackContext<'_>, request: String) -> Result<(), Failure> {
         if self.is_topic {
             let input = json!({"TopicArn": self.service_token, "Subject": "AWS CloudFormation custom resource request", "Message": request});
-            return cx
-                .call(&levada_wire::sns::API, "Publish", input)
-                .await
-                .map(drop);
+            let sns = cx
+                .host
+                .services()
+                .map(|service| service.api())
+                .find(|api| api.signing_name == "sns")
+                .ok_or_else(|| levada_wire::AwsError::unknown_service("sns"))?;
+            return cx.call(sns, "Publish", input).await.map(drop);
         }
         let invocation = http::Request::post(format!(
             "/2015-03-31/functions/{}/invocations",

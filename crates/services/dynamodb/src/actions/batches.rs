@@ -5,19 +5,19 @@ use std::sync::Arc;
 
 use levada_broker::Table;
 use levada_engine::proto::{ItemRead, ItemWrite, ReadItems, WriteDelete, WriteItems, item_write};
+use levada_host::Failure;
 use levada_types::Item;
 use levada_types::attribute::encode_item;
 use levada_types::limits::BATCH_GET_BYTES_MAX;
-use levada_wire::dynamodb::{
-    BatchGetItemRequest, BatchGetItemResponse, BatchWriteItemRequest, BatchWriteItemResponse,
-    ConsumedCapacity, DynamoDbError, EncodedItem, KeysAndAttributes,
-};
 
 use super::context::Context;
 use super::items::{asks_capacity, key_of, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
 use super::{convert, keys, refusal};
-use levada_host::Failure;
+use crate::codec::{
+    BatchGetItemRequest, BatchGetItemResponse, BatchWriteItemRequest, BatchWriteItemResponse,
+    ConsumedCapacity, DynamoDbError, EncodedItem, KeysAndAttributes,
+};
 
 /// The writes for one partition: the tables, the writes, and for each write the index of its table.
 type Part = (Vec<Arc<Table>>, Vec<ItemWrite>, Vec<usize>);

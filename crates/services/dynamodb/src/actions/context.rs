@@ -5,17 +5,15 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, Table};
 use levada_engine::proto::{CatalogRefusal, TableRow};
+use levada_host::auth::access::AccessRequest;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::{Caller, Failure, Host};
 use levada_types::AccountId;
 use levada_wire::AwsError;
-use levada_wire::dynamodb::{DynamoDbError, DynamoDbErrorKind, table_name};
 
 use super::refusal;
 use super::reserved::policy_of_table;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
-use levada_host::auth::access::AccessRequest;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use crate::codec::{DynamoDbError, DynamoDbErrorKind, table_name};
 
 /// What a table's policy can allow to other accounts.
 const SHARED: [&str; 8] = [

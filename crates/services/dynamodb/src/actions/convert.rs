@@ -2,7 +2,8 @@
 
 use levada_engine::proto::{self, condition_step, operand, path_step, set_step};
 use levada_types::AttributeValue;
-use levada_wire::dynamodb::expression::{
+
+use crate::codec::expression::{
     Comparator, ConditionStep, KeyQuery, Operand, Path, PathStep, RangeTest, SetStep, Update,
 };
 

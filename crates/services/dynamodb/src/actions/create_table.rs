@@ -6,18 +6,17 @@ use levada_engine::proto::{
     IndexConfig, IndexRow, KeyPart, KeySchema, KeyType, Projection, TableRow, TableSizeReply,
     Throughput,
 };
+use levada_host::{Failure, random};
 use levada_types::limits::{INDEX_ATTRIBUTES_MAX, TABLE_TAGS_MAX, TABLES_MAX};
-use levada_wire::dynamodb::{
-    AttributeDefinitionInput, CreateTableRequest, DynamoDbError, DynamoDbErrorKind, IndexInput,
-    KeySchemaElementInput, TableDescriptionResponse, TableStatus, TagInput, ThroughputInput,
-};
 
 use super::context::Context;
 use super::describe::describe;
 use super::reserved::is_reserved;
 use super::{encryption, policy, refusal};
-use levada_host::Failure;
-use levada_host::random;
+use crate::codec::{
+    AttributeDefinitionInput, CreateTableRequest, DynamoDbError, DynamoDbErrorKind, IndexInput,
+    KeySchemaElementInput, TableDescriptionResponse, TableStatus, TagInput, ThroughputInput,
+};
 
 /// The types of attributes, by name.
 pub(super) type Definitions = BTreeMap<String, KeyType>;

@@ -3,14 +3,14 @@
 use levada_broker::Table;
 use levada_engine::proto::{IndexRow, KeySchema, Projection, TableSizeReply, Throughput};
 use levada_types::Timestamp;
-use levada_wire::dynamodb::{
+
+use super::context::{Context, arn_of};
+use super::{encryption, keys};
+use crate::codec::{
     self, AttributeDefinition, BillingMode, BillingModeSummary, IndexDescription, KeySchemaElement,
     KeyType, ProjectionType, ScalarType, TableClassSummary, TableDescription, TableStatus,
     ThroughputDescription, WarmThroughput,
 };
-
-use super::context::{Context, arn_of};
-use super::{encryption, keys};
 
 /// What a table that is paid for by its use takes at once, by AWS's documentation.
 const WARM_READS: u64 = 12_000;
@@ -78,7 +78,7 @@ pub(super) fn describe(
 }
 
 fn scalar(name: &str) -> ScalarType {
-    use levada_wire::kinesis::Values as _;
+    use levada_wire::model::Values as _;
     ScalarType::from_name(name).unwrap_or_default()
 }
 
@@ -122,7 +122,7 @@ fn describe_index(table: &Table, index: &IndexRow, status: TableStatus) -> Index
         index_arn: format!("{}/index/{}", arn_of(table), config.name),
         key_schema: elements(&config.key.unwrap_or_default()),
         index_name: config.name,
-        projection: dynamodb::Projection {
+        projection: codec::Projection {
             projection_type: kind,
             non_key_attributes: names,
         },

@@ -2,11 +2,11 @@
 
 use levada_broker::Table;
 use levada_engine::proto::TableRow;
-use levada_wire::dynamodb::{DynamoDbError, EncryptionDescription, EncryptionInput};
+use levada_host::encryption::NO_MASTER_KEY;
 
 use super::context::Context;
 use super::reserved::KEY;
-use levada_host::encryption::NO_MASTER_KEY;
+use crate::codec::{DynamoDbError, EncryptionDescription, EncryptionInput};
 
 /// Applies the encryption settings of a request. Without any the key stays as it is.
 pub(super) fn set(

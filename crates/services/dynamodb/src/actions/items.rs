@@ -6,17 +6,17 @@ use levada_broker::Table;
 use levada_engine::proto::{
     ItemRead, ItemWrite, ReadItems, Returned, WriteDelete, WriteItems, item_write,
 };
+use levada_host::Failure;
 use levada_types::Item;
 use levada_types::attribute::{decode_item, encode_item};
-use levada_wire::dynamodb::{
-    ConsumedCapacity, DeleteItemRequest, GetItemRequest, GetItemResponse, PutItemRequest,
-    ReturnValues, UpdateItemRequest, WriteItemResponse,
-};
 
 use super::context::Context;
 use super::size::EncodedSize;
 use super::{convert, keys, refusal};
-use levada_host::Failure;
+use crate::codec::{
+    ConsumedCapacity, DeleteItemRequest, GetItemRequest, GetItemResponse, PutItemRequest,
+    ReturnValues, UpdateItemRequest, WriteItemResponse,
+};
 
 /// Bytes of a write capacity unit.
 const WRITE_UNIT_BYTES: u64 = 1_024;

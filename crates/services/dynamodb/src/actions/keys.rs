@@ -5,9 +5,9 @@ use levada_engine::proto::{IndexConfig, KeyPart, KeySchema, KeyType};
 use levada_types::attribute::item_size;
 use levada_types::limits::{HASH_KEY_BYTES_MAX, ITEM_BYTES_MAX, RANGE_KEY_BYTES_MAX};
 use levada_types::{AttributeValue, Item};
-use levada_wire::dynamodb::DynamoDbError;
 
 use super::refusal;
+use crate::codec::DynamoDbError;
 
 /// The parts of a key.
 pub(super) fn parts(key: &KeySchema) -> impl Iterator<Item = &KeyPart> {

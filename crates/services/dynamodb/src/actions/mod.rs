@@ -21,13 +21,12 @@ mod transactions;
 mod update_table;
 
 use levada_broker::RouteError;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::Encoded;
-use levada_wire::dynamodb::{Request, Response};
 
+use crate::codec::{Request, Response};
 use context::Context;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
+
 pub(crate) use reserved::policy_of_table;
 pub(crate) use settings::tags_of_table;
 

@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use levada_broker::Table;
 use levada_engine::proto::{IndexConfig, QueryTable};
+use levada_host::Failure;
 use levada_types::Item;
 use levada_types::attribute::encode_item;
 use levada_types::limits::TABLE_PAGE_BYTES_MAX;
-use levada_wire::dynamodb::expression::{KeyQuery, RangeTest};
-use levada_wire::dynamodb::{
-    DynamoDbError, EncodedItem, PageParts, PageResponse, QueryRequest, ScanRequest,
-};
 
 use super::context::Context;
 use super::items::{capacity, found, read_units};
 use super::size::{EncodedSize, page_rows_max};
 use super::{convert, keys};
-use levada_host::Failure;
+use crate::codec::expression::{KeyQuery, RangeTest};
+use crate::codec::{
+    DynamoDbError, EncodedItem, PageParts, PageResponse, QueryRequest, ScanRequest,
+};
 
 /// The parameters that `Query` and `Scan` have in common.
 struct Asked<'a> {

@@ -2,15 +2,15 @@
 
 use levada_broker::Table;
 use levada_engine::proto::TableRow;
+use levada_host::Failure;
 use levada_policy::iam::Policy;
-use levada_wire::dynamodb::{
-    DynamoDbError, DynamoDbErrorKind, ResourcePolicyRequest, ResourcePolicyResponse,
-};
 use levada_wire::message::deduplication::hash;
 
 use super::context::{Context, arn_of};
 use super::reserved::{POLICY, policy_of_table};
-use levada_host::Failure;
+use crate::codec::{
+    DynamoDbError, DynamoDbErrorKind, ResourcePolicyRequest, ResourcePolicyResponse,
+};
 
 /// Bytes of a policy, blanks included. Source: the API reference.
 const POLICY_BYTES_MAX: usize = 20 * 1_024;

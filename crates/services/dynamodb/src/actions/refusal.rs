@@ -3,13 +3,13 @@
 
 use levada_broker::{RouteError, Table};
 use levada_engine::proto::{CatalogRefusal, WriteResult, WriteStatus, item_write};
+use levada_host::Failure;
 use levada_types::attribute::decode_item;
 use levada_types::{Item, attribute};
 use levada_wire::AwsError;
-use levada_wire::dynamodb::{CancellationReason, DynamoDbError, DynamoDbErrorKind, EncodedItem};
 use tracing::error;
 
-use levada_host::Failure;
+use crate::codec::{CancellationReason, DynamoDbError, DynamoDbErrorKind, EncodedItem};
 
 /// The error for a refused change of a table.
 pub(super) fn of_table(refusal: CatalogRefusal, table: &str) -> Failure {

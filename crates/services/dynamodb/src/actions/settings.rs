@@ -3,8 +3,13 @@
 use std::collections::BTreeMap;
 
 use levada_broker::Table;
+use levada_host::Failure;
 use levada_types::Timestamp;
-use levada_wire::dynamodb::{
+
+use super::context::Context;
+use super::create_table::put_tags;
+use super::reserved::is_reserved;
+use crate::codec::{
     ContinuousBackupsDescription, ContinuousBackupsResponse, DescribeContinuousBackupsRequest,
     DescribeTimeToLiveRequest, DescribeTimeToLiveResponse, DynamoDbError, DynamoDbErrorKind, Empty,
     ListTagsOfResourceRequest, ListTagsOfResourceResponse, PointInTimeRecoveryDescription, Switch,
@@ -12,11 +17,6 @@ use levada_wire::dynamodb::{
     UpdateContinuousBackupsRequest, UpdateTimeToLiveRequest, UpdateTimeToLiveResponse,
     check_time_to_live, table_name,
 };
-
-use super::context::Context;
-use super::create_table::put_tags;
-use super::reserved::is_reserved;
-use levada_host::Failure;
 
 /// The recovery period that AWS sets if a request gives none.
 const RECOVERY_DAYS_DEFAULT: u32 = 35;

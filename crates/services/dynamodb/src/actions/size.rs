@@ -1,8 +1,9 @@
 //! Limits what one request sends to a partition, after its expressions are expanded and its numbers written out.
 
 use levada_engine::proto::QueryTable;
-use levada_wire::dynamodb::DynamoDbError;
 use prost::Message;
+
+use crate::codec::DynamoDbError;
 
 /// Encoded bytes of a request's reads or writes. A message between nodes holds 16 MiB.
 const ENCODED_BYTES_MAX: usize = 15 << 20;

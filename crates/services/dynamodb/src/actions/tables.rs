@@ -1,17 +1,17 @@
 //! `DescribeTable`, `DeleteTable`, `ListTables`.
 
 use levada_engine::proto::{CatalogRefusal, TableSizeReply};
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_types::limits::TABLES_LISTED_MAX;
-use levada_wire::dynamodb::{
-    DeleteTableRequest, DescribeTableRequest, DescribeTableResponse, DynamoDbError,
-    ListTablesRequest, ListTablesResponse, TableDescriptionResponse, TableStatus,
-};
 
 use super::context::{Context, too_many_changes};
 use super::describe::describe;
 use super::refusal;
-use levada_host::Failure;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use crate::codec::{
+    DeleteTableRequest, DescribeTableRequest, DescribeTableResponse, DynamoDbError,
+    ListTablesRequest, ListTablesResponse, TableDescriptionResponse, TableStatus,
+};
 
 pub(super) async fn describe_table(
     cx: &Context<'_>,

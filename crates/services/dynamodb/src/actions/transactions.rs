@@ -9,14 +9,10 @@ use levada_engine::proto::{
     ItemRead, ItemWrite, ReadItems, TokenResult, WriteCheck, WriteDelete, WriteItems, WriteStatus,
     item_write,
 };
+use levada_host::Failure;
 use levada_types::attribute::{encode_item, item_size};
 use levada_types::limits::TRANSACTION_BYTES_MAX;
 use levada_wire::AwsError;
-use levada_wire::dynamodb::{
-    ConsumedCapacity, DynamoDbError, DynamoDbErrorKind, EncodedItem, ItemResponse, TransactAction,
-    TransactGetItemsRequest, TransactGetItemsResponse, TransactWriteItem,
-    TransactWriteItemsRequest, TransactWriteItemsResponse,
-};
 use prost::Message as _;
 use sha2::{Digest, Sha256};
 
@@ -24,7 +20,11 @@ use super::context::Context;
 use super::items::{asks_capacity, read_of, read_units, write_of, write_units};
 use super::size::EncodedSize;
 use super::{convert, keys, refusal};
-use levada_host::Failure;
+use crate::codec::{
+    ConsumedCapacity, DynamoDbError, DynamoDbErrorKind, EncodedItem, ItemResponse, TransactAction,
+    TransactGetItemsRequest, TransactGetItemsResponse, TransactWriteItem,
+    TransactWriteItemsRequest, TransactWriteItemsResponse,
+};
 
 /// Refuses tables in different partitions. All tables of an account in a region are in one.
 fn must_be_together(tables: &[Arc<Table>]) -> Result<(), DynamoDbError> {

@@ -3,17 +3,17 @@
 
 use levada_broker::Table;
 use levada_engine::proto::{TableRow, TableSizeReply};
+use levada_host::Failure;
 use levada_types::limits::TABLE_INDEXES_MAX;
-use levada_wire::dynamodb::{
-    DynamoDbError, DynamoDbErrorKind, IndexUpdateInput, TableDescriptionResponse, TableStatus,
-    UpdateTableRequest, too_many_indexes,
-};
 
 use super::context::Context;
 use super::create_table::{Definitions, definitions_of, index_of, name_of, sort, throughput_of};
 use super::describe::describe;
 use super::{encryption, keys};
-use levada_host::Failure;
+use crate::codec::{
+    DynamoDbError, DynamoDbErrorKind, IndexUpdateInput, TableDescriptionResponse, TableStatus,
+    UpdateTableRequest, too_many_indexes,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

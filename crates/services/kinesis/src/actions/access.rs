@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
+use levada_host::auth::access::AccessRequest;
 use levada_types::AccountId;
-use levada_wire::kinesis::{Action, KinesisError};
 
 use super::context::Context;
-use levada_host::auth::access::AccessRequest;
+use crate::codec::{Action, KinesisError};
 
 /// What a policy is attached to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub(super) fn check_access(
     };
     access.check(cx.caller, policy, asked).map_err(|refusal| {
         let why = |action: &str| refusal.words(action);
-        KinesisError::access_denied(&cx.caller.arn(), action, &resource, why)
+        KinesisError::access_denied(&cx.caller.arn(), action.name(), &resource, why)
     })
 }
 
@@ -96,7 +96,7 @@ fn protect_audit_stream(
             let why = |_: &str| " because only the cluster writes to its audit stream".to_owned();
             return Err(KinesisError::access_denied(
                 &cx.caller.arn(),
-                cx.action,
+                cx.action.name(),
                 &resource,
                 why,
             ));

@@ -1,16 +1,15 @@
 //! An account's limits and settings: `DescribeLimits`, `DescribeAccountSettings`, `UpdateAccountSettings`.
 
 use levada_broker::StreamCounts;
+use levada_host::{Caller, Failure};
 use levada_types::limits::{ON_DEMAND_STREAMS_MAX, SHARDS_MAX};
-use levada_wire::kinesis::{
+
+use super::context::Context;
+use crate::codec::{
     AccountSettingsResponse, Commitment, CommitmentInputStatus, DescribeAccountSettingsRequest,
     DescribeLimitsRequest, DescribeLimitsResponse, KinesisError, KinesisErrorKind,
     UpdateAccountSettingsRequest, Values as _,
 };
-
-use super::context::Context;
-use levada_host::Caller;
-use levada_host::Failure;
 
 pub(super) async fn describe_limits(
     cx: &Context<'_>,

@@ -13,18 +13,18 @@ use levada_host::{Failure, random};
 use levada_types::Timestamp;
 use levada_types::limits::TAGS_OF_STREAM_MAX;
 use levada_wire::AwsError;
-use levada_wire::kinesis::{
-    ChannelArn, ChannelBucket, ChannelDescription, ChannelDescriptionResponse, ChannelStatus,
-    ChannelStream, ChannelSummary, CreateChannelRequest, DeadLetterBucket, DeleteChannelRequest,
-    DescribeChannelRequest, Empty, KinesisError, KinesisErrorKind, ListChannelsRequest,
-    ListChannelsResponse, QueueStreamIdentifier, StreamArn, UpdateChannelRequest,
-};
 
 use super::access::{self, Attached};
 use super::context::{Context, must_be_active, reference_to};
 use super::list_shards::has_creation_time;
 use super::opaque_tokens::Kind;
 use super::{encryption, pages};
+use crate::codec::{
+    ChannelArn, ChannelBucket, ChannelDescription, ChannelDescriptionResponse, ChannelStatus,
+    ChannelStream, ChannelSummary, CreateChannelRequest, DeadLetterBucket, DeleteChannelRequest,
+    DescribeChannelRequest, Empty, KinesisError, KinesisErrorKind, ListChannelsRequest,
+    ListChannelsResponse, QueueStreamIdentifier, StreamArn, UpdateChannelRequest,
+};
 
 /// The default and the maximum of `MaxResults`.
 const PAGE_MAX: usize = 100;

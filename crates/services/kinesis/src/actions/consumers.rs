@@ -4,14 +4,9 @@ use std::sync::Arc;
 
 use levada_broker::Stream;
 use levada_engine::proto::{ConsumerRow, StreamRow};
+use levada_host::Failure;
 use levada_types::Timestamp;
 use levada_wire::AwsError;
-use levada_wire::kinesis::{
-    Consumer, ConsumerArn, ConsumerReference, ConsumerStatus, DeregisterStreamConsumerRequest,
-    DescribeStreamConsumerRequest, DescribeStreamConsumerResponse, Empty, KinesisError,
-    KinesisErrorKind, ListStreamConsumersRequest, ListStreamConsumersResponse,
-    RegisterStreamConsumerRequest, RegisterStreamConsumerResponse, StreamArn, StreamQueueArn,
-};
 
 use super::access::{self, Attached};
 use super::context::{Context, arn_of, must_be_active, reference_of, reference_to};
@@ -19,7 +14,12 @@ use super::list_shards::{check_creation_time, check_same_stream};
 use super::opaque_tokens::Kind;
 use super::pages;
 use super::queues::{self, must_have_room_for_reader};
-use levada_host::Failure;
+use crate::codec::{
+    Consumer, ConsumerArn, ConsumerReference, ConsumerStatus, DeregisterStreamConsumerRequest,
+    DescribeStreamConsumerRequest, DescribeStreamConsumerResponse, Empty, KinesisError,
+    KinesisErrorKind, ListStreamConsumersRequest, ListStreamConsumersResponse,
+    RegisterStreamConsumerRequest, RegisterStreamConsumerResponse, StreamArn, StreamQueueArn,
+};
 
 /// The most consumers of a page, and the default.
 const PAGE_MAX: usize = 100;

@@ -5,18 +5,16 @@ use std::sync::Arc;
 use levada_broker::{Broker, Resharding, Stream};
 use levada_engine::proto::{CatalogRefusal, StreamRow, StreamStatus};
 use levada_firehose::view;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
-use levada_wire::kinesis::{
-    Action, KinesisError, KinesisErrorKind, Shape, StreamArn, StreamReference, Values as _,
-};
 
 use super::access::{self, Attached};
 use super::opaque_tokens::Seal;
 use super::refusal;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use crate::codec::{
+    Action, KinesisError, KinesisErrorKind, Shape, StreamArn, StreamReference, Values as _,
+};
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {

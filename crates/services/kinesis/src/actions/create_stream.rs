@@ -3,16 +3,14 @@
 use levada_broker::StreamCounts;
 use levada_engine::proto::StreamRow;
 use levada_firehose::view::NAME_PREFIX;
+use levada_host::Failure;
 use levada_types::limits::{
     MAX_RECORD_SIZE_KIB_MIN, ON_DEMAND_SHARDS, ON_DEMAND_STREAMS_MAX, STREAM_RETENTION_HOURS_MIN,
-};
-use levada_wire::kinesis::{
-    CreateStreamRequest, Empty, KinesisError, KinesisErrorKind, StreamMode,
 };
 
 use super::context::Context;
 use super::{account, refusal};
-use levada_host::Failure;
+use crate::codec::{CreateStreamRequest, Empty, KinesisError, KinesisErrorKind, StreamMode};
 
 pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Result<Empty, Failure> {
     let (owner, region) = (cx.caller.account, &cx.caller.region);

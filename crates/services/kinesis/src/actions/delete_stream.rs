@@ -1,11 +1,11 @@
 //! `DeleteStream`.
 
 use levada_engine::proto::StreamStatus;
-use levada_wire::kinesis::{DeleteStreamRequest, Empty, KinesisError, KinesisErrorKind};
+use levada_host::Failure;
 
 use super::context::{Context, Edit, reference_of};
 use super::{channels, queues::must_have_no_queues};
-use levada_host::Failure;
+use crate::codec::{DeleteStreamRequest, Empty, KinesisError, KinesisErrorKind};
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteStreamRequest) -> Result<Empty, Failure> {
     let with_consumers = request.enforce_consumer_deletion == Some(true);

@@ -2,17 +2,17 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_wire::kinesis::{
+use levada_host::Failure;
+
+use super::context::{Context, reference_of};
+use super::status::status_of;
+use super::{channels, pages, shards};
+use crate::codec::{
     DescribeStreamRequest, DescribeStreamResponse, DescribeStreamSummaryRequest,
     DescribeStreamSummaryResponse, EncryptionType, EnhancedMetrics, MetricsName,
     RecordDistributionStrategy, StreamArn, StreamDescription, StreamDescriptionSummary, StreamMode,
     StreamModeDetails, Values as _, WarmThroughput,
 };
-
-use super::context::{Context, reference_of};
-use super::status::status_of;
-use super::{channels, pages, shards};
-use levada_host::Failure;
 
 /// The most shards of a page, and the default.
 const PAGE_MAX: usize = 100;

@@ -2,18 +2,14 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_host::encryption::KeyOperation;
-use levada_wire::kinesis::{
+use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
+use levada_host::{Caller, Failure, Host};
+
+use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
+use crate::codec::{
     Empty, EncryptionType, KinesisError, KinesisErrorKind as Kind, StartStreamEncryptionRequest,
     StopStreamEncryptionRequest, StreamReference, Values as _,
 };
-
-use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
-use levada_host::encryption::NO_MASTER_KEY;
-use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
 
 /// What a producer needs of the key. Source: the developer guide, "Permissions to use user-generated KMS keys".
 pub(super) const TO_PUT: &[KeyOperation] = &[KeyOperation::GenerateDataKey];

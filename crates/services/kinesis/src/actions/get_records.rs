@@ -2,14 +2,14 @@
 
 use levada_broker::Counted;
 use levada_firehose::view;
+use levada_host::Failure;
+use levada_host::web::memory::reserve_shard_read;
 use levada_types::limits::{GET_RECORDS_MAX, RECORDS_BYTES_MAX};
-use levada_wire::kinesis::{GetRecordsRequest, GetRecordsResponse, KinesisError, StreamArn};
 
 use super::context::{Context, end_dry_run, reference_to};
 use super::opaque_tokens::ShardIterator;
 use super::{encryption, refusal, shards};
-use levada_host::Failure;
-use levada_host::web::memory::reserve_shard_read;
+use crate::codec::{GetRecordsRequest, GetRecordsResponse, KinesisError, StreamArn};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,11 +1,11 @@
 //! `GetShardIterator`.
 
-use levada_wire::kinesis::{GetShardIteratorRequest, GetShardIteratorResponse};
+use levada_host::Failure;
 
 use super::context::{Context, end_dry_run, reference_of};
 use super::opaque_tokens::ShardIterator;
 use super::{refusal, shards, start};
-use levada_host::Failure;
+use crate::codec::{GetShardIteratorRequest, GetShardIteratorResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,

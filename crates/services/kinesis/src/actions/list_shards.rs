@@ -2,17 +2,14 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::ShardRow;
+use levada_host::{Failure, clock};
 use levada_types::Timestamp;
-use levada_wire::kinesis::{
-    KinesisError, ListShardsRequest, ListShardsResponse, Shape as _, ShardFilter,
-};
 use levada_wire::protocol::member::EpochTime;
 
 use super::context::{Context, reference_of};
 use super::opaque_tokens::Kind;
 use super::{pages, shards};
-use levada_host::Failure;
-use levada_host::clock;
+use crate::codec::{KinesisError, ListShardsRequest, ListShardsResponse, Shape as _, ShardFilter};
 
 /// The most shards of a page, and the default.
 const PAGE_MAX: usize = 1_000;

@@ -1,13 +1,13 @@
 //! `ListStreams`.
 
-use levada_wire::kinesis::{ListStreamsRequest, ListStreamsResponse, StreamSummary};
+use levada_host::Failure;
 
 use super::context::{Context, arn_of};
 use super::describe::mode_of;
 use super::opaque_tokens::Kind;
 use super::pages;
 use super::status::status_of;
-use levada_host::Failure;
+use crate::codec::{ListStreamsRequest, ListStreamsResponse, StreamSummary};
 
 /// The most streams of a page, and the default.
 const PAGE_MAX: usize = 100;

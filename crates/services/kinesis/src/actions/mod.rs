@@ -35,10 +35,11 @@ mod subscribe_to_shard;
 mod tags;
 
 use levada_broker::RouteError;
-use levada_wire::kinesis::{KinesisError, KinesisErrorKind, Request, Response};
 use levada_wire::{AwsError, Protocol};
 
+use crate::codec::{KinesisError, KinesisErrorKind, Request, Response};
 use context::Context;
+
 pub(crate) use context::is_usable;
 pub(crate) use encryption::{TO_READ, check_key};
 use levada_host::Caller;

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_wire::kinesis::{
-    DisableEnhancedMonitoringRequest, EnableEnhancedMonitoringRequest, EnhancedMonitoringResponse,
-    MetricsName, StreamReference, Values as _,
-};
+use levada_host::Failure;
 
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
 use super::describe::metrics_of;
-use levada_host::Failure;
+use crate::codec::{
+    DisableEnhancedMonitoringRequest, EnableEnhancedMonitoringRequest, EnhancedMonitoringResponse,
+    MetricsName, StreamReference, Values as _,
+};
 
 pub(super) async fn enable(
     cx: &Context<'_>,

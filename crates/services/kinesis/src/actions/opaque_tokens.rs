@@ -1,9 +1,10 @@
 //! Shard iterators, and the kinds of token that the actions of streams give out.
 
-use levada_types::AccountId;
-use levada_wire::kinesis::{KinesisError, KinesisErrorKind};
-
 use levada_host::clock;
+use levada_types::AccountId;
+
+use crate::codec::{KinesisError, KinesisErrorKind};
+
 pub(super) use levada_host::seal::{Fields, Kind, Seal};
 
 /// For how long an iterator or a page token is valid, in milliseconds.

@@ -1,10 +1,10 @@
 //! Paging for listings: page sizes, starting points and page tokens.
 
 use levada_broker::Stream;
-use levada_wire::kinesis::{KinesisError, KinesisErrorKind, ShardId};
 
 use super::context::Context;
 use super::opaque_tokens::{Fields, Kind, VALID_FOR_MS};
+use crate::codec::{KinesisError, KinesisErrorKind, ShardId};
 
 /// The size of a page. As on AWS, `max` is the default and the upper bound.
 pub(super) fn size(asked: Option<i64>, max: usize) -> usize {

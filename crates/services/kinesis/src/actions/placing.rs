@@ -1,10 +1,10 @@
 //! Chooses the shard of each record: by its key or, on a stream with the distribution strategy `AUTO`, by round robin.
 
 use levada_broker::{Stream, StreamRecord, hash_of};
-use levada_wire::kinesis::{HashKey, RecordDistributionStrategy};
+use levada_host::random;
 
 use super::describe::distribution_of;
-use levada_host::random;
+use crate::codec::{HashKey, RecordDistributionStrategy};
 
 /// Chooses the shards for the records of one request.
 pub(super) enum Placing {

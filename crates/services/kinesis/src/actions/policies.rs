@@ -2,10 +2,7 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::{StreamRow, StreamStatus};
-use levada_wire::kinesis::{
-    DeleteResourcePolicyRequest, Empty, GetResourcePolicyRequest, GetResourcePolicyResponse,
-    KinesisError, KinesisErrorKind, PutResourcePolicyRequest, Values as _,
-};
+use levada_host::Failure;
 
 use super::access::Attached;
 use super::consumers::{Resource, consumer_in};
@@ -13,7 +10,10 @@ use super::context::{Context, reference_to};
 use super::policy_document;
 use super::queues::queue_in;
 use super::status::status_of;
-use levada_host::Failure;
+use crate::codec::{
+    DeleteResourcePolicyRequest, Empty, GetResourcePolicyRequest, GetResourcePolicyResponse,
+    KinesisError, KinesisErrorKind, PutResourcePolicyRequest, Values as _,
+};
 
 /// AWS's answer for a resource without a policy.
 const NO_POLICY: &str = "{}";

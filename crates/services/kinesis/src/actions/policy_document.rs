@@ -6,10 +6,10 @@
 
 use levada_policy::iam::Policy;
 use levada_types::limits::RESOURCE_POLICY_BYTES_MAX;
-use levada_wire::kinesis::KinesisError;
 use serde_json::{Map, Value};
 
 use super::access::Attached;
+use crate::codec::KinesisError;
 
 const VERSIONS: [&str; 2] = ["2012-10-17", "2008-10-17"];
 

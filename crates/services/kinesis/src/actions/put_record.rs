@@ -1,13 +1,13 @@
 //! `PutRecord`.
 
 use levada_broker::{Counted, Put, Stream};
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::kinesis::{KinesisError, PutRecordRequest, PutRecordResponse, SequenceNumber};
 
 use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
 use super::{encryption, refusal, shards};
-use levada_host::Failure;
+use crate::codec::{KinesisError, PutRecordRequest, PutRecordResponse, SequenceNumber};
 
 pub(super) async fn call(
     cx: &Context<'_>,

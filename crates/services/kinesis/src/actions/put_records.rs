@@ -1,15 +1,15 @@
 //! `PutRecords`. Some may succeed where others fail.
 
 use levada_broker::{Counted, Put};
-use levada_wire::kinesis::{
-    KinesisError, KinesisErrorKind, PutRecordsRequest, PutRecordsResponse, PutRecordsResultEntry,
-};
+use levada_host::Failure;
 
 use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
 use super::put_record::throttled;
 use super::{encryption, refusal, shards};
-use levada_host::Failure;
+use crate::codec::{
+    KinesisError, KinesisErrorKind, PutRecordsRequest, PutRecordsResponse, PutRecordsResultEntry,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -7,9 +7,16 @@ use levada_broker::{
     Letters, ReceiveOptions, Received, ReceivedMessage, RouteError, StreamQueue, StreamReceipt,
 };
 use levada_engine::proto::{DeleteResult, VisibilityResult};
+use levada_host::{Caller, Failure};
 use levada_types::Timestamp;
 use levada_types::limits::{QUEUE_RECORDS_MAX, RECORDS_BYTES_MAX, STREAM_QUEUE_WAIT_SECS_DEFAULT};
-use levada_wire::kinesis::{
+use levada_wire::protocol::member::Blob;
+
+use super::access::{Attached, check_access};
+use super::context::Context;
+use super::opaque_tokens::{Fields, Kind, Seal};
+use super::{encryption, queues};
+use crate::codec::{
     AcknowledgeDeadLetterQueueRecordsRequest, AcknowledgeQueueRecordsRequest, BatchErrorEntry,
     BatchResultEntry, KinesisError, KinesisErrorKind, QueueRecord, QueueRecordsBatchResponse,
     ReceiptEntry, ReceiveDeadLetterQueueRecordsRequest, ReceiveQueueRecordsRequest,
@@ -17,15 +24,6 @@ use levada_wire::kinesis::{
     UpdateDeadLetterQueueRecordsVisibilityRequest, UpdateQueueRecordsVisibilityRequest,
     VisibilityEntry,
 };
-use levada_wire::protocol::member::Blob;
-
-use super::access::{Attached, check_access};
-use super::context::Context;
-use super::encryption;
-use super::opaque_tokens::{Fields, Kind, Seal};
-use super::queues;
-use levada_host::Caller;
-use levada_host::Failure;
 
 type Receiving = Result<ReceiveQueueRecordsResponse, Failure>;
 type Batch = Result<QueueRecordsBatchResponse, Failure>;

@@ -4,13 +4,21 @@
 
 use levada_broker::{Stream, StreamQueue};
 use levada_engine::proto::{self, StreamQueueRow, StreamQueueStart, StreamRow};
+use levada_host::Failure;
 use levada_types::Timestamp;
 use levada_types::limits::{
     STREAM_CONSUMERS_MAX, STREAM_QUEUE_RECEIVE_COUNT_DEFAULT, TAGS_OF_STREAM_MAX,
     VISIBILITY_TIMEOUT_SECS_DEFAULT,
 };
 use levada_wire::AwsError;
-use levada_wire::kinesis::{
+use levada_wire::protocol::member::EpochTime;
+
+use super::access::{self, Attached};
+use super::context::{Context, arn_of, must_be_active, reference_to};
+use super::list_shards::has_creation_time;
+use super::opaque_tokens::Kind;
+use super::pages;
+use crate::codec::{
     CreateQueueRequest, DeadLetterConfiguration, DeadLetterTargetType, DeleteQueueRequest,
     DescribeQueueRequest, Empty, KinesisError, KinesisErrorKind, ListQueuesRequest,
     ListQueuesResponse, QueueAttributes, QueueAttributesInput, QueueDescription,
@@ -19,14 +27,6 @@ use levada_wire::kinesis::{
     QueueStreamIdentifier, QueueSummary, StreamArn, StreamQueueArn, UpdateQueueRequest,
     Values as _,
 };
-use levada_wire::protocol::member::EpochTime;
-
-use super::access::{self, Attached};
-use super::context::{Context, arn_of, must_be_active, reference_to};
-use super::list_shards::has_creation_time;
-use super::opaque_tokens::Kind;
-use super::pages;
-use levada_host::Failure;
 
 /// The most queues of a page, and the default. AWS's model allows pages that are shorter than requested.
 const PAGE_MAX: usize = 100;

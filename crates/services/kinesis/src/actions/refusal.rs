@@ -2,12 +2,12 @@
 
 use levada_broker::{RouteError, Stream};
 use levada_engine::proto::CatalogRefusal;
+use levada_host::Failure;
 use levada_types::AccountId;
 use levada_wire::AwsError;
-use levada_wire::kinesis::{KinesisError, KinesisErrorKind, ShardId};
 use tracing::error;
 
-use levada_host::Failure;
+use crate::codec::{KinesisError, KinesisErrorKind, ShardId};
 
 /// The error for a refused change of a stream.
 pub(super) fn of_stream(refusal: CatalogRefusal, stream: &str, account: AccountId) -> Failure {

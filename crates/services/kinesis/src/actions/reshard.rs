@@ -2,16 +2,16 @@
 
 use levada_broker::{Resharding, Stream, hash_of};
 use levada_engine::proto::ShardRow;
+use levada_host::Failure;
 use levada_types::limits::{SHARD_COUNT_MAX, SHARDS_MAX};
-use levada_wire::kinesis::{
-    Empty, KinesisError, KinesisErrorKind, MergeShardsRequest, ShardId, SplitShardRequest,
-    UpdateShardCountRequest, UpdateShardCountResponse,
-};
 
 use super::account;
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
 use super::shards::id_of;
-use levada_host::Failure;
+use crate::codec::{
+    Empty, KinesisError, KinesisErrorKind, MergeShardsRequest, ShardId, SplitShardRequest,
+    UpdateShardCountRequest, UpdateShardCountResponse,
+};
 
 pub(super) async fn split(cx: &Context<'_>, request: SplitShardRequest) -> Result<Empty, Failure> {
     let at = request.new_starting_hash_key()?.0;

@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_wire::kinesis::{
+use levada_host::Failure;
+
+use super::context::{Context, Edit, must_be_active, reference_of};
+use crate::codec::{
     DecreaseStreamRetentionPeriodRequest, Empty, IncreaseStreamRetentionPeriodRequest,
     KinesisError, StreamReference,
 };
-
-use super::context::{Context, Edit, must_be_active, reference_of};
-use levada_host::Failure;
 
 pub(super) async fn increase(
     cx: &Context<'_>,

@@ -3,16 +3,16 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
-use levada_wire::kinesis::{
-    Empty, KinesisError, KinesisErrorKind, StreamMode, UpdateMaxRecordSizeRequest,
-    UpdateStreamModeRequest, UpdateStreamRecordDistributionStrategyRequest,
-    UpdateStreamWarmThroughputRequest, UpdateStreamWarmThroughputResponse, Values as _,
-};
+use levada_host::Failure;
 
 use super::context::{Context, Edit, arn_of, must_be_active, reference_of};
 use super::describe::warm_throughput_of;
 use super::{channels, queues::must_have_no_queues};
-use levada_host::Failure;
+use crate::codec::{
+    Empty, KinesisError, KinesisErrorKind, StreamMode, UpdateMaxRecordSizeRequest,
+    UpdateStreamModeRequest, UpdateStreamRecordDistributionStrategyRequest,
+    UpdateStreamWarmThroughputRequest, UpdateStreamWarmThroughputResponse, Values as _,
+};
 
 pub(super) async fn mode(
     cx: &Context<'_>,

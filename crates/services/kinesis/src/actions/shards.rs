@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use levada_broker::{Stream, hash_of};
 use levada_engine::proto::{Record as Stored, ShardRow};
+use levada_host::encryption::Encryption;
+use levada_host::{Failure, sequence_number};
 use levada_types::Timestamp;
-use levada_wire::kinesis::{
-    ChildShard, EncryptionType, HashKey, HashKeyRange, KinesisError, Record, SequenceNumber,
-    SequenceNumberRange, Shard, ShardId,
-};
 use levada_wire::protocol::member::Blob;
 
 use super::context::Context;
 use super::refusal;
-use levada_host::encryption::Encryption;
-use levada_host::{Failure, sequence_number};
+use crate::codec::{
+    ChildShard, EncryptionType, HashKey, HashKeyRange, KinesisError, Record, SequenceNumber,
+    SequenceNumberRange, Shard, ShardId,
+};
 
 /// The sequence number of a record that was just stored.
 pub(super) fn number_of(shard: u32, opened_at: u64, epoch: u64, position: u64) -> SequenceNumber {

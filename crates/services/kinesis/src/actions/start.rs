@@ -3,13 +3,13 @@
 
 use levada_broker::Stream;
 use levada_engine::proto::ShardRow;
+use levada_host::{Failure, sequence_number};
 use levada_types::Timestamp;
-use levada_wire::kinesis::{KinesisError, Position, SequenceNumber};
 
 use super::context::Context;
 use super::refusal;
 use super::shards::id_of;
-use levada_host::{Failure, sequence_number};
+use crate::codec::{KinesisError, Position, SequenceNumber};
 
 /// How far a timestamp may lie in the future, in milliseconds, because the caller's clock may be ahead.
 const CLOCK_AHEAD_MS: u64 = 1_000;

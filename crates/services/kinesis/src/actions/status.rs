@@ -1,7 +1,8 @@
 //! Converts a stream's stored status to the API's.
 
 use levada_engine::proto::{self, StreamRow};
-use levada_wire::kinesis::StreamStatus;
+
+use crate::codec::StreamStatus;
 
 /// A stream's status.
 pub(super) fn status_of(row: &StreamRow) -> StreamStatus {

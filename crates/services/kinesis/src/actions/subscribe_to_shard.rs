@@ -6,10 +6,9 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscriptionKey, SubscriptionRefused};
 use levada_engine::proto::ShardRow;
-use levada_wire::kinesis::subscribe_to_shard::{exception, initial_response};
-use levada_wire::kinesis::{
-    ConsumerArn, KinesisError, KinesisErrorKind, SubscribeToShardEvent, SubscribeToShardRequest,
-};
+use levada_host::Failure;
+use levada_host::encryption::Encryption;
+use levada_host::web::response::{self, FrameSender, Frames};
 use levada_wire::protocol::event_stream;
 use levada_wire::{Fault, Protocol};
 use tokio::sync::watch;
@@ -19,9 +18,10 @@ use tracing::debug;
 use super::access::{Attached, check_access};
 use super::context::{Context, end_dry_run, is_usable};
 use super::{consumers, encryption, refusal, shards, start};
-use levada_host::Failure;
-use levada_host::encryption::Encryption;
-use levada_host::web::response::{self, FrameSender, Frames};
+use crate::codec::subscribe_to_shard::{exception, initial_response};
+use crate::codec::{
+    ConsumerArn, KinesisError, KinesisErrorKind, SubscribeToShardEvent, SubscribeToShardRequest,
+};
 
 /// For how long a subscription lasts.
 const LASTS: Duration = Duration::from_secs(300);
@@ -277,7 +277,7 @@ impl Subscription {
     fn event(
         &self,
         read: ShardRead,
-        children: Vec<levada_wire::kinesis::ChildShard>,
+        children: Vec<crate::codec::ChildShard>,
     ) -> SubscribeToShardEvent {
         let is_last = !children.is_empty();
         let last = self.next.saturating_sub(1);

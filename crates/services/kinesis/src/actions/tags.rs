@@ -4,19 +4,18 @@ use std::collections::BTreeMap;
 
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
+use levada_host::Failure;
 use levada_types::limits::{STREAM_TAG_KEYS_MAX, TAGS_OF_STREAM_MAX};
-use levada_wire::kinesis::{
+
+use super::consumers::{Resource, consumer_in};
+use super::context::{Context, reference_of, reference_to};
+use super::queues::queue_in;
+use super::{channels, pages};
+use crate::codec::{
     AddTagsToStreamRequest, ChannelArn, Empty, KinesisError, ListTagsForResourceRequest,
     ListTagsForResourceResponse, ListTagsForStreamRequest, ListTagsForStreamResponse,
     RemoveTagsFromStreamRequest, Tag, TagResourceRequest, UntagResourceRequest,
 };
-
-use super::channels;
-use super::consumers::{Resource, consumer_in};
-use super::context::{Context, reference_of, reference_to};
-use super::pages;
-use super::queues::queue_in;
-use levada_host::Failure;
 
 type Tags = BTreeMap<String, String>;
 

@@ -2,11 +2,11 @@
 
 use levada_host::Failure;
 use levada_host::stacks::{Output, Physical, ResourceType, Schema, StackContext, TagList};
-use levada_wire::kinesis::API;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::stream::Encryption;
+use crate::codec::API;
 
 /// Below Kinesis's limit.
 const GENERATED_NAME_LEN_MAX: usize = 64;

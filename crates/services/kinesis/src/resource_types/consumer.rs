@@ -2,11 +2,11 @@
 
 use levada_host::Failure;
 use levada_host::stacks::{Output, Physical, ResourceType, Schema, StackContext, TagList};
-use levada_wire::kinesis::API;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::wait::settled;
+use crate::codec::API;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

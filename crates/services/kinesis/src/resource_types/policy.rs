@@ -2,9 +2,10 @@
 
 use levada_host::Failure;
 use levada_host::stacks::{JsonText, Physical, ResourceType, Schema, StackContext};
-use levada_wire::kinesis::API;
 use serde::Deserialize;
 use serde_json::json;
+
+use crate::codec::API;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

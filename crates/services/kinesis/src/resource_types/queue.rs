@@ -4,11 +4,11 @@ use levada_host::Failure;
 use levada_host::stacks::{Physical, ResourceType, Schema, StackContext, TagList, invalid};
 use levada_types::calendar::rfc3339_ms;
 use levada_types::limits::{STREAM_QUEUE_RECEIVE_COUNT_DEFAULT, VISIBILITY_TIMEOUT_SECS_DEFAULT};
-use levada_wire::kinesis::API;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::wait::settled;
+use crate::codec::API;
 
 /// Below Kinesis's limit.
 const GENERATED_NAME_LEN_MAX: usize = 64;

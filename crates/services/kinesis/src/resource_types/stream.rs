@@ -8,11 +8,11 @@ use levada_host::stacks::{
     Findings, Physical, ResourceType, Retention, Schema, StackContext, TagList, invalid,
 };
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, SHARD_COUNT_MAX, STREAM_RETENTION_HOURS_MIN};
-use levada_wire::kinesis::API;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::wait::settled;
+use crate::codec::API;
 
 /// Kinesis's limit.
 const NAME_LEN_MAX: usize = 128;

@@ -7,7 +7,8 @@ use levada_broker::{RouteError, Stream};
 use levada_engine::proto::StreamStatus;
 use levada_host::Failure;
 use levada_host::stacks::StackContext;
-use levada_wire::kinesis::KinesisError;
+
+use crate::codec::KinesisError;
 
 /// After this time the step fails with a retryable error.
 const WAIT_MAX: Duration = Duration::from_secs(60);

@@ -1,13 +1,13 @@
 //! `ConfirmSubscription`. The token authorizes the request: whoever received it may follow the link, without an
 //! account.
 
-use crate::subscription_arn;
+use levada_host::Failure;
 use levada_types::limits::CONFIRMATION_TOKEN_MS;
-use levada_wire::sns::{ConfirmSubscriptionRequest, ConfirmSubscriptionResponse, SnsError};
 
 use super::confirmation::token_of;
 use super::context::Context;
-use levada_host::Failure;
+use crate::codec::{ConfirmSubscriptionRequest, ConfirmSubscriptionResponse, SnsError};
+use crate::subscription_arn;
 
 pub(super) async fn call(
     cx: &Context<'_>,

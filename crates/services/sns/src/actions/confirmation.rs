@@ -2,24 +2,23 @@
 //! with which its owner can confirm a subscription. They are sent through queues, as other messages are: none is lost
 //! when a node dies, and one that an endpoint does not accept is retried by its delivery policy.
 
-use crate::topic::attributes_of;
-use crate::{signer, subscription_arn};
 use std::sync::Arc;
 
 use levada_broker::{Queue, RouteError, Topic};
 use levada_engine::proto::{NewMessage, SubscriptionRow};
+use levada_host::{Failure, random};
 use levada_types::{QueueArn, QueueId, Timestamp};
-use levada_wire::sns::{
-    Confirmation, ConfirmationKind, MessageAttributeMap, Outgoing, StoredNotification,
-};
-use levada_wire::sqs::StoredMessage;
+use levada_wire::message::StoredMessage;
+use levada_wire::message::deduplication::hash;
 
 use super::context::Context;
+use crate::codec::{
+    Confirmation, ConfirmationKind, MessageAttributeMap, Outgoing, StoredNotification,
+};
 use crate::publisher::SENDER_ID;
 use crate::queue_policy::topic_may_send;
-use levada_host::Failure;
-use levada_host::random;
-use levada_wire::message::deduplication::hash;
+use crate::topic::attributes_of;
+use crate::{signer, subscription_arn};
 
 /// The text form of a token: hexadecimal digits.
 pub(super) fn token_text(token: &[u8]) -> String {
@@ -149,7 +148,7 @@ fn message(
         needs_default: false,
     };
     let deduplication = fifo.then_some(id);
-    let stored = StoredMessage::published(&outgoing, text, SENDER_ID, deduplication, pushed);
+    let stored = crate::codec::published(&outgoing, text, SENDER_ID, deduplication, pushed);
     NewMessage {
         message_id: random::uuid().0.to_vec().into(),
         payload: stored.to_payload(),

@@ -1,22 +1,20 @@
 //! What every action has at hand: the caller, the broker, how to find a topic and a subscription, and how to change
 //! them.
 
-use crate::subscription_arn;
 use std::sync::Arc;
 
 use levada_broker::{Broker, RouteError, Topic};
 use levada_engine::Subscription;
 use levada_engine::proto::{CatalogRefusal, SubscriptionRow, TopicRow};
-use levada_policy::iam::Refusal;
-use levada_wire::sns::{SnsError, SubscriptionArn, TopicArn, is_shared_action};
-
-use super::{policy, refusal};
-use crate::state::State;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
 use levada_host::auth::access::AccessRequest;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::{Caller, Failure, Host};
+use levada_policy::iam::Refusal;
+
+use super::{policy, refusal};
+use crate::codec::{SnsError, SubscriptionArn, TopicArn, is_shared_action};
+use crate::state::State;
+use crate::subscription_arn;
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {

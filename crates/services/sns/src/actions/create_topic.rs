@@ -1,17 +1,17 @@
 //! `CreateTopic`.
 
-use crate::topic::{DATA_PROTECTION, attributes_of};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::Topic;
 use levada_engine::proto::{CatalogRefusal, TopicRow};
-use levada_wire::sns::{CreateTopicRequest, CreateTopicResponse, SnsError, TopicArn};
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 use super::context::Context;
 use super::{encryption, policy, refusal};
-use levada_host::Failure;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use crate::codec::{CreateTopicRequest, CreateTopicResponse, SnsError, TopicArn};
+use crate::topic::{DATA_PROTECTION, attributes_of};
 
 pub(super) async fn call(
     cx: &Context<'_>,

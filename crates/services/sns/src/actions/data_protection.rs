@@ -1,13 +1,13 @@
 //! `PutDataProtectionPolicy` and `GetDataProtectionPolicy`: the policy is stored and returned, but not applied.
 
-use crate::topic::DATA_PROTECTION;
-use levada_wire::sns::{
+use levada_host::Failure;
+
+use super::context::Context;
+use crate::codec::{
     GetDataProtectionPolicyRequest, GetDataProtectionPolicyResponse, NoResult,
     PutDataProtectionPolicyRequest,
 };
-
-use super::context::Context;
-use levada_host::Failure;
+use crate::topic::DATA_PROTECTION;
 
 pub(super) async fn put(
     cx: &Context<'_>,

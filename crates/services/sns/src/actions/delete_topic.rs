@@ -1,14 +1,14 @@
 //! `DeleteTopic`. A missing topic is no error. A topic with an archive is refused, so that no messages are lost by
 //! mistake: its `ArchivePolicy` must be removed first.
 
-use crate::topic::attributes_for_publishing;
 use levada_engine::proto::CatalogRefusal;
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sns::{DeleteTopicRequest, NoResult, SnsError, SnsErrorKind};
 
 use super::context::Context;
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::{DeleteTopicRequest, NoResult, SnsError, SnsErrorKind};
+use crate::topic::attributes_for_publishing;
 
 const ACTION: &str = "DeleteTopic";
 

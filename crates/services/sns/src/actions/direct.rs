@@ -2,19 +2,16 @@
 //! request is answered: after an error the caller may retry, and an answer with a message id means that the SMS gateway
 //! or the push platform has accepted the message.
 
+use levada_host::{Failure, random};
 use levada_types::Timestamp;
-use levada_wire::sns::{
-    PlatformEndpointArn, PublishRequest, PublishResponse, SnsError, SnsErrorKind,
-};
+use levada_wire::message::Uuid;
 
 use super::context::Context;
 use super::platform_events::{Event, PushFailure, publish_event};
+use crate::codec::{PlatformEndpointArn, PublishRequest, PublishResponse, SnsError, SnsErrorKind};
 use crate::deliver::{PhoneMessage, PushOutcome};
 use crate::platform_store::find_platform_endpoint;
 use crate::sms;
-use levada_host::Failure;
-use levada_host::random;
-use levada_wire::message::Uuid;
 
 /// Publishes to a phone, as a text message.
 pub(super) async fn to_number(

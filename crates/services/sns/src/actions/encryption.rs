@@ -3,12 +3,10 @@
 use std::collections::BTreeMap;
 
 use levada_broker::Topic;
-use levada_host::encryption::KeyOperation;
-use levada_wire::sns::{SnsError, SnsErrorKind as Kind};
+use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
 
 use super::context::Context;
-use levada_host::encryption::NO_MASTER_KEY;
-use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
+use crate::codec::{SnsError, SnsErrorKind as Kind};
 
 /// The attribute that names the key.
 pub(super) const ATTRIBUTE: &str = "KmsMasterKeyId";

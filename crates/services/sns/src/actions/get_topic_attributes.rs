@@ -1,16 +1,16 @@
 //! `GetTopicAttributes`.
 
-use crate::replays;
-use crate::topic::attributes_of;
 use levada_broker::{RouteError, Topic};
+use levada_host::Failure;
 use levada_types::Timestamp;
-use levada_wire::sns::{
-    GetTopicAttributesRequest, GetTopicAttributesResponse, SubscriptionCounts, timestamp,
-};
 
 use super::context::Context;
 use super::encryption;
-use levada_host::Failure;
+use crate::codec::{
+    GetTopicAttributesRequest, GetTopicAttributesResponse, SubscriptionCounts, timestamp,
+};
+use crate::replays;
+use crate::topic::attributes_of;
 
 pub(super) async fn call(
     cx: &Context<'_>,

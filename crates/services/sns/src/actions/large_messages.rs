@@ -3,10 +3,11 @@
 //!
 //! Source: "Publishing large messages with Amazon SNS". The page has the error code alone; the messages are Levada's.
 
-use crate::topic::attributes_for_publishing;
 use levada_broker::{Broker, Topic};
 use levada_types::limits::{SNS_LIST_RESULTS, TOPIC_MESSAGE_BYTES_DEFAULT};
-use levada_wire::sns::{SnsError, SubscriptionProtocol, TopicAttributes};
+
+use crate::codec::{SnsError, SubscriptionProtocol, TopicAttributes};
+use crate::topic::attributes_for_publishing;
 
 fn are_large(attributes: &TopicAttributes) -> bool {
     let longest = attributes.maximum_message_size_bytes;

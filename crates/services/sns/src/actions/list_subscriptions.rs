@@ -1,19 +1,19 @@
 //! `ListSubscriptions` and `ListSubscriptionsByTopic`.
 
-use crate::subscription_arn;
 use std::sync::Arc;
 
 use levada_engine::Subscription as Row;
+use levada_host::Failure;
 use levada_types::limits::SNS_LIST_RESULTS;
-use levada_wire::sns::paging::{decode_token, encode_token};
-use levada_wire::sns::{
-    ListSubscriptionsByTopicRequest, ListSubscriptionsRequest, ListSubscriptionsResponse, SnsError,
-    Subscription, TopicArn,
-};
 
 use super::context::Context;
 use super::redaction::redact_password;
-use levada_host::Failure;
+use crate::codec::paging::{decode_token, encode_token};
+use crate::codec::{
+    ListSubscriptionsByTopicRequest, ListSubscriptionsRequest, ListSubscriptionsResponse, SnsError,
+    Subscription, TopicArn,
+};
+use crate::subscription_arn;
 
 /// One more than a page holds, to see whether there is another page.
 const LOOK_FOR: usize = SNS_LIST_RESULTS + 1;

@@ -1,11 +1,11 @@
 //! `ListTopics`.
 
+use levada_host::Failure;
 use levada_types::limits::SNS_LIST_RESULTS;
-use levada_wire::sns::paging::{decode_token, encode_token};
-use levada_wire::sns::{ListTopicsRequest, ListTopicsResponse};
 
 use super::context::Context;
-use levada_host::Failure;
+use crate::codec::paging::{decode_token, encode_token};
+use crate::codec::{ListTopicsRequest, ListTopicsResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -35,14 +35,12 @@ pub(crate) use certificates::{CERTIFICATE_PREFIX, certificate_page};
 pub(crate) use publish::publish_delivery;
 
 use levada_broker::RouteError;
+use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
-use levada_wire::sns::{Request, Response, SnsError};
 
+use crate::codec::{Request, Response, SnsError};
 use crate::state::State;
 use context::Context;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
 
 /// Answers a request.
 pub(crate) async fn call(

@@ -1,13 +1,13 @@
 //! Whether a caller may have a topic write somewhere, and hand roles to SNS.
 
 use levada_broker::Topic;
+use levada_host::Failure;
 use levada_types::QueueArn;
 use levada_wire::AwsError;
-use levada_wire::sns::{Request, SnsError, SnsErrorKind, SubscriptionAttributes};
 
 use super::context::Context;
+use crate::codec::{Request, SnsError, SnsErrorKind, SubscriptionAttributes};
 use crate::queue_policy::SENDER;
-use levada_host::Failure;
 
 const SERVICE: &str = "sns.amazonaws.com";
 

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use crate::publisher::{Message, Publisher};
 use levada_broker::{Counted, PublishError, RouteError, Topic};
 use levada_engine::proto::Published;
+use levada_host::Failure;
+use levada_host::limits::PUBLISH_ATTEMPTS_MAX;
 use levada_wire::message::Uuid;
-use levada_wire::sns::{SnsError, TopicArn, sequence_number};
 
 use super::context::Context;
 use super::{encryption, refusal};
-use levada_host::Failure;
-use levada_host::limits::PUBLISH_ATTEMPTS_MAX;
+use crate::codec::{SnsError, TopicArn, sequence_number};
+use crate::publisher::{Message, Publisher};
 
 /// What the response has for a published message: its id, and on a FIFO topic its sequence number.
 pub(super) fn answer(topic: &Topic, published: &Published) -> (String, Option<String>) {

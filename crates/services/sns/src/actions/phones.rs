@@ -2,7 +2,11 @@
 //! opted out, so none has here, and there is no sandbox.
 
 use levada_broker::Before;
-use levada_wire::sns::{
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+
+use super::context::Context;
+use crate::codec::{
     CheckIfPhoneNumberIsOptedOutRequest, CheckIfPhoneNumberIsOptedOutResponse,
     CreateSMSSandboxPhoneNumberRequest, DeleteSMSSandboxPhoneNumberRequest, Empty,
     GetSMSAttributesRequest, GetSMSAttributesResponse, GetSMSSandboxAccountStatusRequest,
@@ -12,12 +16,8 @@ use levada_wire::sns::{
     ListSMSSandboxPhoneNumbersResponse, OptInPhoneNumberRequest, SetSMSAttributesRequest, SnsError,
     VerifySMSSandboxPhoneNumberRequest,
 };
-
-use super::context::Context;
 use crate::platform_store::{self, Attributes, Changed};
 use crate::sms::{KIND, name_of, settings};
-use levada_host::Failure;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 
 fn no_sandbox() -> Failure {
     // Levada's own message: AWS always has a sandbox.

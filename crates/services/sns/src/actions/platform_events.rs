@@ -4,21 +4,21 @@
 //! Source: "Amazon SNS application event notifications". `DeliveryFailure` has the format that was recorded from AWS.
 //! The other events have the same members except those about the failure; that is from memory.
 
-use crate::topic::attributes_for_publishing;
+use levada_host::Failure;
 use levada_types::Timestamp;
 use levada_types::limits::SUBJECT_LEN_MAX;
-use levada_wire::sns::{
-    self, MessageAttributeMap, PlatformApplicationAttributeName as Name, PlatformEndpointArn,
-    TopicArn, timestamp,
-};
 use serde_json::{Value, json};
 use tracing::debug;
 
 use super::context::Context;
 use super::outgoing;
+use crate::codec::{
+    self, MessageAttributeMap, PlatformApplicationAttributeName as Name, PlatformEndpointArn,
+    TopicArn, timestamp,
+};
 use crate::platform_store::Attributes;
 use crate::publisher::Message;
-use levada_host::Failure;
+use crate::topic::attributes_for_publishing;
 
 /// What became of an endpoint.
 #[derive(Clone, Copy, Debug)]
@@ -128,7 +128,7 @@ async fn publish(
     let topic = cx.topic(&arn, "Publish").await?;
     let facts = attributes_for_publishing(&topic.row).facts();
     let none = MessageAttributeMap::new();
-    let outgoing = sns::Outgoing {
+    let outgoing = codec::Outgoing {
         message: text,
         subject: Some(subject),
         structure: None,

@@ -1,9 +1,13 @@
 //! Actions on platform applications and their endpoints. Both are in the shared store, where deliveries read them.
 
 use levada_broker::{Before, ShelfPut};
+use levada_host::Failure;
 use levada_types::limits::SNS_LIST_RESULTS;
-use levada_wire::sns::paging::{decode_token, encode_token};
-use levada_wire::sns::{
+
+use super::context::Context;
+use super::platform_events::{self, Event};
+use crate::codec::paging::{decode_token, encode_token};
+use crate::codec::{
     Attribute, CreatePlatformApplicationRequest, CreatePlatformApplicationResponse,
     CreatePlatformEndpointRequest, CreatePlatformEndpointResponse, DeleteEndpointRequest,
     DeletePlatformApplicationRequest, GetEndpointAttributesRequest, GetEndpointAttributesResponse,
@@ -14,14 +18,10 @@ use levada_wire::sns::{
     PlatformEndpoint as ListedEndpoint, PlatformEndpointArn, SetEndpointAttributesRequest,
     SetPlatformApplicationAttributesRequest, SnsError,
 };
-
-use super::context::Context;
-use super::platform_events::{self, Event};
 use crate::platform_store::{
     self as store, Attributes, Changed, application_name, applications_of, endpoint_id,
     endpoints_of, written,
 };
-use levada_host::Failure;
 
 /// Endpoint ids that are tried for one token. An endpoint keeps its id when its token is changed, so the first id of a
 /// token may belong to an endpoint that has another token now.

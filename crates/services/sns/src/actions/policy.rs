@@ -1,15 +1,15 @@
 //! A topic's policy: its validation, and its edits by `AddPermission` and `RemovePermission`. `context.rs` evaluates
 //! it.
 
-use crate::topic::attributes_of;
+use levada_host::Failure;
 use levada_policy::iam::Policy;
-use levada_wire::sns::{
-    AddPermissionRequest, NoResult, RemovePermissionRequest, SnsError, TopicArn, default_policy,
-};
 use tracing::info;
 
 use super::context::Context;
-use levada_host::Failure;
+use crate::codec::{
+    AddPermissionRequest, NoResult, RemovePermissionRequest, SnsError, TopicArn, default_policy,
+};
+use crate::topic::attributes_of;
 
 /// The topic attribute that holds the policy.
 pub(super) const ATTRIBUTE: &str = "Policy";

@@ -1,17 +1,15 @@
 //! `Publish`.
 
-use crate::topic::attributes_for_publishing;
+use levada_host::delivery::Write;
+use levada_host::{Caller, Failure};
 use levada_wire::AwsError;
-use levada_wire::sns::{PublishRequest, PublishResponse, PublishTarget, Request, TopicArn};
 
 use super::context::Context;
-use super::direct;
-use super::outgoing;
+use super::{direct, outgoing};
+use crate::codec::{PublishRequest, PublishResponse, PublishTarget, Request, TopicArn};
 use crate::publisher::Message;
 use crate::state::State;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::delivery::Write;
+use crate::topic::attributes_for_publishing;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,12 +1,12 @@
 //! `PublishBatch`: the messages are published by one command, all or none.
 
-use crate::topic::attributes_for_publishing;
-use levada_wire::sns::{PublishBatchRequest, PublishBatchResponse, PublishBatchResultEntry};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::outgoing;
+use crate::codec::{PublishBatchRequest, PublishBatchResponse, PublishBatchResultEntry};
 use crate::publisher::Message;
-use levada_host::Failure;
+use crate::topic::attributes_for_publishing;
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -2,11 +2,11 @@
 
 use levada_broker::RouteError;
 use levada_engine::proto::CatalogRefusal;
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sns::SnsError;
 use tracing::error;
 
-use levada_host::Failure;
+use crate::codec::SnsError;
 
 /// The error for a refused change of a topic or a subscription.
 pub(super) fn of_change(refusal: CatalogRefusal, what: &str) -> Failure {

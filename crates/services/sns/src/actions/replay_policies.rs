@@ -2,11 +2,12 @@
 //! policy is set; messages that expire afterwards are left out of the replay. The error messages are Levada's: AWS
 //! documents none.
 
-use crate::topic::attributes_for_publishing;
 use levada_broker::{Broker, RouteError, Topic};
 use levada_engine::Subscription;
 use levada_engine::proto::ReplayStatus;
-use levada_wire::sns::SubscriptionAttributes;
+
+use crate::codec::SubscriptionAttributes;
+use crate::topic::attributes_for_publishing;
 
 const DAY_MS: u64 = 86_400_000;
 const SECOND_MS: u64 = 1_000;

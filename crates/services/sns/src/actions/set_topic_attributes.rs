@@ -1,11 +1,11 @@
 //! `SetTopicAttributes`.
 
-use crate::topic::{DATA_PROTECTION, attributes_of};
-use levada_wire::sns::{NoResult, SetTopicAttributesRequest, SnsError};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::{encryption, large_messages, policy};
-use levada_host::Failure;
+use crate::codec::{NoResult, SetTopicAttributesRequest, SnsError};
+use crate::topic::{DATA_PROTECTION, attributes_of};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -2,24 +2,23 @@
 //! account, a mailbox or an HTTP endpoint is sent a token, with which its owner confirms the subscription. A
 //! subscription of any protocol but SQS gets a delivery queue.
 
-use crate::{filters, subscription_arn};
 use std::collections::BTreeMap;
 
 use levada_broker::{Subscribed, Topic};
 use levada_engine::proto::{CatalogRefusal, SubscriptionRow};
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::{Failure, random};
 use levada_types::QueueArn;
 use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
-use levada_wire::sns::{
-    PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeRequest, SubscribeResponse,
-    SubscriptionAttributes, SubscriptionProtocol,
-};
 use levada_worker::InternalQueue;
 
 use super::context::Context;
 use super::{confirmation, large_messages, on_behalf, platforms, refusal, replay_policies};
-use levada_host::Failure;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
-use levada_host::random;
+use crate::codec::{
+    PENDING_CONFIRMATION, PlatformEndpointArn, SnsError, SubscribeRequest, SubscribeResponse,
+    SubscriptionAttributes, SubscriptionProtocol,
+};
+use crate::{filters, subscription_arn};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,19 +1,19 @@
 //! `GetSubscriptionAttributes` and `SetSubscriptionAttributes`.
 
-use crate::filters;
-use crate::topic::attributes_of;
 use levada_broker::Topic;
 use levada_engine::Subscription;
-use levada_wire::sns::{
-    GetSubscriptionAttributesRequest, GetSubscriptionAttributesResponse, NoResult,
-    SetSubscriptionAttributesRequest, SnsError, SubscriptionAttributeName, SubscriptionAttributes,
-    SubscriptionFacts, SubscriptionProtocol,
-};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::redaction::redact_password;
 use super::{on_behalf, replay_policies};
-use levada_host::Failure;
+use crate::codec::{
+    GetSubscriptionAttributesRequest, GetSubscriptionAttributesResponse, NoResult,
+    SetSubscriptionAttributesRequest, SnsError, SubscriptionAttributeName, SubscriptionAttributes,
+    SubscriptionFacts, SubscriptionProtocol,
+};
+use crate::filters;
+use crate::topic::attributes_of;
 
 pub(super) async fn get(
     cx: &Context<'_>,

@@ -1,15 +1,15 @@
 //! `TagResource`, `UntagResource` and `ListTagsForResource`.
 
 use levada_engine::proto::TopicRow;
+use levada_host::Failure;
 use levada_types::limits::TOPIC_TAGS_MAX;
 use levada_wire::AwsError;
-use levada_wire::sns::{
+
+use super::context::Context;
+use crate::codec::{
     Empty, ListTagsForResourceRequest, ListTagsForResourceResponse, SnsError, Tag,
     TagResourceRequest, TopicArn, UntagResourceRequest,
 };
-
-use super::context::Context;
-use levada_host::Failure;
 
 pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result<Empty, Failure> {
     change(cx, &request.topic()?, "TagResource", |row| {

@@ -8,14 +8,13 @@
 use levada_broker::Topic;
 use levada_engine::Subscription;
 use levada_engine::proto::{CatalogRefusal, Replay, SubscriptionRow};
-use levada_wire::sns::{NoResult, SubscriptionProtocol, UnsubscribeRequest};
+use levada_host::{Failure, random};
 use levada_worker::InternalQueue;
 use tracing::debug;
 
 use super::context::Context;
 use super::{confirmation, refusal, subscribe};
-use levada_host::Failure;
-use levada_host::random;
+use crate::codec::{NoResult, SubscriptionProtocol, UnsubscribeRequest};
 
 const ACTION: &str = "Unsubscribe";
 

@@ -8,10 +8,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use crate::deliver::schedule::GiveUp;
-use crate::deliver::worker::{ClaimResult, Claimed, Inbox, InboxError};
-use crate::limits::CLAIM_TIME_MIN;
-use crate::queue_policy::topic_may_send;
 use levada_broker::{
     Broker, Counted, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage,
     RouteError, Topic,
@@ -20,7 +16,6 @@ use levada_engine::Subscription;
 use levada_host::Host;
 use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
-use levada_wire::sns::SubscriptionAttributes;
 use levada_worker::{Disposition, QueueSource, Settled};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -31,6 +26,11 @@ use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN};
 use super::outbound_message::{OutboundMessage, asks_to_confirm};
 use super::settings::Settings;
 use super::wakeup::Wakeup;
+use crate::codec::SubscriptionAttributes;
+use crate::deliver::schedule::GiveUp;
+use crate::deliver::worker::{ClaimResult, Claimed, Inbox, InboxError};
+use crate::limits::CLAIM_TIME_MIN;
+use crate::queue_policy::topic_may_send;
 
 /// A part of a delivery queue.
 pub(super) struct PartInbox {

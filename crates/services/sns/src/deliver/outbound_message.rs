@@ -2,27 +2,26 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use levada_broker::{Broker, RouteError, Topic};
+use levada_engine::Subscription;
+use levada_outbound::{Invocation, Report};
+use levada_types::Timestamp;
+use levada_wire::message::StoredMessage;
+
+use super::outbox::EntryInfo;
+use crate::codec::{
+    PlatformEndpointArn, Signature, StoredNotification, SubscriptionProtocol, phone_number,
+    unsubscribe_url,
+};
 use crate::documents::DocumentSigner;
-use crate::platform_store::PlatformEndpoint;
-use crate::platform_store::find_platform_endpoint;
+use crate::platform_store::{PlatformEndpoint, find_platform_endpoint};
 use crate::sms::text_sender;
 use crate::subscription_arn;
 use crate::transport::{
     FunctionEvent, Mail, Outbound, Post, PostKind, PushCredentials, PushMessage, PushText,
     TextMessage,
 };
-use bytes::Bytes;
-use levada_broker::{Broker, RouteError, Topic};
-use levada_engine::Subscription;
-use levada_outbound::{Invocation, Report};
-use levada_types::Timestamp;
-use levada_wire::sns::{
-    PlatformEndpointArn, Signature, StoredNotification, SubscriptionProtocol, phone_number,
-    unsubscribe_url,
-};
-use levada_wire::sqs::StoredMessage;
-
-use super::outbox::EntryInfo;
 
 /// The subject of mails that ask to confirm.
 const CONFIRMATION_SUBJECT: &str = "AWS Notification - Subscription Confirmation";
@@ -317,7 +316,7 @@ pub(super) fn push_message(
     endpoint: &PlatformEndpoint,
     text: String,
     is_platforms: bool,
-    attributes: levada_wire::sns::MessageAttributeMap,
+    attributes: crate::codec::MessageAttributeMap,
     message_id: String,
     time: Timestamp,
 ) -> PushMessage {

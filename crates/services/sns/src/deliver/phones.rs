@@ -2,16 +2,16 @@
 
 use std::fmt::Display;
 
-use crate::transport::{Outbound, TextMessage};
 use levada_outbound::{Fate, Report, Standing, Verdict};
 use levada_types::Timestamp;
-use levada_wire::sns::{MessageAttributeMap, SubscriptionProtocol};
 use tracing::warn;
 
 use super::exit::Exit;
 use super::outbound_message::push_message;
 use super::outbox::EntryInfo;
+use crate::codec::{MessageAttributeMap, SubscriptionProtocol};
 use crate::platform_store::PlatformEndpoint;
+use crate::transport::{Outbound, TextMessage};
 
 /// A message for one phone.
 #[derive(Clone, Debug)]

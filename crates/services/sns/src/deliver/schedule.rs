@@ -6,16 +6,16 @@
 //! and a few times at most. Otherwise a mail server or a gateway that is slower than the broker's time-out would
 //! deliver it with every attempt.
 //!
-//! The policies, their phases and the growth of their delays are in [`levada_wire::sns::RetryPolicy`]. AWS adds jitter
+//! The policies, their phases and the growth of their delays are in [`crate::codec::RetryPolicy`]. AWS adds jitter
 //! that it does not describe; there is none here, since a subscription with a failing endpoint has hardly more than one
 //! message in flight.
 
 use std::time::Duration;
 
-use levada_wire::sns::{RetryPolicy, SubscriptionProtocol};
-
-use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
 use levada_outbound::{Report, Verdict};
+
+use crate::codec::{RetryPolicy, SubscriptionProtocol};
+use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
 
 /// Why a message is given up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -125,10 +125,10 @@ pub fn fixed_policy(protocol: SubscriptionProtocol) -> RetryPolicy {
 
 #[cfg(test)]
 mod tests {
-    use levada_types::limits::DELIVERY_RETRY_SECS_MAX;
-    use levada_wire::sns::{
+    use crate::codec::{
         BackoffFunction, EffectiveDeliveryPolicy, SubscriptionAttributes, TopicDeliveryPolicy,
     };
+    use levada_types::limits::DELIVERY_RETRY_SECS_MAX;
     use proptest::prelude::*;
 
     use super::*;

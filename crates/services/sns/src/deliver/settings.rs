@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 
-use crate::deliver::schedule::{fixed_policy, schedule};
-use crate::deliver::worker::WorkerSettings;
 use levada_broker::Topic;
 use levada_engine::Subscription;
-use levada_wire::sns::{
+
+use crate::codec::{
     EffectiveDeliveryPolicy, RetryPolicy, SubscriptionAttributes, SubscriptionProtocol,
     TopicAttributes,
 };
+use crate::deliver::schedule::{fixed_policy, schedule};
+use crate::deliver::worker::WorkerSettings;
 
 /// The attribute with the delivery policy, of topics and of subscriptions.
 const POLICY: &str = "DeliveryPolicy";

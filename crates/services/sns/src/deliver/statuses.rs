@@ -3,9 +3,10 @@
 use std::fmt::Display;
 use std::sync::Arc;
 
-use crate::deliver::status::{Status, StatusSnapshot};
 use levada_host::prometheus::Page;
-use levada_wire::sns::SubscriptionProtocol;
+
+use crate::codec::SubscriptionProtocol;
+use crate::deliver::status::{Status, StatusSnapshot};
 
 /// Counts of all deliveries of this node since its start.
 #[derive(Debug)]

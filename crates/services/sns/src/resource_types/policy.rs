@@ -2,10 +2,10 @@
 
 use levada_host::Failure;
 use levada_host::stacks::{JsonText, Optional as _, Physical, ResourceType, Schema, StackContext};
-use levada_wire::sns::{TopicArn, default_policy};
 use serde::Deserialize;
 
 use super::topic::set_attribute;
+use crate::codec::{TopicArn, default_policy};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

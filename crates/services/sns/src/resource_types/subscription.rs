@@ -4,10 +4,10 @@ use levada_host::Failure;
 use levada_host::stacks::{
     JsonText, Physical, ResourceType, Schema, StackContext, attribute_changes, attributes, entries,
 };
-use levada_wire::sns::{API, TopicArn};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::codec::{API, TopicArn};
 use crate::subscription_arn;
 
 const SCOPE: &str = "FilterPolicyScope";

@@ -5,11 +5,11 @@ use levada_host::stacks::{
     Attributes, Findings, JsonText, Physical, ResourceType, Retention, Schema, StackContext,
     TagList, attribute_changes, attributes, entries,
 };
-use levada_wire::sns::API;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::subscription;
+use crate::codec::API;
 
 /// Leaves space for `.fifo` in 256 characters.
 const GENERATED_NAME_LEN_MAX: usize = 251;

@@ -1,7 +1,8 @@
 //! The event that a subscribed function receives.
 
-use levada_wire::sns::{MessageAttributeMap, Signature, timestamp};
 use serde_json::{Map, Value, json};
+
+use crate::codec::{MessageAttributeMap, Signature, timestamp};
 
 /// A message for a function.
 #[derive(Clone, Copy, Debug)]
@@ -68,9 +69,9 @@ impl FunctionEvent<'_> {
 
 #[cfg(test)]
 mod tests {
+    use crate::codec::MessageAttributeValue;
     use bytes::Bytes;
     use levada_types::Timestamp;
-    use levada_wire::sns::MessageAttributeValue;
 
     use super::*;
 

@@ -1,10 +1,10 @@
 //! `AddPermission`.
 
-use levada_wire::sqs::{AddPermissionRequest, Empty};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::policy;
-use levada_host::Failure;
+use crate::codec::{AddPermissionRequest, Empty};
 
 pub(super) async fn call(
     cx: &Context<'_>,

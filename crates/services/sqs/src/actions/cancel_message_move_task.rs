@@ -1,11 +1,11 @@
 //! `CancelMessageMoveTask`.
 
-use levada_wire::sqs::paging::TaskHandle;
-use levada_wire::sqs::{CancelMessageMoveTaskRequest, CancelMessageMoveTaskResponse, SqsError};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::paging::TaskHandle;
+use crate::codec::{CancelMessageMoveTaskRequest, CancelMessageMoveTaskResponse, SqsError};
 
 pub(super) async fn call(
     cx: &Context<'_>,

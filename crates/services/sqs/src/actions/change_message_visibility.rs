@@ -1,11 +1,11 @@
 //! `ChangeMessageVisibility`.
 
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sqs::{ChangeMessageVisibilityRequest, Empty};
 
 use super::context::Context;
 use super::receipts::{self, Handles};
-use levada_host::Failure;
+use crate::codec::{ChangeMessageVisibilityRequest, Empty};
 
 pub(super) async fn call(
     cx: &Context<'_>,

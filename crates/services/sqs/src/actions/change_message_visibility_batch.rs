@@ -1,14 +1,14 @@
 //! `ChangeMessageVisibilityBatch`.
 
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sqs::{
-    BatchResultErrorEntry, ChangeMessageVisibilityBatchRequest,
-    ChangeMessageVisibilityBatchResponse, IdEntry,
-};
 
 use super::context::Context;
 use super::receipts::{self, Handles};
-use levada_host::Failure;
+use crate::codec::{
+    BatchResultErrorEntry, ChangeMessageVisibilityBatchRequest,
+    ChangeMessageVisibilityBatchResponse, IdEntry,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, Queue};
+use levada_host::auth::access::AccessRequest;
+use levada_host::{Caller, Failure, Host};
 use levada_policy::iam::Refusal;
 use levada_types::QueueArn;
-use levada_wire::sqs::{Action, QueueAttributes, QueueFacts, SqsError, queue_url};
 
 use super::policy;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
-use levada_host::auth::access::AccessRequest;
+use crate::codec::{Action, QueueAttributes, QueueFacts, SqsError, queue_url};
 
 /// What the actions need of one request.
 pub(super) struct Context<'a> {
@@ -71,7 +69,12 @@ impl Context<'_> {
     pub(super) fn permit(&self, queue: &Queue) -> Result<(), SqsError> {
         self.check(queue).map_err(|refusal| {
             let why = |action: &str| refusal.words(action);
-            SqsError::access_denied(&self.caller.arn(), self.action, &arn_of(queue), why)
+            SqsError::access_denied(
+                &self.caller.arn(),
+                self.action.permission().unwrap_or(self.action).name(),
+                &arn_of(queue),
+                why,
+            )
         })
     }
 

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use levada_broker::Queue;
 use levada_engine::proto::{CatalogRefusal, CreateQueue};
+use levada_host::Failure;
 use levada_types::QueueName;
 use levada_types::limits::ACCOUNT_QUEUES_MAX;
-use levada_wire::sqs::{
-    CreateQueueRequest, CreateQueueResponse, QueueAttributeName, QueueAttributes, SqsError,
-    SqsErrorKind,
-};
 
 use super::context::{Context, attributes_of};
 use super::{encryption, policy, redrive, refusal};
-use levada_host::Failure;
+use crate::codec::{
+    CreateQueueRequest, CreateQueueResponse, QueueAttributeName, QueueAttributes, SqsError,
+    SqsErrorKind,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use levada_host::{Caller, Failure, Host};
 use levada_types::{AccountId, Region, boxed};
-use levada_wire::sqs::{Action, CreateQueueRequest, Request, SqsErrorKind};
 use thiserror::Error;
 
 use super::context::Context;
 use super::create_queue;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
+use crate::codec::{Action, CreateQueueRequest, Request, SqsErrorKind};
 
 /// A queue that should exist.
 #[derive(Clone, Debug, PartialEq, Eq)]

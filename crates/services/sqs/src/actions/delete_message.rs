@@ -1,11 +1,11 @@
 //! `DeleteMessage`.
 
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sqs::{DeleteMessageRequest, Empty};
 
 use super::context::Context;
 use super::receipts::{self, Handles};
-use levada_host::Failure;
+use crate::codec::{DeleteMessageRequest, Empty};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,13 +1,13 @@
 //! `DeleteMessageBatch`.
 
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sqs::{
-    BatchResultErrorEntry, DeleteMessageBatchRequest, DeleteMessageBatchResponse, IdEntry,
-};
 
 use super::context::Context;
 use super::receipts::{self, Handles};
-use levada_host::Failure;
+use crate::codec::{
+    BatchResultErrorEntry, DeleteMessageBatchRequest, DeleteMessageBatchResponse, IdEntry,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

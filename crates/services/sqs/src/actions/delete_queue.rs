@@ -1,10 +1,10 @@
 //! `DeleteQueue`.
 
-use levada_wire::sqs::{DeleteQueueRequest, Empty};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::{DeleteQueueRequest, Empty};
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;

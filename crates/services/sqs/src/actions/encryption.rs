@@ -1,15 +1,10 @@
 //! What a queue says of its encryption, and the key of KMS that it names.
 
 use levada_broker::Queue;
-use levada_host::encryption::KeyOperation;
-use levada_wire::sqs::{
-    QueueAttributeName as Name, QueueAttributes, SqsError, SqsErrorKind as Kind,
-};
+use levada_host::encryption::{KeyOperation, KeyProblem, KeyRefusal, KeyUse, NO_MASTER_KEY};
+use levada_host::{Caller, Host};
 
-use levada_host::Caller;
-use levada_host::Host;
-use levada_host::encryption::NO_MASTER_KEY;
-use levada_host::encryption::{KeyProblem, KeyRefusal, KeyUse};
+use crate::codec::{QueueAttributeName as Name, QueueAttributes, SqsError, SqsErrorKind as Kind};
 
 /// What a sender needs of the key. Source: SQS's guide, "Amazon SQS key management".
 pub(crate) const TO_SEND: &[KeyOperation] = &[KeyOperation::GenerateDataKey, KeyOperation::Decrypt];

@@ -1,12 +1,12 @@
 //! `GetQueueAttributes`.
 
-use levada_wire::sqs::{
-    GetQueueAttributesRequest, GetQueueAttributesResponse, QueueAttributeName as Name, QueueCounts,
-};
+use levada_host::Failure;
 
 use super::context::{Context, arn_of, attributes_of};
 use super::encryption;
-use levada_host::Failure;
+use crate::codec::{
+    GetQueueAttributesRequest, GetQueueAttributesResponse, QueueAttributeName as Name, QueueCounts,
+};
 
 /// Attributes that the queue's partitions are asked for; the catalog has the others.
 const COUNTED: [Name; 3] = [

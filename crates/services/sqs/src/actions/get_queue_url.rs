@@ -1,10 +1,10 @@
 //! `GetQueueUrl`.
 
+use levada_host::Failure;
 use levada_types::{AccountId, QueueName};
-use levada_wire::sqs::{GetQueueUrlRequest, GetQueueUrlResponse, SqsError};
 
 use super::context::Context;
-use levada_host::Failure;
+use crate::codec::{GetQueueUrlRequest, GetQueueUrlResponse, SqsError};
 
 pub(super) async fn call(
     cx: &Context<'_>,

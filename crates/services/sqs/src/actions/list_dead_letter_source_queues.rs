@@ -1,10 +1,10 @@
 //! `ListDeadLetterSourceQueues`.
 
-use levada_wire::sqs::{ListDeadLetterSourceQueuesRequest, ListDeadLetterSourceQueuesResponse};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::page::Page;
-use levada_host::Failure;
+use crate::codec::{ListDeadLetterSourceQueuesRequest, ListDeadLetterSourceQueuesResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,

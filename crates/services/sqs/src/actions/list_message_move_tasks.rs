@@ -1,14 +1,14 @@
 //! `ListMessageMoveTasks`.
 
 use levada_engine::proto::{MoveTaskRow, MoveTaskStatus};
+use levada_host::Failure;
 use levada_types::QueueArn;
-use levada_wire::sqs::paging::TaskHandle;
-use levada_wire::sqs::{
-    ListMessageMoveTasksRequest, ListMessageMoveTasksResponse, MessageMoveTask, SqsError,
-};
 
 use super::context::Context;
-use levada_host::Failure;
+use crate::codec::paging::TaskHandle;
+use crate::codec::{
+    ListMessageMoveTasksRequest, ListMessageMoveTasksResponse, MessageMoveTask, SqsError,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,9 +1,9 @@
 //! `ListQueueTags`.
 
-use levada_wire::sqs::{ListQueueTagsRequest, ListQueueTagsResponse};
+use levada_host::Failure;
 
 use super::context::Context;
-use levada_host::Failure;
+use crate::codec::{ListQueueTagsRequest, ListQueueTagsResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,

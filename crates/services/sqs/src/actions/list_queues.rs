@@ -1,10 +1,10 @@
 //! `ListQueues`.
 
-use levada_wire::sqs::{ListQueuesRequest, ListQueuesResponse};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::page::Page;
-use levada_host::Failure;
+use crate::codec::{ListQueuesRequest, ListQueuesResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,

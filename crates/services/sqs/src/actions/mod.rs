@@ -41,12 +41,10 @@ pub(crate) use encryption::{TO_RECEIVE, TO_SEND, check_key};
 pub(crate) use receive_message::receive_for_function;
 pub(crate) use shown::shown_message;
 
-use levada_wire::sqs::{Request, Response};
+use levada_host::{Caller, Failure, Host};
 
+use crate::codec::{Request, Response};
 use context::Context;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
 
 /// Answers a request.
 pub(crate) async fn call(

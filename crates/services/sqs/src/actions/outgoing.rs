@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use levada_broker::Queue;
 use levada_engine::proto::{NewMessage, Sent};
-use levada_wire::sqs::paging::sequence_number;
-use levada_wire::sqs::{Md5, SendMessageResponse, StoredMessage};
-
 use levada_host::random;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::{hash, sha256_hex};
+
+use crate::codec::paging::sequence_number;
+use crate::codec::{Md5, SendMessageResponse, StoredMessage};
 
 /// The digests that the response has for a sent message.
 #[derive(Debug)]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use levada_broker::Queue;
 use levada_types::limits::LIST_RESULTS_MAX;
-use levada_wire::sqs::SqsError;
-use levada_wire::sqs::paging::{decode_token, encode_token};
 
 use super::context::Context;
+use crate::codec::SqsError;
+use crate::codec::paging::{decode_token, encode_token};
 
 /// One page of a listing by name.
 #[derive(Debug)]

@@ -1,14 +1,14 @@
 //! A queue's policy: its validation, and its edits by `AddPermission` and `RemovePermission`.
 
 use levada_engine::proto::CatalogRefusal;
+use levada_host::Failure;
+use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_policy::iam::Policy;
 use levada_types::QueueArn;
-use levada_wire::sqs::SqsError;
 
 use super::context::{Context, arn_of};
 use super::refusal;
-use levada_host::Failure;
-use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use crate::codec::SqsError;
 
 /// The queue attribute that holds the policy.
 pub(super) const ATTRIBUTE: &str = "Policy";

@@ -1,10 +1,10 @@
 //! `PurgeQueue`.
 
-use levada_wire::sqs::{Empty, PurgeQueueRequest};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::{Empty, PurgeQueueRequest};
 
 pub(super) async fn call(cx: &Context<'_>, request: PurgeQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use levada_broker::Queue;
 use levada_engine::proto::{DeleteResult, VisibilityResult};
+use levada_host::Host;
 use levada_identity::Marks;
 use levada_types::Receipt;
-use levada_wire::sqs::SqsError;
-use levada_wire::sqs::receipt::{self, MARK_LEN, Proof};
 use ring::hmac;
 
-use levada_host::Host;
+use crate::codec::SqsError;
+use crate::codec::receipt::{self, MARK_LEN, Proof};
 
 /// Knows the receipt handles of this cluster from others, and from such as were made up.
 pub(super) struct Handles {

@@ -6,20 +6,18 @@ use futures::future::join_all;
 use levada_broker::{
     Broker, Counted, Queue, ReceiveOptions, Received, ReceivedMessage as Claimed, RouteError,
 };
+use levada_host::{Caller, Failure, Host};
 use levada_types::QueueId;
-use levada_wire::sqs::{
-    Action, FunctionRecord, MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse,
-    ReceivedMessage, Selection, SqsError, StoredMessage,
-};
+use levada_wire::message::Uuid;
+use levada_wire::message::deduplication::hash;
 
 use super::context::{Context, arn_of};
 use super::encryption;
 use super::receipts::Handles;
-use levada_host::Caller;
-use levada_host::Failure;
-use levada_host::Host;
-use levada_wire::message::Uuid;
-use levada_wire::message::deduplication::hash;
+use crate::codec::{
+    Action, FunctionRecord, MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse,
+    ReceivedMessage, Selection, SqsError, StoredMessage,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

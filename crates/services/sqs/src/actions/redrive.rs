@@ -1,10 +1,10 @@
 //! Checks whether a queue may use the dead-letter queue that its redrive policy names.
 
+use levada_host::Failure;
 use levada_types::QueueArn;
-use levada_wire::sqs::{QueueAttributes, RedrivePolicy};
 
 use super::context::{Context, attributes_of};
-use levada_host::Failure;
+use crate::codec::{QueueAttributes, RedrivePolicy};
 
 /// Checks the redrive policy among `attributes`, if there is one, of the queue `source`.
 pub(super) async fn check(

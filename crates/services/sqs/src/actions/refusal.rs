@@ -1,13 +1,13 @@
 //! AWS's errors for changes that the catalog refused.
 
 use levada_engine::proto::CatalogRefusal;
+use levada_host::Failure;
 use levada_types::QueueName;
 use levada_wire::AwsError;
-use levada_wire::sqs::paging::TaskHandle;
-use levada_wire::sqs::{SqsError, StartMessageMoveTaskRequest};
 use tracing::error;
 
-use levada_host::Failure;
+use crate::codec::paging::TaskHandle;
+use crate::codec::{SqsError, StartMessageMoveTaskRequest};
 
 /// The error for a refused change of `queue`, unless the action has one of its own.
 pub(super) fn of_queue(refusal: CatalogRefusal, queue: &QueueName) -> Failure {

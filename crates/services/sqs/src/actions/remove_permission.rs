@@ -1,10 +1,10 @@
 //! `RemovePermission`.
 
-use levada_wire::sqs::{Empty, RemovePermissionRequest};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::policy;
-use levada_host::Failure;
+use crate::codec::{Empty, RemovePermissionRequest};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,12 +1,12 @@
 //! `SendMessage`.
 
 use levada_broker::Counted;
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sqs::{SendMessageRequest, SendMessageResponse};
 
 use super::context::{Context, facts_of};
 use super::{encryption, outgoing};
-use levada_host::Failure;
+use crate::codec::{SendMessageRequest, SendMessageResponse};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -1,15 +1,15 @@
 //! `SendMessageBatch`: each entry is validated by itself, and one command per partition stores the valid ones.
 
 use levada_broker::Counted;
+use levada_host::Failure;
 use levada_wire::AwsError;
-use levada_wire::sqs::{
-    BatchResultErrorEntry, SendMessageBatchRequest, SendMessageBatchRequestEntry,
-    SendMessageBatchResponse, SendMessageBatchResultEntry,
-};
 
 use super::context::{Context, facts_of};
 use super::{encryption, outgoing};
-use levada_host::Failure;
+use crate::codec::{
+    BatchResultErrorEntry, SendMessageBatchRequest, SendMessageBatchRequestEntry,
+    SendMessageBatchResponse, SendMessageBatchResultEntry,
+};
 
 pub(super) async fn call(
     cx: &Context<'_>,

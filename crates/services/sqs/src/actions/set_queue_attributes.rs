@@ -1,10 +1,10 @@
 //! `SetQueueAttributes`.
 
-use levada_wire::sqs::{Empty, SetQueueAttributesRequest};
+use levada_host::Failure;
 
 use super::context::{Context, arn_of, attributes_of};
 use super::{encryption, policy, redrive, refusal};
-use levada_host::Failure;
+use crate::codec::{Empty, SetQueueAttributesRequest};
 
 pub(super) async fn call(
     cx: &Context<'_>,

@@ -6,11 +6,11 @@ use levada_admin_model::queues::{Attribute, Message};
 use levada_broker::{PeekedMessage, Queue};
 use levada_host::Host;
 use levada_types::QueueId;
-use levada_wire::sqs::paging::sequence_number;
-use levada_wire::sqs::{StoredAttribute, StoredMessage};
+use levada_wire::message::Uuid;
 
 use super::context::arn_of;
-use levada_wire::message::Uuid;
+use crate::codec::paging::sequence_number;
+use crate::codec::{StoredAttribute, StoredMessage};
 
 /// The `error` of a message whose payload is lost.
 const LOST: &str = "the message data is corrupt or missing on this node and on every replica that was tried; see the node logs for details";

@@ -2,13 +2,13 @@
 
 use levada_broker::Queue;
 use levada_engine::proto::StartMoveTask;
-use levada_wire::sqs::paging::TaskHandle;
-use levada_wire::sqs::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::encryption::{self, TO_RECEIVE, TO_SEND};
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::paging::TaskHandle;
+use crate::codec::{SqsError, StartMessageMoveTaskRequest, StartMessageMoveTaskResponse};
 
 /// What a task does to its source. Source: SQS's guide, "Configuring queue permissions for dead-letter queue redrive".
 const TO_TAKE: &[&str] = &[

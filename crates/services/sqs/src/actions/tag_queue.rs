@@ -1,10 +1,10 @@
 //! `TagQueue`.
 
-use levada_wire::sqs::{Empty, TagQueueRequest};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::{Empty, TagQueueRequest};
 
 pub(super) async fn call(cx: &Context<'_>, request: TagQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;

@@ -1,10 +1,10 @@
 //! `UntagQueue`.
 
-use levada_wire::sqs::{Empty, UntagQueueRequest};
+use levada_host::Failure;
 
 use super::context::Context;
 use super::refusal;
-use levada_host::Failure;
+use crate::codec::{Empty, UntagQueueRequest};
 
 pub(super) async fn call(cx: &Context<'_>, request: UntagQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;

@@ -7,7 +7,8 @@ use levada_broker::{Broker, PeekedMessage, Queue};
 use levada_host::admin::{Request, ViewError};
 use levada_host::search::Search;
 use levada_wire::message::Uuid;
-use levada_wire::sqs::StoredMessage;
+
+use crate::codec::StoredMessage;
 
 pub(super) async fn step(
     broker: &Broker,

@@ -4,13 +4,13 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use levada_wire::sns::{RetryPolicy, SubscriptionProtocol};
+use levada_outbound::handover;
 use tokio::sync::Notify;
 
 use super::*;
+use crate::codec::{RetryPolicy, SubscriptionProtocol};
 use crate::deliver::schedule::{fixed_policy, schedule};
 use crate::limits::{CLAIM_TIME_MIN, FAILING_PAUSE_MAX, REPEAT_WAIT_MIN};
-use levada_outbound::handover;
 
 /// An inbox whose messages are numbers. It records the outcome of each.
 #[derive(Default)]

@@ -26,8 +26,8 @@ impl PushMessage {
 mod tests {
     use std::sync::Arc;
 
+    use crate::codec::MessageAttributeMap;
     use levada_types::Timestamp;
-    use levada_wire::sns::MessageAttributeMap;
 
     use super::*;
     use crate::transport::push::{PushCredentials, PushText};

@@ -14,16 +14,14 @@ mod remembered;
 
 use std::sync::Arc;
 
+use levada_outbound::{BadUrl, Client, Endpoint, Report, Standing};
 use levada_types::{Timestamp, boxed};
-use levada_wire::sns::MessageAttributeMap;
 use serde_json::{Map, Value, json};
 
 use self::access::AccessTokens;
 use self::apns::Apns;
+use crate::codec::MessageAttributeMap;
 use crate::limits::PUSH_PAYLOAD_BYTES_MAX;
-use levada_outbound::Report;
-use levada_outbound::Standing;
-use levada_outbound::{BadUrl, Client, Endpoint};
 
 /// The platforms' URLs.
 #[derive(Clone, Debug, PartialEq, Eq)]

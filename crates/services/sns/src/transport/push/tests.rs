@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use levada_wire::sns::MessageAttributeValue;
+use levada_outbound::{Fate, Verdict};
 use ring::signature::{
     ECDSA_P256_SHA256_FIXED, EcdsaKeyPair, KeyPair as _, RSA_PKCS1_2048_8192_SHA256, RsaKeyPair,
     UnparsedPublicKey, VerificationAlgorithm,
@@ -12,8 +12,8 @@ use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::pki_types::pem::PemObject as _;
 
 use super::*;
+use crate::codec::MessageAttributeValue;
 use crate::stand_in::{Identity, Reply, Seen, Speaks, StandIn, client};
-use levada_outbound::{Fate, Verdict};
 
 fn message(platform: &str, credentials: PushCredentials, text: PushText) -> PushMessage {
     PushMessage {

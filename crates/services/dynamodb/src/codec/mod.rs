@@ -1,0 +1,162 @@
+//! Amazon DynamoDB, API version 2012-08-10: tables of items, as far as lease and checkpoint tables need them.
+//!
+//! One file per handful of actions that are alike holds requests, answers and the validation that needs no table;
+//! `expression` reads the language of conditions and updates. JSON 1.0 only, as the service has it.
+
+mod description;
+mod encryption;
+pub mod expression;
+mod ignored;
+mod items;
+mod pages;
+mod policy;
+mod settings;
+mod several;
+mod shape;
+mod tables;
+
+use levada_wire::dynamodb::{error, value};
+
+pub use description::*;
+pub use encryption::*;
+pub use error::{CancellationReason, DynamoDbError, DynamoDbErrorKind};
+pub use expression::{AttributeValueUpdate, Condition, ExpectedAttributeValue};
+pub use ignored::*;
+pub use items::*;
+pub use pages::*;
+pub use policy::*;
+pub use settings::*;
+pub use several::*;
+pub use shape::{
+    ConditionalOperator, ReturnCapacity, ReturnOnFailure, ReturnValues, Select, Shape,
+    check_table_name, table_name,
+};
+pub use tables::*;
+pub use value::EncodedItem;
+
+use levada_wire::Decoded;
+use levada_wire::api::{Api, ErrorFormat, LARGE_BODY_BYTES_MAX};
+use levada_wire::error::AwsError;
+use levada_wire::protocol::{Encoded, Protocol, encode_document};
+
+/// What `X-Amz-Target` begins with, before the dot and the action.
+pub const TARGET_PREFIX: &str = "DynamoDB_20120810";
+
+/// The memory to reserve for the items that an action can return, as stored and as JSON.
+pub(crate) const fn response_bytes(action: Action) -> usize {
+    use levada_types::limits::{
+        BATCH_GET_BYTES_MAX, ITEM_BYTES_MAX, TABLE_PAGE_BYTES_MAX, TRANSACTION_BYTES_MAX,
+    };
+    2 * match action {
+        Action::BatchGetItem => BATCH_GET_BYTES_MAX,
+        Action::TransactGetItems | Action::TransactWriteItems => TRANSACTION_BYTES_MAX,
+        Action::Query | Action::Scan => TABLE_PAGE_BYTES_MAX,
+        Action::GetItem => ITEM_BYTES_MAX,
+        _ => 0,
+    }
+}
+
+/// The answer of an action that has no result.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+pub struct Empty {}
+
+/// The API.
+pub static API: Api = Api {
+    target_prefix: Some(TARGET_PREFIX),
+    body_bytes_max: LARGE_BODY_BYTES_MAX,
+    decoded: Decoded::Attributes,
+    response_bytes: |action| response_bytes(Action::ALL[action]),
+    unaudited: &[
+        "Batch",
+        "DeleteItem",
+        "PutItem",
+        "Query",
+        "Scan",
+        "Transact",
+        "UpdateItem",
+    ],
+    has_crc32: true,
+    errors: ErrorFormat {
+        json_type: |error| match error.bare_type() {
+            "InternalFailure" => "com.amazonaws.dynamodb.v20120810#InternalServerError",
+            _ => error.json_type,
+        },
+        forbidden_status: 400,
+        ..ErrorFormat::DEFAULT
+    },
+    ..Api::new("dynamodb", Action::NAMES)
+};
+
+macro_rules! actions {
+    ($($name:ident, $request:ident, $response:ident;)*) => {
+        levada_wire::action_names! { $($name,)* }
+
+        /// A request.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum Request {
+            $(#[doc = concat!("`", stringify!($name), "`")] $name($request),)*
+        }
+
+        impl Request {
+            /// From the body of a request.
+            pub fn decode(action: Action, body: &[u8]) -> Result<Self, AwsError> {
+                match action { $(Action::$name => value::from_slice(body).map(Self::$name),)* }
+            }
+
+            /// The action that it asks for.
+            pub const fn action(&self) -> Action {
+                match self { $(Self::$name(_) => Action::$name,)* }
+            }
+
+            /// Everything that can be said against it without looking at the table.
+            pub fn validate(&self) -> Result<(), DynamoDbError> {
+                match self { $(Self::$name(request) => request.validate(),)* }
+            }
+        }
+
+        /// An answer.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum Response {
+            $(#[doc = concat!("To `", stringify!($name), "`")] $name($response),)*
+        }
+
+        impl Response {
+            /// Encodes the answer.
+            pub fn encode(&self) -> Encoded {
+                match self {
+                    $(Self::$name(answer) => {
+                        encode_document(answer, 512, Protocol::Json10, &API)
+                    })*
+                }
+            }
+        }
+    };
+}
+
+actions! {
+    BatchGetItem, BatchGetItemRequest, BatchGetItemResponse;
+    BatchWriteItem, BatchWriteItemRequest, BatchWriteItemResponse;
+    CreateTable, CreateTableRequest, TableDescriptionResponse;
+    DeleteItem, DeleteItemRequest, WriteItemResponse;
+    DeleteResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
+    DeleteTable, DeleteTableRequest, TableDescriptionResponse;
+    DescribeContinuousBackups, DescribeContinuousBackupsRequest, ContinuousBackupsResponse;
+    DescribeTable, DescribeTableRequest, DescribeTableResponse;
+    DescribeTimeToLive, DescribeTimeToLiveRequest, DescribeTimeToLiveResponse;
+    GetItem, GetItemRequest, GetItemResponse;
+    GetResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
+    ListTables, ListTablesRequest, ListTablesResponse;
+    ListTagsOfResource, ListTagsOfResourceRequest, ListTagsOfResourceResponse;
+    PutItem, PutItemRequest, WriteItemResponse;
+    PutResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
+    Query, QueryRequest, PageResponse;
+    Scan, ScanRequest, PageResponse;
+    TagResource, TagResourceRequest, Empty;
+    TransactGetItems, TransactGetItemsRequest, TransactGetItemsResponse;
+    TransactWriteItems, TransactWriteItemsRequest, TransactWriteItemsResponse;
+    UntagResource, UntagResourceRequest, Empty;
+    UpdateContinuousBackups, UpdateContinuousBackupsRequest, ContinuousBackupsResponse;
+    UpdateItem, UpdateItemRequest, WriteItemResponse;
+    UpdateTable, UpdateTableRequest, TableDescriptionResponse;
+    UpdateTimeToLive, UpdateTimeToLiveRequest, UpdateTimeToLiveResponse;
+}

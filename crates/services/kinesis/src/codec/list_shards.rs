@@ -1,0 +1,177 @@
+//! `ListShards`.
+
+use levada_types::limits::STREAM_LIST_RESULTS_MAX;
+use levada_wire::model::{Values, input, output, values};
+use levada_wire::protocol::member::EpochTime;
+
+use super::constraint::{NEXT_TOKEN, SHARD_ID, STREAM_ARN, STREAM_NAME};
+use super::shape::Answer;
+use super::{KinesisError, Shape, Shard, StreamReference, Violations};
+use crate::codec::constraint::Constraints;
+
+input! {
+    /// Asks for a page of a stream's shards. A token stands for all but the size of the page. What is said beside it, as
+    /// clients do that page by the request before, must be of the stream that the token is of, and is not looked at else.
+    pub struct ListShardsRequest {
+        /// The stream's name.
+        pub stream_name: Option<String>,
+        /// Its ARN.
+        #[serde(rename = "StreamARN")]
+        pub stream_arn: Option<String>,
+        /// What the page before gave.
+        pub next_token: Option<String>,
+        /// The last shard that the caller knows.
+        pub exclusive_start_shard_id: Option<String>,
+        /// Shards of the page, 1 to 10,000, of which AWS gives 1,000 at most.
+        pub max_results: Option<i64>,
+        /// Tells the stream from an earlier one of its name.
+        pub stream_creation_timestamp: Option<EpochTime>,
+        /// Which shards.
+        pub shard_filter: Option<ShardFilterInput>,
+        /// Reserved by AWS; ignored.
+        pub stream_id: Option<String>,
+    }
+}
+
+input! {
+    /// Which shards a listing has.
+    pub struct ShardFilterInput {
+        /// A [`ShardFilterType`].
+        #[serde(rename = "Type")]
+        pub kind: Option<String>,
+        /// Of `AFTER_SHARD_ID`.
+        pub shard_id: Option<String>,
+        /// Of `AT_TIMESTAMP` and `FROM_TIMESTAMP`.
+        pub timestamp: Option<EpochTime>,
+    }
+}
+
+values! {
+    /// The kinds of filters.
+    pub enum ShardFilterType {
+        /// Shards whose ids are greater.
+        AfterShardId = "AFTER_SHARD_ID",
+        /// Shards that were open at the oldest record.
+        AtTrimHorizon = "AT_TRIM_HORIZON",
+        /// All that there are.
+        FromTrimHorizon = "FROM_TRIM_HORIZON",
+        /// Shards that are open.
+        #[default]
+        AtLatest = "AT_LATEST",
+        /// Shards that were open at a time.
+        AtTimestamp = "AT_TIMESTAMP",
+        /// Those, and all that came later.
+        FromTimestamp = "FROM_TIMESTAMP",
+    }
+}
+
+/// Which shards a listing has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ShardFilter<'a> {
+    /// Those after this one, as the caller writes it.
+    AfterShardId(&'a str),
+    /// Those that were open at the oldest record.
+    AtTrimHorizon,
+    /// All that there are.
+    FromTrimHorizon,
+    /// Those that are open.
+    AtLatest,
+    /// Those that were open then.
+    AtTimestamp(EpochTime),
+    /// Those that were open then, and all that came later.
+    FromTimestamp(EpochTime),
+}
+
+impl ShardFilterInput {
+    /// The filter, if its members go together.
+    fn filter(&self) -> Result<ShardFilter<'_>, KinesisError> {
+        let kind = self.kind.as_deref().and_then(ShardFilterType::from_name);
+        let kind = kind.unwrap_or_default();
+        let time = self.timestamp.ok_or_else(|| {
+            KinesisError::invalid_argument(
+                "Timestamp must be provided when the ShardFilter Type is AT_TIMESTAMP or FROM_TIMESTAMP.",
+            )
+        });
+        let shard_id = self.shard_id.as_deref().ok_or_else(|| {
+            // After the model of the other.
+            KinesisError::invalid_argument(
+                "ShardId must be provided when the ShardFilter Type is AFTER_SHARD_ID.",
+            )
+        });
+        Ok(match kind {
+            ShardFilterType::AfterShardId => ShardFilter::AfterShardId(shard_id?),
+            ShardFilterType::AtTrimHorizon => ShardFilter::AtTrimHorizon,
+            ShardFilterType::FromTrimHorizon => ShardFilter::FromTrimHorizon,
+            ShardFilterType::AtLatest => ShardFilter::AtLatest,
+            ShardFilterType::AtTimestamp => ShardFilter::AtTimestamp(time?),
+            ShardFilterType::FromTimestamp => ShardFilter::FromTimestamp(time?),
+        })
+    }
+}
+
+impl ListShardsRequest {
+    /// The filter; `None` if all shards are asked for.
+    pub fn filter(&self) -> Result<Option<ShardFilter<'_>>, KinesisError> {
+        self.shard_filter
+            .as_ref()
+            .map(ShardFilterInput::filter)
+            .transpose()
+    }
+}
+
+impl Shape for ListShardsRequest {
+    fn violations(&self, violations: &mut Violations) {
+        violations.text("nextToken", &self.next_token, &NEXT_TOKEN);
+        violations.text(
+            "exclusiveStartShardId",
+            &self.exclusive_start_shard_id,
+            &SHARD_ID,
+        );
+        violations.int("maxResults", self.max_results, 1..=STREAM_LIST_RESULTS_MAX);
+        if let Some(filter) = &self.shard_filter {
+            violations.required("shardFilter.type", &filter.kind);
+            violations.one_of::<ShardFilterType>("shardFilter.type", &filter.kind);
+            violations.text("shardFilter.shardId", &filter.shard_id, &SHARD_ID);
+        }
+        violations.text("streamName", &self.stream_name, &STREAM_NAME);
+        violations.text("streamARN", &self.stream_arn, &STREAM_ARN);
+        violations.stream_id(&self.stream_id);
+    }
+
+    fn stream(&self) -> Option<Result<StreamReference<'_>, KinesisError>> {
+        if self.stream_name.is_none() && self.stream_arn.is_none() {
+            if self.next_token.is_some() {
+                return None;
+            }
+            let message = "Either NextToken or StreamName should be provided.";
+            return Some(Err(KinesisError::invalid_argument(message)));
+        }
+        Some(StreamReference::of(
+            self.stream_name.as_deref(),
+            self.stream_arn.as_deref(),
+        ))
+    }
+
+    fn refusal(&self) -> Result<(), KinesisError> {
+        self.filter().map(|_| ())
+    }
+}
+
+output! {
+    /// A page of shards.
+    pub struct ListShardsResponse {
+        /// They, in the order of their ids.
+        pub shards: Vec<Shard>,
+        /// Set if there are more.
+        pub next_token: Option<String>,
+    }
+}
+
+/// Bytes of one shard in JSON.
+const SHARD_BYTES: usize = 384;
+
+impl Answer for ListShardsResponse {
+    fn size_hint(&self) -> usize {
+        64 + self.shards.len() * SHARD_BYTES
+    }
+}

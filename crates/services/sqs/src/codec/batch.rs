@@ -1,0 +1,74 @@
+//! What the three batch actions share: the checks of the entries' number and ids, and failed entries.
+
+use levada_types::limits::BATCH_ENTRIES_MAX;
+use serde::Serialize;
+
+use super::{SqsError, SqsErrorKind};
+
+pub use levada_wire::batch::BatchResultErrorEntry;
+use levada_wire::batch::{self, BatchFault};
+use levada_wire::protocol::xml::{FlatList, XmlWriter};
+
+/// Checks a batch's entries as a whole: their number and their ids. `shape` is the entries' name in
+/// the Query protocol.
+pub(super) fn check_ids<'a>(
+    ids: impl ExactSizeIterator<Item = &'a str> + Clone,
+    shape: &str,
+) -> Result<(), SqsError> {
+    let Err(fault) = batch::check(ids) else {
+        return Ok(());
+    };
+    Err(match fault {
+        BatchFault::Empty => SqsError::new(
+            SqsErrorKind::EmptyBatchRequest,
+            format!("There should be at least one {shape} in the request."),
+        ),
+        BatchFault::TooMany(count) => SqsError::new(
+            SqsErrorKind::TooManyEntriesInBatchRequest,
+            format!(
+                "Maximum number of entries per request are {BATCH_ENTRIES_MAX}. You have sent {count}."
+            ),
+        ),
+        BatchFault::InvalidId(_) => SqsError::new(
+            SqsErrorKind::InvalidBatchEntryId,
+            "A batch entry id can only contain alphanumeric characters, hyphens and underscores. It can be at most 80 letters long.",
+        ),
+        BatchFault::Repeated(id) => SqsError::new(
+            SqsErrorKind::BatchEntryIdsNotDistinct,
+            format!("Id {id} repeated."),
+        ),
+    })
+}
+
+/// Parts the entries that pass a check from those that fail it. `check` is told which entry it is,
+/// from 1, as AWS counts them in its wording.
+pub(super) fn triage<T>(
+    mut entries: Vec<T>,
+    id: impl Fn(&T) -> String,
+    check: impl Fn(&T, usize) -> Result<(), SqsError>,
+) -> (Vec<T>, Vec<BatchResultErrorEntry>) {
+    let (mut failed, mut nth) = (Vec::new(), 0);
+    entries.retain(|entry| {
+        nth += 1;
+        check(entry, nth)
+            .map_err(|e| failed.push(BatchResultErrorEntry::refused(id(entry), &e)))
+            .is_ok()
+    });
+    (entries, failed)
+}
+
+pub(super) fn write_failed(failed: &[BatchResultErrorEntry], xml: &mut XmlWriter) {
+    let names = FlatList {
+        member: "Failed",
+        element: "BatchResultErrorEntry",
+    };
+    xml.flat_list(names, failed, |xml, entry| entry.write(xml));
+}
+
+/// An entry that succeeded, of an action that has no more to say of it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct IdEntry {
+    /// The entry.
+    pub id: String,
+}

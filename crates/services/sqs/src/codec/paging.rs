@@ -1,0 +1,149 @@
+//! Opaque texts that clients hand back: page tokens and task handles; and sequence numbers.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use levada_host::pagination;
+
+pub use levada_host::pagination::encode_token;
+use levada_types::QueueArn;
+use serde::{Deserialize, Serialize};
+
+use super::{SqsError, SqsErrorKind};
+
+/// The last name of the page before; the next begins after it.
+pub fn decode_token(token: &str) -> Result<String, SqsError> {
+    // From memory.
+    let invalid = || SqsError::invalid_parameter("Invalid or expired next token.");
+    pagination::decode_token(token).ok_or_else(invalid)
+}
+
+/// A message's sequence number in a FIFO queue: 20 digits without a leading zero, rising with its position.
+pub fn sequence_number(position: u64) -> String {
+    (18_000_000_000_000_000_000 + u128::from(position)).to_string()
+}
+
+/// What names a move task. On the wire the base64 of a JSON object, as AWS's are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskHandle {
+    /// The catalog's number of the task; `None` in a handle that names no task of ours.
+    pub task: Option<u64>,
+    /// The dead-letter queue.
+    pub source: QueueArn,
+}
+
+/// What stands between the halves of a task's number, so that it reads as a UUID, which AWS's ids are.
+const TASK_ID_MIDDLE: &str = "-0000-4000-8000-";
+
+fn task_id(task: u64) -> String {
+    let (high, low) = (task >> 48, task & 0xffff_ffff_ffff);
+    format!("{high:08x}{TASK_ID_MIDDLE}{low:012x}")
+}
+
+/// The number in an id of ours, or in one as an earlier version wrote it: in digits.
+fn task_of(id: &str) -> Option<u64> {
+    let Some((high, low)) = id.split_once(TASK_ID_MIDDLE) else {
+        return id.parse().ok();
+    };
+    let number = |text| u64::from_str_radix(text, 16).ok();
+    let task = number(high)?.checked_shl(48)? | number(low)?;
+    (task_id(task) == id).then_some(task)
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct TaskHandleJson {
+    task_id: String,
+    source_arn: String,
+}
+
+impl TaskHandle {
+    /// The text for the client.
+    pub fn encode(&self) -> String {
+        let json = TaskHandleJson {
+            task_id: self.task.map(task_id).unwrap_or_default(),
+            source_arn: self.source.to_string(),
+        };
+        BASE64_STANDARD.encode(serde_json::to_vec(&json).unwrap_or_default())
+    }
+
+    /// From the client's text.
+    pub fn decode(text: &str) -> Result<Self, SqsError> {
+        let parse = || {
+            let bytes = BASE64_STANDARD.decode(text).ok()?;
+            let json: TaskHandleJson = serde_json::from_slice(&bytes).ok()?;
+            Some(Self {
+                task: task_of(&json.task_id),
+                source: json.source_arn.parse().ok()?,
+            })
+        };
+        parse().ok_or_else(|| {
+            SqsError::invalid_parameter("Value for parameter TaskHandle is invalid.")
+        })
+    }
+
+    /// There is no such task any more, or it is not running.
+    pub fn not_running() -> SqsError {
+        SqsError::new(SqsErrorKind::ResourceNotFound, "Task does not exist.")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn tokens_and_handles_come_back() {
+        assert_eq!(
+            decode_token(&encode_token("orders.fifo")).unwrap(),
+            "orders.fifo"
+        );
+        let handle = TaskHandle {
+            task: Some(u64::MAX),
+            source: "arn:aws:sqs:us-east-1:000000000001:dead".parse().unwrap(),
+        };
+        assert_eq!(TaskHandle::decode(&handle.encode()).unwrap(), handle);
+        for task in [0, 1, 1 << 48, u64::MAX] {
+            assert_eq!(task_of(&task_id(task)), Some(task));
+        }
+        assert_eq!(task_id(42), "00000000-0000-4000-8000-00000000002a");
+        assert_eq!(task_of("42"), Some(42));
+        // A handle of AWS's own form names no task here, but is one.
+        let json = br#"{"taskId":"0b1e7f0c-1111-4222-8333-444455556666","sourceArn":"arn:aws:sqs:us-east-1:000000000001:dead"}"#;
+        let foreign = TaskHandle::decode(&BASE64_STANDARD.encode(json)).unwrap();
+        assert_eq!((foreign.task, foreign.source), (None, handle.source));
+    }
+
+    #[test]
+    fn sequence_numbers_sort_as_text() {
+        assert_eq!(sequence_number(1), "18000000000000000001");
+        assert!(sequence_number(9) < sequence_number(10));
+        assert_eq!(sequence_number(u64::MAX).len(), 20);
+    }
+
+    #[test]
+    fn garbage_is_refused_in_words() {
+        for bad in ["!", "a", "_w"] {
+            assert_eq!(
+                decode_token(bad).unwrap_err().message,
+                "Invalid or expired next token."
+            );
+        }
+        for bad in ["", "!", "e30=", "bm90IGpzb24="] {
+            let error = TaskHandle::decode(bad).unwrap_err();
+            assert_eq!(
+                error.to_string(),
+                "InvalidParameterValue: Value for parameter TaskHandle is invalid."
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_text_is_decoded_or_refused(text in any::<String>()) {
+            let _ = decode_token(&text);
+            let _ = TaskHandle::decode(&text);
+        }
+    }
+}

@@ -55,12 +55,12 @@ pub const MOVE_TASK_RATE_MAX: u32 = 500;
 pub const ACCOUNT_QUEUES_MAX: usize = 100_000;
 /// The default `metadata_bytes` quota of an account: an eighth of the memory that the Helm chart gives a node.
 pub const METADATA_BYTES_DEFAULT: u64 = 256 * 1_024 * 1_024;
-/// Tags of one queue.
-pub const QUEUE_TAGS_MAX: usize = 50;
 /// Characters in a tag's key.
 pub const TAG_KEY_LEN_MAX: usize = 128;
 /// Characters in a tag's value.
 pub const TAG_VALUE_LEN_MAX: usize = 256;
+/// Tags of a resource. The limit is the same in every service.
+pub const TAGS_MAX: usize = 50;
 
 // Kinesis Data Streams. Source: the public `kinesis-2013-12-02` model and the service's quotas page.
 
@@ -94,8 +94,6 @@ pub const SHARD_READS_PER_S: u32 = 5;
 pub const SHARD_READ_BYTES_PER_S: u64 = 2_097_152;
 /// Consumers with enhanced fan-out of one stream.
 pub const STREAM_CONSUMERS_MAX: usize = 20;
-/// Tags of one stream or consumer.
-pub const TAGS_OF_STREAM_MAX: usize = 50;
 /// Bytes of the policy of a stream or a consumer.
 pub const RESOURCE_POLICY_BYTES_MAX: usize = 20_000;
 /// Records that a shard takes in a second, where AWS's limits are kept.
@@ -157,8 +155,6 @@ pub const TABLES_LISTED_MAX: u32 = 100;
 pub const TABLE_INDEXES_MAX: usize = 20;
 /// Attributes that an index may hold beside its keys.
 pub const INDEX_ATTRIBUTES_MAX: usize = 100;
-/// Tags of a table.
-pub const TABLE_TAGS_MAX: usize = 50;
 /// Bytes of an item, names and values.
 pub const ITEM_BYTES_MAX: usize = 400 * 1_024;
 /// Bytes of a hash key's value.
@@ -210,8 +206,6 @@ pub const TOPIC_MESSAGE_BYTES_MAX: u32 = 1_048_576;
 pub const SUBJECT_LEN_MAX: usize = 100;
 /// Characters in a text message to a phone.
 pub const SMS_LEN_MAX: usize = 1_600;
-/// Tags of one topic.
-pub const TOPIC_TAGS_MAX: usize = 50;
 /// Characters in the ARN of a resource that is tagged.
 pub const TAGGED_ARN_LEN_MAX: usize = 1_011;
 /// Days for which a FIFO topic's archive can keep messages.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use http::header::CONTENT_TYPE;
+use levada_types::limits::TAGS_MAX;
 use levada_wire::{Api, Protocol};
 use serde_json::json;
 
@@ -14,6 +15,37 @@ use crate::service::Pending;
 
 /// Tags by key.
 pub type Tags = BTreeMap<String, String>;
+
+/// A resource would have more tags than any of AWS's services allows.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("A {0} can have at most {TAGS_MAX} tags.")]
+pub struct TooManyTags(&'static str);
+
+/// Sets tags on a resource, which the error calls a `noun`.
+///
+/// # Errors
+/// It now has too many, and must not be stored.
+pub fn merge<T: Into<String>>(
+    tags: &mut Tags,
+    new: impl IntoIterator<Item = (T, T)>,
+    noun: &'static str,
+) -> Result<(), TooManyTags> {
+    tags.extend(
+        new.into_iter()
+            .map(|(key, value)| (key.into(), value.into())),
+    );
+    check_count(tags, noun)
+}
+
+/// Checks the number of a resource's tags.
+///
+/// # Errors
+/// It has too many.
+pub fn check_count(tags: &Tags, noun: &'static str) -> Result<(), TooManyTags> {
+    (tags.len() <= TAGS_MAX)
+        .then_some(())
+        .ok_or(TooManyTags(noun))
+}
 
 /// The tags that a request sets, for [`Caller::note_tags`].
 pub fn added<T: AsRef<str>>(tags: impl IntoIterator<Item = (T, T)>) -> Vec<NamedTag> {

@@ -8,8 +8,6 @@ pub(crate) const GROUPS_PER_USER_MAX: usize = 10;
 pub(crate) const ATTACHED_MAX: usize = 10;
 /// Versions of a managed policy.
 pub(crate) const VERSIONS_MAX: usize = 5;
-/// Tags of a user, a role or a policy.
-pub(crate) const TAGS_MAX: usize = 50;
 /// Characters of a managed policy, without white space.
 pub(crate) const MANAGED_POLICY_CHARS_MAX: usize = 6_144;
 /// Characters of all inline policies of a user, without white space.

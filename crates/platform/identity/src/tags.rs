@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use levada_types::limits::TAGS_MAX;
+
 use crate::error::{IdentityError, Kind};
-use crate::limits::TAGS_MAX;
 
 /// Puts tags over those of the same keys. Keys that differ in case only are one.
 pub(crate) fn add(

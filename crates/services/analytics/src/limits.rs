@@ -8,8 +8,6 @@ pub(crate) const APPLICATIONS_MAX: usize = 500;
 pub(crate) const SNAPSHOTS_MAX: usize = 100;
 /// Operations in an application's history.
 pub(crate) const OPERATIONS_MAX: usize = 20;
-/// Tags per application.
-pub(crate) const TAGS_MAX: usize = 50;
 /// The size of an application's configuration without its code.
 pub(crate) const SETTINGS_BYTES_MAX: usize = 96 * 1_024;
 /// The size of a JAR in a bucket.

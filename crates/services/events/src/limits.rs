@@ -6,8 +6,6 @@ pub(crate) const BUSES_MAX: usize = 100;
 pub(crate) const RULES_MAX: usize = 2_000;
 /// Targets of a rule.
 pub(crate) const TARGETS_MAX: usize = 5;
-/// Tags of an event bus or a rule.
-pub(crate) const TAGS_MAX: usize = 50;
 /// The size of an event bus's policy.
 pub(crate) const POLICY_BYTES_MAX: usize = 10_240;
 /// The total size of the entries of a `PutEvents` request.

@@ -16,8 +16,6 @@ pub(crate) const EVENT_LEAD_MS_MAX: u64 = 2 * HOUR_MS;
 pub(crate) const FILTERS_MAX: usize = 2;
 /// Resource policies of an account in a region.
 pub(crate) const POLICIES_MAX: usize = 10;
-/// Tags of a log group.
-pub(crate) const TAGS_MAX: usize = 50;
 /// The default page size of the Describe actions.
 pub(crate) const PAGE_DEFAULT: u32 = 50;
 /// The valid retention periods.

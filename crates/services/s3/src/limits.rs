@@ -18,8 +18,6 @@ pub(crate) const PART_BYTES_MIN: u64 = 5 * 1024 * 1024;
 pub(crate) const PARTS_MAX: u64 = 10_000;
 /// Entries of a list response or of a `DeleteObjects` request, as on AWS.
 pub(crate) const PAGE_MAX: u64 = 1_000;
-/// Tags of a bucket, as on AWS.
-pub(crate) const TAGS_MAX: usize = 50;
 /// As on AWS.
 pub(crate) const POLICY_BYTES_MAX: usize = 20 * 1024;
 /// Any other configuration document. Every node holds these in memory.

@@ -10,5 +10,3 @@ pub(crate) const STANDARD_VALUE_BYTES_MAX: usize = 4_096;
 pub(crate) const ADVANCED_VALUE_BYTES_MAX: usize = 8_192;
 /// Levels in a parameter's name.
 pub(crate) const NAME_LEVELS_MAX: usize = 15;
-/// Tags of a parameter.
-pub(crate) const TAGS_MAX: usize = 50;

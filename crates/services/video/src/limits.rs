@@ -44,8 +44,5 @@ pub(crate) const FRAGMENTS_MAX: usize = 5_000;
 /// Streams per account and region; AWS's quota.
 pub(crate) const STREAMS_MAX: usize = 10_000;
 
-/// Tags per stream; AWS's quota.
-pub(crate) const TAGS_MAX: usize = 50;
-
 /// How long a client may leave a streamed response unread.
 pub(crate) const SEND_TIMEOUT: Duration = Duration::from_secs(30);

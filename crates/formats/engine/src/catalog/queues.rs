@@ -1,5 +1,6 @@
 //! The catalog's commands on queues.
 
+use levada_types::limits::TAGS_MAX;
 use levada_types::{QueueId, Timestamp, limits};
 
 use super::attributes::{is_in_force, redrive_policy};
@@ -28,7 +29,7 @@ impl Catalog {
                 Err(Refusal::ExistsWithOtherAttributes)
             };
         }
-        if command.tags.len() > limits::QUEUE_TAGS_MAX {
+        if command.tags.len() > limits::TAGS_MAX {
             return Err(Refusal::TooManyTags);
         }
         if let Some(deleted_at) = self.deleted.get(&name).copied() {
@@ -142,7 +143,7 @@ impl Catalog {
             .keys()
             .filter(|key| !row.tags.contains_key(*key))
             .count();
-        if row.tags.len() + added > limits::QUEUE_TAGS_MAX {
+        if row.tags.len() + added > limits::TAGS_MAX {
             return Err(Refusal::TooManyTags);
         }
         row.tags.extend(command.tags);

@@ -1,11 +1,11 @@
 //! Tags of applications.
 
 use levada_host::Failure;
-use levada_host::tags::{added, removed};
+use levada_host::tags::{added, merge, removed};
+use levada_types::limits::TAGS_MAX;
 use levada_wire::AwsError;
 
 use super::call::Call;
-use crate::limits::TAGS_MAX;
 use crate::model::Application;
 use crate::shapes::{
     ErrorKind, ListTagsForResourceRequest, ListTagsForResourceResponse, Tag, TagResourceRequest,
@@ -19,11 +19,9 @@ pub(super) fn pairs(tags: Vec<Tag>) -> Vec<(String, String)> {
 }
 
 pub(super) fn add(row: &mut Application, tags: &[(String, String)]) -> Result<(), AwsError> {
-    row.tags.extend(tags.iter().cloned());
-    if row.tags.len() > TAGS_MAX {
-        let message = format!("An application can have at most {TAGS_MAX} tags.");
-        return Err(ErrorKind::TooManyTags.error(message));
-    }
+    merge(&mut row.tags, tags.iter().cloned(), "application").map_err(|_| {
+        ErrorKind::TooManyTags.error(format!("An application can have at most {TAGS_MAX} tags."))
+    })?;
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 
 use levada_host::Failure;
 use levada_host::auth::caller::NamedTag;
-use levada_host::tags::{self, Tags};
+use levada_host::tags::{self, Tags, check_count};
 use levada_wire::AwsError;
 
 use super::call::{Call, NOT_FOUND, Resource};
@@ -11,9 +11,6 @@ use crate::shapes::{
     Action, ErrorKind, ListTagsForResourceInput, ListTagsForResourceOutput, Request, Tag,
     TagResourceInput, TagResourceOutput, UntagResourceInput, UntagResourceOutput,
 };
-
-/// AWS's limit per resource.
-const TAGS_MAX: usize = 50;
 
 /// The tags that a request sets or removes, for policy conditions.
 pub(super) fn in_request(request: &Request) -> Vec<NamedTag> {
@@ -93,10 +90,8 @@ async fn update(
     let apply = |tags: Option<&mut Tags>| -> Result<(), AwsError> {
         let tags = tags.ok_or_else(|| ErrorKind::ResourceNotFoundException.error(NOT_FOUND))?;
         change(tags);
-        if tags.len() > TAGS_MAX {
-            let message = format!("A resource can have at most {TAGS_MAX} tags.");
-            return Err(ErrorKind::InvalidParameterValue.error(message));
-        }
+        check_count(tags, "resource")
+            .map_err(|error| ErrorKind::InvalidParameterValue.error(error.to_string()))?;
         Ok(())
     };
     match authorized(call, arn)? {

@@ -7,7 +7,7 @@ use levada_engine::proto::{
     Throughput,
 };
 use levada_host::{Failure, random};
-use levada_types::limits::{INDEX_ATTRIBUTES_MAX, TABLE_TAGS_MAX, TABLES_MAX};
+use levada_types::limits::{INDEX_ATTRIBUTES_MAX, TABLES_MAX, TAGS_MAX};
 
 use super::context::Context;
 use super::describe::describe;
@@ -255,9 +255,9 @@ pub(super) fn put_tags(
         of.insert(key, value.unwrap_or_default());
     }
     let own = of.keys().filter(|key| !is_reserved(key));
-    if own.count() > TABLE_TAGS_MAX {
+    if own.count() > TAGS_MAX {
         return Err(DynamoDbError::validation(format!(
-            "Too many tags: a table can have at most {TABLE_TAGS_MAX}"
+            "Too many tags: a table can have at most {TAGS_MAX}"
         )));
     }
     Ok(())

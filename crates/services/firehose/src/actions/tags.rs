@@ -1,13 +1,12 @@
 //! The tags of delivery streams.
 
 use levada_host::auth::caller::NamedTag;
+use levada_host::tags::merge;
 use levada_host::{Failure, tags};
+use levada_types::limits::TAGS_MAX;
 
 use super::call::Call;
 use crate::shapes::{self, ErrorKind, Request, Tag};
-
-/// AWS's limit for one delivery stream.
-const TAGS_MAX: usize = 50;
 
 pub(super) fn pair(tag: &Tag) -> (String, String) {
     (tag.key.clone(), tag.value.clone().unwrap_or_default())
@@ -28,11 +27,12 @@ pub(super) async fn add(
     input: shapes::TagDeliveryStreamInput,
 ) -> Result<shapes::TagDeliveryStreamOutput, Failure> {
     call.update(|row| {
-        row.tags.extend(input.tags.iter().map(pair));
-        if row.tags.len() > TAGS_MAX {
-            let message = format!("A delivery stream can have at most {TAGS_MAX} tags.");
-            return Err(ErrorKind::LimitExceeded.error(message).into());
-        }
+        merge(
+            &mut row.tags,
+            input.tags.iter().map(pair),
+            "delivery stream",
+        )
+        .map_err(|error| ErrorKind::LimitExceeded.error(error.to_string()))?;
         Ok(())
     })
     .await?;

@@ -11,7 +11,7 @@ use levada_host::auth::bucket_workers::BucketAccess;
 use levada_host::tags::Tags;
 use levada_host::{Failure, random};
 use levada_types::Timestamp;
-use levada_types::limits::TAGS_OF_STREAM_MAX;
+use levada_types::limits::TAGS_MAX;
 use levada_wire::AwsError;
 
 use super::access::{self, Attached};
@@ -284,11 +284,11 @@ fn reads(channel: &Channel, stream: &Stream) -> bool {
 }
 
 fn check_tags(name: &str, tags: &Tags) -> Result<(), KinesisError> {
-    if tags.len() <= TAGS_OF_STREAM_MAX {
+    if tags.len() <= TAGS_MAX {
         return Ok(());
     }
     Err(KinesisError::invalid_argument(format!(
-        "Failed to add tags to channel {name} because a given channel cannot have more than {TAGS_OF_STREAM_MAX} tags associated with it."
+        "Failed to add tags to channel {name} because a given channel cannot have more than {TAGS_MAX} tags associated with it."
     )))
 }
 

@@ -7,7 +7,7 @@ use levada_engine::proto::{self, StreamQueueRow, StreamQueueStart, StreamRow};
 use levada_host::Failure;
 use levada_types::Timestamp;
 use levada_types::limits::{
-    STREAM_CONSUMERS_MAX, STREAM_QUEUE_RECEIVE_COUNT_DEFAULT, TAGS_OF_STREAM_MAX,
+    STREAM_CONSUMERS_MAX, STREAM_QUEUE_RECEIVE_COUNT_DEFAULT, TAGS_MAX,
     VISIBILITY_TIMEOUT_SECS_DEFAULT,
 };
 use levada_wire::AwsError;
@@ -55,7 +55,7 @@ pub(super) async fn create(
         ..StreamQueueRow::default()
     };
     set(&mut queue, request.queue_attributes.as_ref())?;
-    if queue.tags.len() > TAGS_OF_STREAM_MAX {
+    if queue.tags.len() > TAGS_MAX {
         return Err(too_many_tags(&name).into());
     }
     let arn: StreamArn = stream_arn(on.stream_arn.as_deref())?;
@@ -320,7 +320,7 @@ pub(super) fn not_found(arn: &StreamQueueArn) -> KinesisError {
 
 pub(super) fn too_many_tags(queue: &str) -> KinesisError {
     KinesisError::invalid_argument(format!(
-        "Failed to add tags to queue {queue} because a given queue cannot have more than {TAGS_OF_STREAM_MAX} tags \
+        "Failed to add tags to queue {queue} because a given queue cannot have more than {TAGS_MAX} tags \
          associated with it."
     ))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use levada_broker::Stream;
 use levada_engine::proto::StreamRow;
 use levada_host::Failure;
-use levada_types::limits::{STREAM_TAG_KEYS_MAX, TAGS_OF_STREAM_MAX};
+use levada_types::limits::{STREAM_TAG_KEYS_MAX, TAGS_MAX};
 
 use super::consumers::{Resource, consumer_in};
 use super::context::{Context, reference_of, reference_to};
@@ -140,13 +140,13 @@ fn tags_of<'a>(
 
 fn put(of: &mut Tags, tags: &Tags, stream: &Stream) -> Result<(), KinesisError> {
     of.extend(tags.clone());
-    if of.len() <= TAGS_OF_STREAM_MAX {
+    if of.len() <= TAGS_MAX {
         return Ok(());
     }
     let (name, account) = (&stream.row.name, stream.account);
     Err(KinesisError::invalid_argument(format!(
         "Failed to add tags to stream {name} under account {account} because a given stream cannot have more than \
-         {TAGS_OF_STREAM_MAX} tags associated with it."
+         {TAGS_MAX} tags associated with it."
     )))
 }
 

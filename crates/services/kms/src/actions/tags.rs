@@ -1,13 +1,10 @@
 //! Tags of keys.
 
-use levada_host::tags::{self, Tags};
+use levada_host::tags::{self, Tags, merge};
 use levada_identity::Page;
 
 use crate::call::{Call, Result, paging};
 use crate::shapes::{self, ErrorKind, Tag};
-
-/// AWS's quota per key.
-const TAGS_MAX: usize = 50;
 
 pub(super) async fn tag(call: Call<'_>, input: shapes::TagResourceRequest) -> Result<()> {
     note(&call, &input.tags);
@@ -70,9 +67,6 @@ fn add(tags: &mut Tags, added: &[Tag]) -> Result<()> {
     if distinct.keys().any(is_reserved) {
         return error("Tags beginning with aws: are reserved");
     }
-    tags.extend(distinct);
-    if tags.len() > TAGS_MAX {
-        return error("Too many tags");
-    }
+    merge(tags, distinct, "key").or_else(|_| error("Too many tags"))?;
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use levada_host::auth::resource::Arn;
-use levada_host::tags::{TagChange, Taggable, Tagged, Tags};
+use levada_host::tags::{TagChange, Taggable, Tagged, Tags, check_count};
 use levada_host::{Caller, Failure, Host, Pending};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
@@ -17,13 +17,9 @@ use crate::model::rows_in;
 use crate::model::signing::SigningConfig;
 use crate::shapes::{ListTagsRequest, ListTagsResponse, TagResourceRequest, UntagResourceRequest};
 
-/// Tags of one resource.
-const TAGS_MAX: usize = 50;
-
 pub(super) fn check_tag_count(tags: &Tags) -> Result<(), Failure> {
-    if tags.len() > TAGS_MAX {
-        return Err(invalid("Number of tags exceeds resource tag limit."));
-    }
+    check_count(tags, "resource")
+        .map_err(|_| invalid("Number of tags exceeds resource tag limit."))?;
     Ok(())
 }
 

@@ -6,13 +6,14 @@ use levada_host::auth::resource::Arn;
 use levada_host::tags::{self, TagChange, Taggable, Tagged, Tags};
 use levada_host::web::response::HttpResponse;
 use levada_host::{Caller, Host, Pending};
+use levada_types::limits::TAGS_MAX;
 use levada_wire::protocol::xml::XmlWriter;
 use levada_wire::s3::SERVICE_HEADER;
 use serde::Deserialize;
 
 use super::call::Call;
 use crate::error::{Code, Result};
-use crate::limits::{CONFIGURATION_BYTES_MAX, TAGS_MAX};
+use crate::limits::CONFIGURATION_BYTES_MAX;
 use crate::model::to_json;
 use crate::protocol::payload::Payload;
 use crate::protocol::request::encode_key;

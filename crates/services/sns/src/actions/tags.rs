@@ -2,7 +2,8 @@
 
 use levada_engine::proto::TopicRow;
 use levada_host::Failure;
-use levada_types::limits::TOPIC_TAGS_MAX;
+use levada_host::tags::merge;
+use levada_types::limits::TAGS_MAX;
 use levada_wire::AwsError;
 
 use super::context::Context;
@@ -14,11 +15,12 @@ use crate::codec::{
 pub(super) async fn tag(cx: &Context<'_>, request: TagResourceRequest) -> Result<Empty, Failure> {
     change(cx, &request.topic()?, "TagResource", |row| {
         let tags = request.tags.iter();
-        row.tags
-            .extend(tags.map(|tag| (tag.key.clone(), tag.value.clone())));
-        if row.tags.len() > TOPIC_TAGS_MAX {
-            return Err(SnsError::too_many_tags());
-        }
+        merge(
+            &mut row.tags,
+            tags.map(|tag| (&tag.key, &tag.value)),
+            "topic",
+        )
+        .map_err(|_| SnsError::too_many_tags())?;
         Ok(())
     })
     .await

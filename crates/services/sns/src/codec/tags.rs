@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_types::limits::{
-    TAG_KEY_LEN_MAX, TAG_VALUE_LEN_MAX, TAGGED_ARN_LEN_MAX, TOPIC_TAGS_MAX,
-};
+use levada_types::limits::{TAG_KEY_LEN_MAX, TAG_VALUE_LEN_MAX, TAGGED_ARN_LEN_MAX, TAGS_MAX};
 use levada_wire::model::Text;
 use levada_wire::protocol::xml::XmlWriter;
 
@@ -43,7 +41,7 @@ pub(super) fn check_tags(tags: &[Tag]) -> Result<(), SnsError> {
             "Duplicated keys are not allowed.",
         ));
     }
-    if tags.len() > TOPIC_TAGS_MAX {
+    if tags.len() > TAGS_MAX {
         return Err(SnsError::too_many_tags());
     }
     let allowed = |text: &str| {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_types::limits::QUEUE_TAGS_MAX;
+use levada_types::limits::TAGS_MAX;
 use levada_wire::error::AwsError;
 use levada_wire::protocol::form::Form;
 use levada_wire::protocol::json;
@@ -52,7 +52,7 @@ pub(super) fn tags_from_form(form: &Form) -> BTreeMap<String, String> {
 
 /// Each tag's bounds, and that there are no more than a queue may have.
 pub(super) fn check_tags(tags: &BTreeMap<String, String>, queue: &str) -> Result<(), SqsError> {
-    if tags.len() > QUEUE_TAGS_MAX {
+    if tags.len() > TAGS_MAX {
         // AWS ends the sentence with the queue's name.
         let message = format!("Too many tags added for queue {queue}.");
         return Err(SqsError::invalid_parameter(message));

@@ -2,11 +2,10 @@
 
 use levada_host::Failure;
 use levada_host::auth::caller::NamedTag;
-use levada_host::tags::{Tags, added, removed};
+use levada_host::tags::{Tags, added, merge, removed};
 use levada_wire::AwsError;
 
 use super::call::Call;
-use crate::limits::TAGS_MAX;
 use crate::model::ParameterRow;
 use crate::shapes::{self, ErrorKind, Request, ResourceTypeForTagging, Tag};
 
@@ -22,11 +21,12 @@ pub(super) fn named_in(request: &Request) -> Vec<NamedTag> {
 }
 
 pub(super) fn extend(tags: &mut Tags, new: &[Tag]) -> Result<(), AwsError> {
-    tags.extend(new.iter().map(|tag| (tag.key.clone(), tag.value.clone())));
-    if tags.len() > TAGS_MAX {
-        return Err(ErrorKind::TooManyTagsError
-            .error(format!("A parameter can have at most {TAGS_MAX} tags.")));
-    }
+    merge(
+        tags,
+        new.iter().map(|tag| (&tag.key, &tag.value)),
+        "parameter",
+    )
+    .map_err(|error| ErrorKind::TooManyTagsError.error(error.to_string()))?;
     Ok(())
 }
 

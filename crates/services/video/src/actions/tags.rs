@@ -1,10 +1,9 @@
 //! Tags of video streams.
 
 use levada_host::Failure;
-use levada_host::tags::{Tags, added, removed};
+use levada_host::tags::{Tags, added, merge, removed};
 
 use super::call::Call;
-use crate::limits::TAGS_MAX;
 use crate::shapes::ErrorKind;
 
 impl Call<'_> {
@@ -16,13 +15,9 @@ impl Call<'_> {
     ) -> Result<(), Failure> {
         self.caller.note_tags(added(tags.clone()));
         let changed = self.change(self.find(name, arn).await?, None, |row| {
-            row.tags.extend(tags.clone());
-            if row.tags.len() > TAGS_MAX {
-                let message = format!("A stream can have at most {TAGS_MAX} tags.");
-                return Err(ErrorKind::TagsPerResourceExceededLimit
-                    .error(message)
-                    .into());
-            }
+            merge(&mut row.tags, tags.clone(), "stream").map_err(|error| {
+                ErrorKind::TagsPerResourceExceededLimit.error(error.to_string())
+            })?;
             Ok(())
         });
         changed.await.map(drop)

@@ -1,6 +1,5 @@
 //! The catalog's commands on queues.
 
-use levada_types::limits::TAGS_MAX;
 use levada_types::{QueueId, Timestamp, limits};
 
 use super::attributes::{is_in_force, redrive_policy};

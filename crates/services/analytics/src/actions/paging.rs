@@ -1,5 +1,7 @@
 //! Pagination. A token is the name or id of the last item on the previous page.
 
+use levada_host::pagination;
+
 /// The default and the largest page size.
 const PAGE_MAX: u32 = 50;
 
@@ -15,7 +17,5 @@ pub(super) fn paginate<T>(
         items.drain(..last.map_or(items.len(), |last| last + 1));
     }
     let limit = limit.unwrap_or(PAGE_MAX) as usize;
-    let has_more = items.len() > limit;
-    items.truncate(limit);
-    items.last().filter(|_| has_more).map(id).cloned()
+    pagination::truncate(items, limit, |last| id(last).clone())
 }

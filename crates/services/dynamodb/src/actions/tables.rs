@@ -1,8 +1,8 @@
 //! `DescribeTable`, `DeleteTable`, `ListTables`.
 
 use levada_engine::proto::{CatalogRefusal, TableSizeReply};
-use levada_host::Failure;
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
+use levada_host::{Failure, pagination};
 use levada_types::limits::TABLES_LISTED_MAX;
 
 use super::context::{Context, too_many_changes};
@@ -64,11 +64,10 @@ pub(super) async fn list(
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let after = request.exclusive_start_table_name.as_deref();
     let mut found = cx.broker.tables(account, region, after, max + 1);
-    let has_more = found.len() > max;
-    found.truncate(max);
+    let last = pagination::truncate(&mut found, max, |table| table.row.name.clone());
     let table_names: Vec<String> = found.into_iter().map(|table| table.row.name).collect();
     Ok(ListTablesResponse {
-        last_evaluated_table_name: table_names.last().filter(|_| has_more).cloned(),
+        last_evaluated_table_name: last,
         table_names,
     })
 }

@@ -3,7 +3,7 @@
 use levada_broker::{Broker, Document, DocumentError};
 use levada_host::auth::access::AccessRequest;
 use levada_host::tags::Tags;
-use levada_host::{Caller, Failure, Host};
+use levada_host::{Caller, Failure, Host, pagination};
 use levada_wire::AwsError;
 
 use crate::model::{BusKey, BusRow, DEFAULT_BUS, RuleKey, RuleRow};
@@ -203,7 +203,5 @@ pub(super) fn paginate<T>(
 ) -> Option<String> {
     let limit = limit.unwrap_or(PAGE_ITEMS_DEFAULT) as usize;
     items.retain(|item| Some(name(item)) > token);
-    let has_more = items.len() > limit;
-    items.truncate(limit);
-    items.last().filter(|_| has_more).map(name).cloned()
+    pagination::truncate(items, limit, |last| name(last).clone())
 }

@@ -1,6 +1,7 @@
 //! Paging for listings: page sizes, starting points and page tokens.
 
 use levada_broker::Stream;
+use levada_host::pagination;
 
 use super::context::Context;
 use super::opaque_tokens::{Fields, Kind, VALID_FOR_MS};
@@ -14,10 +15,8 @@ pub(super) fn size(asked: Option<i64>, max: usize) -> usize {
 
 /// The first `max` rows, and whether there are more.
 pub(super) fn cut<T>(rows: impl Iterator<Item = T>, max: usize) -> (Vec<T>, bool) {
-    let mut page: Vec<T> = rows.take(max + 1).collect();
-    let has_more = page.len() > max;
-    page.truncate(max);
-    (page, has_more)
+    let (page, next) = pagination::take(rows, max, |_| ());
+    (page, next.is_some())
 }
 
 /// The shard after which a page begins. It may have expired.

@@ -2,7 +2,7 @@
 
 use levada_broker::{Broker, Document};
 use levada_host::tags::Tags;
-use levada_host::{Caller, Context, Failure, Host, tags};
+use levada_host::{Caller, Context, Failure, Host, pagination, tags};
 use levada_wire::AwsError;
 
 use crate::actions::authorization::Authorizer;
@@ -224,8 +224,8 @@ impl Page {
         self,
         items: impl Iterator<Item = (String, T)>,
     ) -> (Vec<T>, Option<String>) {
-        let mut items = items.filter(|(marker, _)| Some(marker) > self.marker.as_ref());
-        let (mut markers, page): (Vec<_>, _) = items.by_ref().take(self.size).unzip();
-        (page, items.next().and(markers.pop()))
+        let items = items.filter(|(marker, _)| Some(marker) > self.marker.as_ref());
+        let (page, next) = pagination::take(items, self.size, |(marker, _)| marker.clone());
+        (page.into_iter().map(|(_, item)| item).collect(), next)
     }
 }

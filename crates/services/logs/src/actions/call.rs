@@ -2,8 +2,6 @@
 
 use std::sync::LazyLock;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use levada_broker::{Broker, RouteError};
 use levada_host::auth::access::{AccessRequest, denial};
 use levada_host::auth::resource::Arn;
@@ -11,7 +9,7 @@ use levada_host::encryption::{KeyOperation, KeyUse};
 use levada_host::fair::{FairPermit, FairSemaphore};
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::tags::Tags;
-use levada_host::{Caller, Failure, Host};
+use levada_host::{Caller, Failure, Host, pagination};
 
 use crate::limits::{PAGE_DEFAULT, SEARCHES_MAX};
 use crate::model::{Group, Settings, name_in_arn};
@@ -199,14 +197,7 @@ pub(super) struct Paging {
 
 impl Paging {
     pub(super) fn new(token: Option<&str>, limit: Option<u32>) -> Result<Self, Failure> {
-        let decode = |token: &str| {
-            String::from_utf8(
-                BASE64_URL_SAFE_NO_PAD
-                    .decode(token.strip_prefix("p/")?)
-                    .ok()?,
-            )
-            .ok()
-        };
+        let decode = |token: &str| pagination::decode_token(token.strip_prefix("p/")?);
         Ok(Self {
             after: token
                 .map(|token| decode(token).ok_or_else(invalid_token))
@@ -226,12 +217,9 @@ impl Paging {
         items: &mut Vec<T>,
         key: impl Fn(&T) -> String,
     ) -> Option<String> {
-        items.get(self.limit)?;
-        items.truncate(self.limit);
-        Some(format!(
-            "p/{}",
-            BASE64_URL_SAFE_NO_PAD.encode(key(items.last()?))
-        ))
+        pagination::truncate(items, self.limit, |last| {
+            format!("p/{}", pagination::encode_token(&key(last)))
+        })
     }
 }
 

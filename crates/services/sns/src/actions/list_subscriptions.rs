@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_engine::Subscription as Row;
-use levada_host::Failure;
+use levada_host::{Failure, pagination};
 use levada_types::limits::SNS_LIST_RESULTS;
 
 use super::context::Context;
@@ -54,11 +54,10 @@ fn after(token: Option<&str>) -> Result<u64, SnsError> {
 }
 
 fn page(cx: &Context<'_>, mut found: Vec<Arc<Row>>) -> ListSubscriptionsResponse {
-    let has_more = found.len() > SNS_LIST_RESULTS;
-    found.truncate(SNS_LIST_RESULTS);
-    let last = found.last().filter(|_| has_more);
     ListSubscriptionsResponse {
-        next_token: last.map(|row| encode_token(&row.number.to_string())),
+        next_token: pagination::truncate(&mut found, SNS_LIST_RESULTS, |row| {
+            encode_token(&row.number.to_string())
+        }),
         subscriptions: found.iter().filter_map(|row| describe(cx, row)).collect(),
     }
 }

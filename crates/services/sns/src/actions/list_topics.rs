@@ -1,6 +1,6 @@
 //! `ListTopics`.
 
-use levada_host::Failure;
+use levada_host::{Failure, pagination};
 use levada_types::limits::SNS_LIST_RESULTS;
 
 use super::context::Context;
@@ -18,11 +18,10 @@ pub(super) async fn call(
     let mut topics = cx
         .broker
         .topics(account, region, after.as_deref(), SNS_LIST_RESULTS + 1);
-    let has_more = topics.len() > SNS_LIST_RESULTS;
-    topics.truncate(SNS_LIST_RESULTS);
-    let last = topics.last().filter(|_| has_more);
     Ok(ListTopicsResponse {
-        next_token: last.map(|topic| encode_token(&topic.row.name)),
+        next_token: pagination::truncate(&mut topics, SNS_LIST_RESULTS, |topic| {
+            encode_token(&topic.row.name)
+        }),
         topic_arns: topics.iter().map(|topic| topic.arn()).collect(),
     })
 }

@@ -1,7 +1,7 @@
 //! Actions on platform applications and their endpoints. Both are in the shared store, where deliveries read them.
 
 use levada_broker::{Before, ShelfPut};
-use levada_host::Failure;
+use levada_host::{Failure, pagination};
 use levada_types::limits::SNS_LIST_RESULTS;
 
 use super::context::Context;
@@ -215,10 +215,8 @@ async fn page(
         .broker
         .shelf_page(kind, after.as_deref(), SNS_LIST_RESULTS + 1)
         .await?;
-    let has_more = page.len() > SNS_LIST_RESULTS;
-    page.truncate(SNS_LIST_RESULTS);
-    let last = page.last().filter(|_| has_more);
-    let next_token = last.map(|(name, _)| encode_token(name));
+    let next_token =
+        pagination::truncate(&mut page, SNS_LIST_RESULTS, |(name, _)| encode_token(name));
     Ok((page, next_token))
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use levada_broker::Queue;
+use levada_host::pagination;
 use levada_types::limits::LIST_RESULTS_MAX;
 
 use super::context::Context;
@@ -50,10 +51,10 @@ impl Page {
         cx: &Context<'_>,
         mut queues: Vec<Arc<Queue>>,
     ) -> (Vec<String>, Option<String>) {
-        let has_more = queues.len() > self.queues_max;
-        queues.truncate(self.queues_max);
-        let last = queues.last().filter(|_| has_more && self.is_paged);
-        let token = last.map(|queue| encode_token(queue.name.as_str()));
+        let token = pagination::truncate(&mut queues, self.queues_max, |queue| {
+            encode_token(queue.name.as_str())
+        })
+        .filter(|_| self.is_paged);
         (queues.iter().map(|queue| cx.url(queue)).collect(), token)
     }
 }

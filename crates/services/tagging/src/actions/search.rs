@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use levada_host::tags::Tags;
-use levada_host::{Caller, Failure, Host, Service};
+use levada_host::{Caller, Failure, Host, Service, pagination};
 
 use crate::shapes::{
     ErrorKind, GetResourcesInput, GetResourcesOutput, ResourceTagMapping, Tag, TagFilter,
@@ -144,8 +144,6 @@ pub(super) async fn distinct(
         true
     };
     scan(host, caller, &[], Cursor::default(), visit).await?;
-    let mut found = found.into_iter();
-    let page: Vec<_> = found.by_ref().take(STRINGS_PER_PAGE).collect();
-    let token = found.next().and(page.last()).cloned();
+    let (page, token) = pagination::take(found, STRINGS_PER_PAGE, String::clone);
     Ok((page, token.unwrap_or_default()))
 }

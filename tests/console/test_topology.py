@@ -16,7 +16,7 @@ FINDINGS = [
     "function invoice is not running and has a backlog of 3 events from billing",
     "delivery stream archive cannot deliver to bucket absent",
     "alarm slow has been in the alarm state",
-    "alarm slow is connected to missing topic orders-gone",
+    "alarm slow cannot deliver to topic orders-gone",
 ]
 
 

@@ -6,6 +6,7 @@ use levada_admin_model::queues::Message;
 use levada_client::{profile, xml};
 use levada_cloudwatch::Point;
 use levada_cloudwatch::query::{self, DataQuery};
+use levada_host::delivery::lineage;
 use levada_host::search::Matcher;
 use levada_kinesis::codec as kinesis;
 use levada_policy::iam;
@@ -93,6 +94,7 @@ fn identifier(text: &str) -> bool {
         | sqs::receipt::decode(text, sqs::receipt::Proof::Either(&|_| [0; 8])).is_ok()
         | sqs::queue_url::parse(text).is_ok()
         | levada_cloudwatch::Rule::parse(text, "arn:").is_ok()
+        | (lineage::hops(&lineage::add_hop(text, "function", 0), "function") > 1)
         | levada_outbound::Endpoint::parse(text).is_ok()
 }
 

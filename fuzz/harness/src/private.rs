@@ -24,7 +24,7 @@ pub(crate) mod csv_table;
 pub(crate) mod firehose;
 #[path = "../../../crates/cli/src/import/hocon/mod.rs"]
 pub(crate) mod hocon;
-#[path = "../../../crates/services/sns/src/transport/http/auth.rs"]
+#[path = "../../../crates/platform/outbound/src/http_auth.rs"]
 pub(crate) mod http_auth;
 #[path = "../../../crates/clients/console/src/indent.rs"]
 pub(crate) mod indent;

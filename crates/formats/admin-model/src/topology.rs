@@ -26,6 +26,7 @@ pub enum Kind {
     DeliveryStream,
     LogGroup,
     Alarm,
+    Stack,
     /// Any other destination, such as a URL or an email address.
     #[default]
     #[serde(other)]
@@ -48,6 +49,7 @@ impl Kind {
             Self::DeliveryStream => "delivery stream",
             Self::LogGroup => "log group",
             Self::Alarm => "alarm",
+            Self::Stack => "stack",
             Self::External => "endpoint",
         }
     }

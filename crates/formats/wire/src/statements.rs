@@ -63,6 +63,10 @@ impl Statements {
     }
 
     /// How many there are.
+    #[expect(
+        clippy::len_without_is_empty,
+        reason = "callers only compare it with a limit"
+    )]
     pub fn len(&self) -> usize {
         self.list.len()
     }

@@ -9,8 +9,10 @@ extern crate self as levada_outbound;
 mod client;
 mod guard;
 pub mod handover;
+mod http_auth;
 mod lambda;
 pub mod limits;
+mod post;
 mod report;
 mod sockets;
 #[cfg(test)]
@@ -23,6 +25,7 @@ pub use self::client::{
 };
 pub use self::guard::{Allowed, Guard, GuardSettings, NoAddress, NotAllowed, Origin};
 pub use self::lambda::{Invocation, NO_FUNCTION_HERE};
+pub use self::post::HttpPost;
 pub use self::report::{Fate, Report, Verdict};
 pub use self::sockets::{NoSocket, Permit, SocketSettings, Sockets, Standing};
 

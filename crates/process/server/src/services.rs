@@ -77,7 +77,7 @@ fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {
         signs_for_queues: setup.config.delivery.sign_for_queues,
         has_peers: setup.config.peers.is_some(),
         exit: setup.exit,
-        senders: setup.senders,
+        senders: setup.senders.clone(),
     }));
     // A strong reference would form a cycle through the service's broker.
     let weak = Arc::downgrade(&sns);

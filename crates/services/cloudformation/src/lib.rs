@@ -21,6 +21,7 @@ mod state;
 mod store;
 mod tagging;
 mod template;
+mod topology;
 mod workers;
 
 pub use limits::TEMPLATE_BYTES_MAX;

@@ -9,6 +9,7 @@ use levada_host::fair::FairSemaphore;
 use levada_host::prometheus::Page;
 use levada_host::stacks::Provider;
 use levada_host::tags::Taggable;
+use levada_host::topology::Topology;
 use levada_host::web::endpoint::{Endpoint, EndpointRequest};
 use levada_host::web::response::HttpResponse;
 use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
@@ -21,6 +22,7 @@ use crate::actions::call::Call;
 use crate::registry::Registry;
 use crate::shapes::{Action, Request};
 use crate::state::{Metrics, State};
+use crate::topology::FailingStacks;
 use crate::{actions, errors, responses, startup, tagging, workers};
 
 /// How the gateway recognizes CloudFormation's requests.
@@ -122,6 +124,10 @@ impl Service for CloudFormation {
         request: EndpointRequest<'a>,
     ) -> BoxFuture<'a, HttpResponse> {
         Box::pin(responses::serve(host, request))
+    }
+
+    fn topology(&self) -> Option<&dyn Topology> {
+        Some(&FailingStacks)
     }
 
     fn taggable(&self) -> Option<&dyn Taggable> {

@@ -1,16 +1,15 @@
 //! Event buses as delivery targets.
 
 use futures::future::BoxFuture;
-use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
     BusEvent, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
 };
-use levada_host::random;
+use levada_host::{Host, random};
 
 use crate::event::{Event, NewEvent};
 use crate::limits::EVENT_BYTES_MAX;
-use crate::model::{BusKey, PUT_EVENTS};
+use crate::model::{BusKey, PUT_EVENTS, SERVICE};
 use crate::rules::path::JsonPath;
 use crate::service::EventBridge;
 
@@ -36,6 +35,7 @@ impl Target for EventBridge {
                 .filter(|_| has_conditions)
                 .map(condition_keys)
                 .unwrap_or_default(),
+            needs_role: route.sender.service == SERVICE,
             record_bytes_max: EVENT_BYTES_MAX - ENVELOPE_BYTES_MAX,
             ..TargetInfo::new(PUT_EVENTS, &Arn::parse(&key.arn())?, resource)
         })

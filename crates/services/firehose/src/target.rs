@@ -16,11 +16,14 @@ impl Target for Firehose {
             policy: None,
             tags: row.tags,
         });
-        Some(TargetInfo::new(
-            "firehose:PutRecordBatch",
-            &Arn::parse(&key.arn())?,
-            resource,
-        ))
+        Some(TargetInfo {
+            needs_role: true,
+            ..TargetInfo::new(
+                "firehose:PutRecordBatch",
+                &Arn::parse(&key.arn())?,
+                resource,
+            )
+        })
     }
 
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {

@@ -23,7 +23,10 @@ impl Target for Kinesis {
             policy: Some(stream.row.policy.clone()).filter(|policy| !policy.is_empty()),
             tags: stream.row.tags.clone(),
         });
-        Some(TargetInfo::new("kinesis:PutRecord", &arn, resource))
+        Some(TargetInfo {
+            needs_role: true,
+            ..TargetInfo::new("kinesis:PutRecord", &arn, resource)
+        })
     }
 
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {

@@ -15,7 +15,7 @@ use levada_host::quotas::{QuotaExceeded, Quotas, Reservation};
 use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};
-use levada_wire::message::{StoredMessage, StoredNotification, Uuid};
+use levada_wire::message::{StoredNotification, Uuid};
 
 use crate::codec::{self, Messages, SnsError, TopicAttributes, TopicFacts};
 use crate::forms::{Form, Forms};

@@ -85,13 +85,15 @@ impl VerdictCache {
 #[cfg(test)]
 mod tests {
     use levada_engine::proto::{QueueRow, TopicRow};
+    use levada_types::Timestamp;
+    use levada_types::clock::Clock;
 
     use super::*;
 
     const NOW_MS: u64 = 1_767_225_600_000;
 
     fn access() -> Access {
-        Access::new(Default::default(), [].into())
+        Access::new(Clock::new(|| Timestamp::from_millis(NOW_MS)), [].into())
     }
 
     fn topic(account: &str) -> Topic {

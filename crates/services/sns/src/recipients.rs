@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_broker::{Audience, Broker, Destination, Queue, RouteError, Topic};
+use levada_broker::{Audience, Destination, Queue, RouteError, Topic};
 use levada_engine::Subscription;
 use levada_host::Host;
 use levada_host::delivery::{DeliveryError, ErrorKind, Route};

@@ -5,7 +5,6 @@
 //! the subscription directly: the replay reaches it in the archive, and delivers it whatever the replay policy says.
 //! The replay is done when nothing is left. Removing a replay policy is a replay of only what is published meanwhile.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use levada_broker::{Audience, Broker, Destination, RouteError, ShardRead, Subscription};
@@ -16,7 +15,6 @@ use levada_types::Timestamp;
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
 use levada_wire::message::StoredMessage;
 use levada_worker::Supervisor;
-use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::{debug, error, warn};
 

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use futures::future::BoxFuture;
-use levada_broker::Topic;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, Ports};
@@ -14,8 +13,8 @@ use levada_host::tags::Taggable;
 use levada_host::topology::Topology;
 use levada_host::web::endpoint::{Endpoint, EndpointRequest};
 use levada_host::web::response::HttpResponse;
-use levada_host::{Caller, ConditionKey, Context, Failure, Host, Pending, Response, Service};
-use levada_wire::{Api, ApiRequest, AwsError};
+use levada_host::{ConditionKey, Context, Failure, Host, Pending, Response, Service};
+use levada_wire::{Api, ApiRequest};
 
 use crate::authorization::authorize_account_action;
 use crate::deliver::{Deliveries, ExitSettings, share_certificate};

@@ -3,9 +3,7 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{
-    BusEvent, DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
-};
+use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
 
 use crate::actions;
 use crate::codec::{PublishRequest, TopicArn};

@@ -16,6 +16,7 @@ pub(crate) fn resource(view: &View<'_>, node: &Node) -> String {
         Kind::Bucket => "buckets",
         Kind::LogGroup => "logs",
         Kind::Alarm => "alarms",
+        Kind::Stack => "stacks",
         Kind::EventBus => return view.link_in(&node.region, &["rules"], &[("bus", &node.name)]),
         Kind::Rule => {
             let path = node.id.split_once(":rule/").map_or("", |(_, path)| path);

@@ -414,7 +414,16 @@ impl Serialize for EncodedItem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dynamodb::PutItemRequest;
+
+    #[derive(Debug, serde::Deserialize)]
+    struct PutItemRequest {
+        #[serde(
+            rename = "Item",
+            default,
+            deserialize_with = "crate::protocol::member::read"
+        )]
+        item: Option<Item>,
+    }
 
     fn read(item: &str) -> Result<Item, AwsError> {
         let body = format!(r#"{{"TableName":"t","Item":{item}}}"#);

@@ -327,7 +327,7 @@ impl fmt::Display for Iso8601 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sns::MessageAttributeValue;
+    use crate::message::MessageAttributeValue;
 
     const TOPIC: &str = "arn:aws:sns:us-west-2:123456789012:MyTopic";
     const SUBSCRIPTION: &str =

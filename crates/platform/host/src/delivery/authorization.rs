@@ -7,6 +7,7 @@ use levada_identity::AuthMode;
 use levada_types::boxed;
 
 use super::error::{DeliveryError, ErrorKind};
+use super::http::HttpTarget;
 use super::record::Record;
 use super::route::{Route, TargetInfo};
 use super::target::Target;
@@ -19,6 +20,9 @@ use crate::host::Host;
 impl Host {
     /// The registered kind of a route's target, with its service name.
     pub(super) fn target_kind(&self, route: &Route<'_>) -> Option<(&'static str, &dyn Target)> {
+        if !route.target.starts_with("arn:") {
+            return Some(("http", &HttpTarget));
+        }
         let (service, target) = self
             .ports
             .targets
@@ -128,10 +132,15 @@ impl Host {
             .principal
             .filter(|_| route.role.is_none())
             .and_then(|principal| {
-                let action = self.resolve_target(route).filter(lacks_grant)?.action;
-                Some(format!(
-                    "AWS would need a policy that allows {action} for {principal}"
-                ))
+                let target = self.resolve_target(route).filter(lacks_grant)?;
+                Some(if target.needs_role {
+                    format!("AWS would need a role that allows {}", target.action)
+                } else {
+                    format!(
+                        "AWS would need a policy that allows {} for {principal}",
+                        target.action
+                    )
+                })
             });
         Edge {
             note,

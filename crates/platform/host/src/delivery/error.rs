@@ -69,6 +69,7 @@ impl ErrorKind {
             kind: self,
             message,
             cause: Box::new(cause.into()),
+            report: None,
         }
     }
 
@@ -96,6 +97,8 @@ pub struct DeliveryError {
     pub message: String,
     /// The API error, for a delivery that is part of a request.
     pub cause: Box<Failure>,
+    /// The status code and the `Retry-After` of an endpoint outside the cluster.
+    pub report: Option<Box<Report>>,
 }
 
 impl DeliveryError {
@@ -109,7 +112,10 @@ impl DeliveryError {
             (Verdict::Never, _) => ErrorKind::Failed,
             _ => ErrorKind::Unavailable,
         };
-        Some(kind.error(&report.detail))
+        Some(Self {
+            report: Some(Box::new(report.clone())),
+            ..kind.error(&report.detail)
+        })
     }
 }
 
@@ -126,6 +132,7 @@ impl<E: Into<Failure>> From<E> for DeliveryError {
         Self {
             kind: ErrorKind::of(&error),
             message: error.message.into_owned(),
+            report: None,
             cause: Box::new(cause),
         }
     }

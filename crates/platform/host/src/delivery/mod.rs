@@ -6,6 +6,7 @@
 mod authorization;
 mod deliver;
 mod error;
+mod http;
 pub mod lineage;
 mod policy;
 mod record;

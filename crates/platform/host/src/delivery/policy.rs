@@ -170,7 +170,8 @@ impl Evaluation<'_> {
 
     fn as_role(&self) -> Outcome {
         let Self { route, target, .. } = *self;
-        let has_other_identity = route.sender.principal.is_some() || route.grantee.is_some();
+        let has_other_identity = (route.sender.principal.is_some() || route.grantee.is_some())
+            && !(target.needs_role && target.owner == route.account);
         if target.resource.policy.is_none() || (route.role.is_none() && has_other_identity) {
             return Outcome::NoMatch;
         }

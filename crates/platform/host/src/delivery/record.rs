@@ -1,6 +1,7 @@
 //! A record on its way to a target.
 
 use bytes::Bytes;
+use levada_outbound::HttpPost;
 use levada_wire::message::MessageAttributeMap;
 
 use super::error::{DeliveryError, ErrorKind};
@@ -28,6 +29,8 @@ pub struct Record {
     pub content_encoding: Option<&'static str>,
     /// Required by an event bus.
     pub event: Option<BusEvent>,
+    /// Required by an HTTP endpoint.
+    pub http: Option<Box<HttpPost>>,
 }
 
 /// How an event bus interprets a record's body.

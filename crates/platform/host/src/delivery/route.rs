@@ -93,7 +93,7 @@ pub struct Route<'a> {
     pub account: AccountId,
     /// The ARN of the source, as in `aws:SourceArn`.
     pub source: &'a str,
-    /// The ARN or URL of the target.
+    /// The ARN of the target, or its URL without credentials.
     pub target: &'a str,
     /// The ARN of the role that the service uses.
     pub role: Option<&'a str>,
@@ -130,6 +130,8 @@ pub struct TargetInfo {
     pub resource: Resource,
     /// Whether it has no stored policy, and AWS's default allows every principal whose `aws:SourceOwner` is its account.
     pub has_default_policy: bool,
+    /// Whether AWS delivers to it only through a role. A route without one is subject to a `Deny` for its account.
+    pub needs_role: bool,
     /// The size limit of a record, for senders that can shorten one.
     pub record_bytes_max: usize,
     /// The condition keys of the request.
@@ -158,6 +160,7 @@ impl TargetInfo {
             exists: resource.is_some(),
             resource: resource.unwrap_or_default(),
             has_default_policy: false,
+            needs_role: false,
             record_bytes_max: usize::MAX,
             keys: Vec::new(),
         }

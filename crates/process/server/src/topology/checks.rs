@@ -111,7 +111,7 @@ fn notes(visible: &Visible<'_>) -> Vec<String> {
         .collect();
     if let omitted @ 1.. = all.count() {
         notes.push(format!(
-            "{} would need a policy on AWS",
+            "{} would need a policy or role on AWS",
             of(omitted as u64, "other connection", "other connections")
         ));
     }

@@ -177,7 +177,6 @@ impl HttpSink {
                 }
             }
             output.accepted(&accepted);
-            let failed = ErrorKind::Failed.error("the endpoint did not accept the record");
             context
                 .host
                 .deliveries
@@ -185,7 +184,7 @@ impl HttpSink {
             context.host.deliveries.count(
                 SENDER.service,
                 "http",
-                Some(&failed),
+                Some(ErrorKind::Failed),
                 sent - accepted.len(),
             );
             let Some((_, failure)) = retryable.first() else {

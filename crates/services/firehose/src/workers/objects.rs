@@ -31,12 +31,12 @@ impl Objects<'_> {
                 .stores
                 .put(bucket, key, body, content_encoding)
                 .await;
-            let error = result
-                .as_ref()
-                .err()
-                .map(|error| ErrorKind::Failed.error(&error.message));
-            host.deliveries
-                .count(SENDER.service, "s3", error.as_ref(), 1);
+            host.deliveries.count(
+                SENDER.service,
+                "s3",
+                result.is_err().then_some(ErrorKind::Failed),
+                1,
+            );
             return result;
         }
         if self.row.denied_buckets.iter().any(|name| name == bucket) {

@@ -223,7 +223,7 @@ impl Worker<'_> {
             context: self.context,
             objects: Objects {
                 context: self.context,
-                stream_key: &self.stream_key,
+                stream_key: self.stream_key,
                 row,
             },
             stream_key: self.stream_key,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Broker, Document, DropReason};
 use levada_host::Host;
-use levada_host::delivery::INVOCATION;
+use levada_host::delivery::{ErrorKind, INVOCATION};
 use levada_worker::{ConfigSource, Settled};
 use tokio::sync::watch;
 
@@ -18,11 +18,12 @@ use crate::dispatch::pool::{Job, Pool, Reservation};
 use crate::format::new_id;
 use crate::limits::{MAPPING_BYTES_MAX, NODE_BYTES_MAX};
 use crate::model::function::Function;
-use crate::model::mapping::Mapping;
+use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::{Resolved, Routing, Version, version_of};
 use crate::recursion;
 use crate::source_policy::authorize_source;
+use crate::workers::batch_result::BatchResult;
 use crate::workers::filters::Filters;
 
 /// The service label of dropped records.
@@ -117,6 +118,32 @@ impl WorkerContext {
         Settled::dropped(&self.broker, SERVICE, &key.arn(), reason, count)
     }
 
+    /// Counts a mapping's attempt to deliver records to its function.
+    pub(crate) fn count_attempt(
+        &self,
+        config: &MappingConfig,
+        error: Option<ErrorKind>,
+        records: usize,
+    ) {
+        let source = if config.mapping.source == SourceKind::Queue {
+            "sqs"
+        } else {
+            "kinesis"
+        };
+        self.host.deliveries.count(source, SERVICE, error, records);
+    }
+
+    /// Counts the records of an invocation by their result.
+    pub(crate) fn count_batch(&self, config: &MappingConfig, result: &BatchResult, records: usize) {
+        let failed = match result {
+            BatchResult::Success => 0,
+            BatchResult::PartialFailure(failed) => failed.len(),
+            BatchResult::Failed(_) => records,
+        };
+        self.count_attempt(config, None, records.saturating_sub(failed));
+        self.count_attempt(config, Some(ErrorKind::Failed), failed);
+    }
+
     /// Records the result of an asynchronous invocation, as the last delivery from the function's queue to its code.
     pub(crate) fn record_invocation(&self, key: &ResourceKey, error: Option<&str>) {
         self.host
@@ -149,6 +176,7 @@ impl WorkerContext {
         let result = check_mapping(&self.host, &config.key, &config.function, &config.mapping);
         self.pool
             .record_denial(&config.mapping.uuid, result.as_ref().err());
+        self.count_attempt(config, Some(ErrorKind::Denied), result.is_err().into());
         result
     }
 }

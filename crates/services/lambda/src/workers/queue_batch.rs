@@ -13,7 +13,6 @@ use levada_engine::proto::VisibilityResult;
 use levada_host::expressions::Budget;
 use levada_host::ports::Claimed;
 use levada_types::Receipt;
-
 use levada_worker::{BatchLimit, LEASE, LEASE_RENEWAL, Settled, with_lease};
 use serde::Deserialize;
 use serde_json::{Map, Value};
@@ -22,10 +21,9 @@ use tracing::debug;
 
 use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::pool::Reservation;
+use crate::limits::BATCH_EVENT_BYTES_MAX;
 use crate::metrics::Metric;
 use crate::recursion;
-
-use crate::limits::BATCH_EVENT_BYTES_MAX;
 use crate::workers::batch_result::BatchResult;
 use crate::workers::context::{MappingConfig, Updates, WorkerContext};
 use crate::workers::deleter::Deleter;
@@ -318,7 +316,9 @@ async fn invoke(
     stats.elapsed += since.elapsed();
     let (uuid, reports_failures) = (&config.mapping.uuid, config.mapping.reports_failures);
     let ids = batch.iter().map(|message| message.id.as_str());
-    let failed = match BatchResult::new(outcome.as_ref(), reports_failures, ids) {
+    let result = BatchResult::new(outcome.as_ref(), reports_failures, ids);
+    cx.count_batch(config, &result, batch.len());
+    let failed = match result {
         BatchResult::Success => {
             cx.pool.record_result(uuid, None);
             HashSet::new()

@@ -369,6 +369,7 @@ impl Shard {
         {
             result = BatchResult::Failed(reason);
         }
+        self.cx.count_batch(config, &result, batch.records.len());
         let reason = match result {
             BatchResult::Success => {
                 self.cx.pool.record_result(&mapping.uuid, None);

@@ -8,7 +8,6 @@ use levada_broker::{Queue, RouteError, Topic};
 use levada_engine::proto::{NewMessage, SubscriptionRow};
 use levada_host::{Failure, random};
 use levada_types::{QueueArn, QueueId, Timestamp};
-use levada_wire::message::StoredMessage;
 use levada_wire::message::deduplication::hash;
 
 use super::context::Context;

@@ -1,7 +1,7 @@
 //! `Publish`.
 
+use levada_host::Failure;
 use levada_host::delivery::Write;
-use levada_host::{Caller, Failure};
 use levada_wire::AwsError;
 
 use super::context::Context;

@@ -2,14 +2,11 @@
 //! account, a mailbox or an HTTP endpoint is sent a token, with which its owner confirms the subscription. A
 //! subscription of any protocol but SQS gets a delivery queue.
 
-use std::collections::BTreeMap;
-
 use levada_broker::{Subscribed, Topic};
 use levada_engine::proto::{CatalogRefusal, SubscriptionRow};
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Failure, random};
 use levada_types::QueueArn;
-use levada_types::limits::MESSAGE_RETENTION_SECS_MAX;
 use levada_worker::InternalQueue;
 
 use super::context::Context;

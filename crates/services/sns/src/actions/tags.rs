@@ -3,7 +3,6 @@
 use levada_engine::proto::TopicRow;
 use levada_host::Failure;
 use levada_host::tags::merge;
-use levada_types::limits::TAGS_MAX;
 use levada_wire::AwsError;
 
 use super::context::Context;

@@ -13,7 +13,7 @@ use levada_worker::InternalQueue;
 use tracing::debug;
 
 use super::context::Context;
-use super::{confirmation, refusal, subscribe};
+use super::{confirmation, refusal};
 use crate::codec::{NoResult, SubscriptionProtocol, UnsubscribeRequest};
 
 const ACTION: &str = "Unsubscribe";

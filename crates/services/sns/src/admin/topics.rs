@@ -9,15 +9,13 @@ use levada_admin_model::topics as model;
 use levada_broker::{DeliveryFailure, Queue, Topic};
 use levada_engine::Subscription;
 use levada_host::Host;
+use levada_host::admin::{Holds, PAGE, Request, Scope, ViewError, whole};
 use levada_host::expressions::{Budget, Expressions};
 use levada_types::QueueId;
 use serde_json::{Value, json};
 
-use levada_host::admin::{Holds, whole};
-
 use crate::deliver::endpoint_shown;
 use crate::filters::Sample;
-use levada_host::admin::{PAGE, Request, Scope, ViewError};
 
 /// Topics and subscriptions that are looked at for those that fail.
 const LOOKED_AT_MAX: usize = 20_000;
@@ -110,7 +108,17 @@ pub(super) fn subscription(
         is_pushed: row.queue != 0,
         backlog: held.map(|h| h.counts.ready + h.counts.in_flight + h.counts.delayed),
         oldest_age_ms: held.and_then(|h| h.oldest_age_ms),
-        last_error: failure.or_else(|| last_error(QueueId(row.queue), holds)),
+        last_error: match last_error(QueueId(row.queue), holds) {
+            // The delivery queue also has the status code.
+            Some(error)
+                if !error.delivered_since
+                    || failure.is_none()
+                    || !row.endpoint.starts_with("arn:") =>
+            {
+                Some(error)
+            }
+            _ => failure,
+        },
     }
 }
 

@@ -1,7 +1,6 @@
 //! Topics and their subscriptions in the topology.
 
 use futures::future::BoxFuture;
-use levada_broker::Broker;
 use levada_engine::Subscription;
 use levada_host::Host;
 use levada_host::admin::{Holds, ViewError};

@@ -35,6 +35,7 @@ pub fn published(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec::MessageAttributeMap;
     use levada_wire::message::MessageAttributeValue;
 
     const TOPIC: &str = "arn:aws:sns:us-east-1:000000000001:orders.fifo";

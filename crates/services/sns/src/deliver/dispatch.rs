@@ -49,7 +49,7 @@ impl Dispatcher {
         Some(if has_consent { route } else { checked })
     }
 
-    async fn deliver_in_cluster(
+    async fn deliver_to_target(
         &self,
         route: &Route<'_>,
         message: &OutboundMessage,
@@ -65,6 +65,9 @@ impl Dispatcher {
                 .await;
             return Report::delivered(None, "stored in the target");
         };
+        if let Some(report) = error.report {
+            return *report;
+        }
         // A missing delivery stream may still be being created.
         let is_pending =
             error.kind == ErrorKind::NotFound && matches!(outbound, Outbound::Firehose { .. });
@@ -93,13 +96,13 @@ impl Transport for Dispatcher {
         let kind = match &outbound {
             Outbound::Firehose { data, .. } => {
                 return self
-                    .deliver_in_cluster(&route, message, &outbound, Record::new(data.clone()))
+                    .deliver_to_target(&route, message, &outbound, Record::new(data.clone()))
                     .await;
             }
             Outbound::Lambda(invocation) => match self.function_route(message, route) {
                 Some(route) => {
                     return self
-                        .deliver_in_cluster(
+                        .deliver_to_target(
                             &route,
                             message,
                             &outbound,
@@ -109,7 +112,22 @@ impl Transport for Dispatcher {
                 }
                 None => "lambda",
             },
-            Outbound::Http(_) => "http",
+            Outbound::Http(post) => {
+                let record = match post.request(standing) {
+                    Ok(request) => Record {
+                        http: Some(Box::new(request)),
+                        ..Record::new(post.body.clone())
+                    },
+                    Err(report) => return report,
+                };
+                let route = Route {
+                    target: &super::endpoint_shown(route.target),
+                    ..route
+                };
+                return self
+                    .deliver_to_target(&route, message, &outbound, record)
+                    .await;
+            }
             Outbound::Mail(_) => "email",
             Outbound::Sms(_) => "sms",
             Outbound::Push(_) => "application",
@@ -137,7 +155,7 @@ impl Transport for Dispatcher {
             self.host.deliveries.count(
                 SENDER.service,
                 kind,
-                DeliveryError::from_report(&report).as_ref(),
+                DeliveryError::from_report(&report).map(|error| error.kind),
                 1,
             );
         }

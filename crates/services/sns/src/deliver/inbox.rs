@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use levada_broker::{
-    Broker, Counted, DeliveryFailure, DropReason, Queue, ReceiveOptions, ReceivedMessage,
-    RouteError, Topic,
+    Broker, Counted, DeliveryFailure, DropReason, Queue, ReceivedMessage, RouteError, Topic,
 };
 use levada_engine::Subscription;
 use levada_host::Host;

@@ -19,7 +19,7 @@ use crate::limits::{REPEAT_SPAN_MAX, REPEAT_WAIT_MIN, SOCKET_BUSY_DELAY};
 
 /// Why a message is given up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum GiveUp {
+pub(super) enum GiveUp {
     /// It was refused, and would be refused again.
     Refused,
     /// The policy allows no further attempt.
@@ -28,7 +28,7 @@ pub enum GiveUp {
 
 impl GiveUp {
     /// One word, for dead letters and logs.
-    pub const fn as_str(self) -> &'static str {
+    pub(super) const fn as_str(self) -> &'static str {
         match self {
             Self::Refused => "refused",
             Self::Exhausted => "exhausted",
@@ -38,7 +38,7 @@ impl GiveUp {
 
 /// What is done with a message after an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub(super) enum Next {
     /// It is delivered.
     Done,
     /// It is tried again after this time.
@@ -49,7 +49,7 @@ pub enum Next {
 
 /// The attempts at a message so far.
 #[derive(Clone, Copy, Debug)]
-pub struct Behind {
+pub(super) struct Behind {
     /// Number of attempts, the last one included.
     pub attempts: u32,
     /// Time since the first attempt began.
@@ -58,7 +58,7 @@ pub struct Behind {
 
 /// Decides when messages are tried again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Schedule {
+pub(super) struct Schedule {
     /// The effective policy.
     pub retry: RetryPolicy,
     /// Whether the receiver can recognize a message that it already has.
@@ -67,7 +67,7 @@ pub struct Schedule {
 
 impl Schedule {
     /// What to do after an attempt.
-    pub fn next(&self, behind: Behind, report: &Report) -> Next {
+    pub(super) fn next(&self, behind: Behind, report: &Report) -> Next {
         let is_sent_twice = report.verdict == Verdict::Unsure && !self.knows_repeats;
         match report.verdict {
             Verdict::Delivered => return Next::Done,
@@ -91,7 +91,7 @@ impl Schedule {
 
     /// What to do after an attempt that was abandoned as this node stops. The next leader tries at once, unless the
     /// endpoint may have the message.
-    pub fn after_leaving(&self, may_be_taken: bool) -> Next {
+    pub(super) fn after_leaving(&self, may_be_taken: bool) -> Next {
         Next::Later(match (may_be_taken, self.knows_repeats) {
             (false, _) => Duration::ZERO,
             (true, true) => Duration::from_secs(self.retry.min_delay_target_secs.into()),
@@ -101,7 +101,7 @@ impl Schedule {
 }
 
 /// The schedule of a protocol's subscriptions, by their effective policy.
-pub fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Schedule {
+pub(super) fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Schedule {
     Schedule {
         retry,
         knows_repeats: protocol.is_http(),
@@ -110,7 +110,7 @@ pub fn schedule(protocol: SubscriptionProtocol, retry: RetryPolicy) -> Schedule 
 
 /// The retry policy of protocols whose policy can't be set, which are all but `http` and `https`; for those this is
 /// AWS's default.
-pub fn fixed_policy(protocol: SubscriptionProtocol) -> RetryPolicy {
+pub(super) fn fixed_policy(protocol: SubscriptionProtocol) -> RetryPolicy {
     match protocol {
         SubscriptionProtocol::Http | SubscriptionProtocol::Https => RetryPolicy::HTTP_DEFAULT,
         SubscriptionProtocol::Sqs

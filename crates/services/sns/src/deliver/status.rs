@@ -4,12 +4,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use crate::deliver::schedule::Next;
 use levada_outbound::{Report, Verdict};
+
+use crate::deliver::schedule::Next;
 
 /// Counts deliveries. The caller decides which workers share one.
 #[derive(Debug, Default)]
-pub struct Status {
+pub(super) struct Status {
     delivered: AtomicU64,
     failed: AtomicU64,
     not_tried: AtomicU64,
@@ -22,7 +23,7 @@ pub struct Status {
 
 /// The last attempt that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LastError {
+pub(super) struct LastError {
     /// When it failed.
     pub at: SystemTime,
     /// The status code of the answer, if there was one.
@@ -33,7 +34,7 @@ pub struct LastError {
 
 /// The counters at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct StatusSnapshot {
+pub(super) struct StatusSnapshot {
     /// Messages delivered.
     pub delivered: u64,
     /// Attempts that failed, the last ones included.
@@ -54,7 +55,7 @@ pub struct StatusSnapshot {
 
 impl Status {
     /// The current counters. They may be of slightly different moments.
-    pub fn snapshot(&self) -> StatusSnapshot {
+    pub(super) fn snapshot(&self) -> StatusSnapshot {
         let get = |number: &AtomicU64| number.load(Ordering::Relaxed);
         StatusSnapshot {
             delivered: get(&self.delivered),

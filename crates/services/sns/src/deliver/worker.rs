@@ -11,6 +11,8 @@ use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use levada_outbound::handover::Handover;
+use levada_outbound::{Report, Standing, Verdict};
 use levada_types::clock::Clock;
 use levada_worker::{ConfigSource, RetryPolicy};
 use thiserror::Error;
@@ -27,18 +29,15 @@ use crate::limits::{
     CLAIM_MAX, CLAIM_RENEWED_EVERY, DELIVERY_TIME_MAX, IN_FLIGHT_MAX, INBOX_PAUSE, SETTLE_TRIES,
     SHUTDOWN_GRACE,
 };
-use levada_outbound::Standing;
-use levada_outbound::handover::Handover;
-use levada_outbound::{Report, Verdict};
 
 /// A request to the delivery queue failed, for example because it has no leader now.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("delivery queue error: {0}")]
-pub struct InboxError(pub String);
+pub(super) struct InboxError(pub String);
 
 /// A message that was claimed.
 #[derive(Clone, Debug)]
-pub struct Claimed<C, M> {
+pub(super) struct Claimed<C, M> {
     /// Identifies the claim.
     pub claim: C,
     /// How often it was claimed, this time included.
@@ -52,7 +51,7 @@ pub struct Claimed<C, M> {
 }
 
 /// The claimed messages, or why none can be claimed.
-pub type ClaimResult<C, M> = Result<Vec<Claimed<C, M>>, InboxError>;
+pub(super) type ClaimResult<C, M> = Result<Vec<Claimed<C, M>>, InboxError>;
 
 /// A subscription's delivery queue, or a part of it.
 ///
@@ -60,7 +59,7 @@ pub type ClaimResult<C, M> = Result<Vec<Claimed<C, M>>, InboxError>;
 /// flight. When it ends by itself the message can be claimed again, with the next attempt number.
 ///
 /// [`CLAIM_TIME_MIN`]: crate::limits::CLAIM_TIME_MIN
-pub trait Inbox: Send + Sync + 'static {
+pub(super) trait Inbox: Send + Sync + 'static {
     /// Identifies a claim.
     type Claim: Clone + Send + Sync + 'static;
     /// The message that is delivered.
@@ -101,7 +100,7 @@ pub trait Inbox: Send + Sync + 'static {
 }
 
 /// Sends messages to their endpoints.
-pub trait Transport: Send + Sync + 'static {
+pub(super) trait Transport: Send + Sync + 'static {
     /// The message that is delivered.
     type Message: Send + Sync + 'static;
 
@@ -115,7 +114,7 @@ pub trait Transport: Send + Sync + 'static {
 
 /// The settings of one subscription. When they change, the worker is stopped and a new one started.
 #[derive(Clone, Copy, Debug)]
-pub struct WorkerSettings {
+pub(super) struct WorkerSettings {
     /// Decides when messages are tried again.
     pub schedule: Schedule,
     /// `maxReceivesPerSecond`, already divided by the number of the queue's parts.
@@ -126,7 +125,7 @@ pub struct WorkerSettings {
 
 impl WorkerSettings {
     /// Settings with this schedule and defaults for the rest.
-    pub fn new(schedule: Schedule) -> Self {
+    pub(super) fn new(schedule: Schedule) -> Self {
         Self {
             schedule,
             receives_per_second: None,
@@ -153,7 +152,7 @@ impl ConfigSource for UntilCancelled {
 /// Delivers until `stop` is cancelled. Then it claims nothing more, and attempts in flight get [`SHUTDOWN_GRACE`] to
 /// finish. Unfinished messages are put back for the next leader, for which there is the same time again. A message that
 /// can't be put back stays hidden until its claim ends.
-pub async fn run<I, C>(
+pub(super) async fn run<I, C>(
     inbox: Arc<I>,
     transport: Arc<C>,
     settings: WorkerSettings,

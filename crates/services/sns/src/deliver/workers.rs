@@ -3,15 +3,14 @@
 //! When a worker has ended its part is checked again, so that messages that came meanwhile are not forgotten. Beyond
 //! [`WORKERS_MAX`] parts wait, idle workers exit early, and the workers that have run longest are stopped to make room.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use levada_broker::{Broker, Queue};
+use levada_broker::Queue;
 use levada_host::Host;
 use levada_types::{PartitionId, QueueId};
 use levada_worker::{Supervisor, publish};
 use tokio::sync::{Notify, watch};
-use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};

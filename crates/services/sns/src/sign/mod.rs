@@ -58,11 +58,11 @@ pub enum SigningError {
 /// A string could not be signed, because the system provided no random bytes or the result failed verification.
 #[derive(Debug, Error, PartialEq, Eq)]
 #[error("failed to sign the SNS message")]
-pub struct Unsigned;
+pub(crate) struct Unsigned;
 
 /// How a message is signed: a topic's `SignatureVersion`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum SignatureVersion {
+pub(crate) enum SignatureVersion {
     /// SHA1withRSA, AWS's default.
     #[default]
     V1,
@@ -73,7 +73,7 @@ pub enum SignatureVersion {
 impl SignatureVersion {}
 
 /// A key and its certificate.
-pub struct Signer {
+pub(crate) struct Signer {
     sha256: RsaKeyPair,
     sha1: Sha1Key,
     certificate_pem: String,
@@ -91,7 +91,7 @@ impl std::fmt::Debug for Signer {
 impl Signer {
     /// Reads the key and the certificate in a directory. Missing ones are created, which takes up to some seconds of
     /// CPU time: call it on a blocking thread.
-    pub fn open(directory: &Path) -> Result<Self, SigningError> {
+    pub(crate) fn open(directory: &Path) -> Result<Self, SigningError> {
         let key_path = directory.join(KEY_FILE);
         let key_pem = match files::read(&key_path)? {
             Some(pem) => pem,
@@ -118,7 +118,7 @@ impl Signer {
     }
 
     /// The signature of a string, in base64. It takes milliseconds of CPU time (ADR 72).
-    pub fn sign(&self, text: &str, version: SignatureVersion) -> Result<String, Unsigned> {
+    pub(crate) fn sign(&self, text: &str, version: SignatureVersion) -> Result<String, Unsigned> {
         let signature = match version {
             SignatureVersion::V1 => self.sha1.sign(text.as_bytes()).ok_or(Unsigned)?,
             SignatureVersion::V2 => {
@@ -138,7 +138,7 @@ impl Signer {
     }
 
     /// The certificate, as it is served at `SigningCertURL`.
-    pub fn certificate_pem(&self) -> &str {
+    pub(crate) fn certificate_pem(&self) -> &str {
         &self.certificate_pem
     }
 
@@ -150,7 +150,7 @@ impl Signer {
 
     /// The file's name in the certificate's URL. It begins and ends as AWS's, since validators require `.pem`; the id
     /// in it tells any node which certificate to serve.
-    pub fn certificate_name(&self) -> String {
+    pub(crate) fn certificate_name(&self) -> String {
         format!("SimpleNotificationService-{}.pem", self.id)
     }
 }

@@ -6,7 +6,7 @@ use crate::codec::{MessageAttributeMap, Signature, timestamp};
 
 /// A message for a function.
 #[derive(Clone, Copy, Debug)]
-pub struct FunctionEvent<'a> {
+pub(crate) struct FunctionEvent<'a> {
     /// The subscription.
     pub subscription_arn: &'a str,
     /// The message's id.
@@ -29,7 +29,7 @@ pub struct FunctionEvent<'a> {
 
 impl FunctionEvent<'_> {
     /// The event as JSON. Two of its keys end in `Url`, not in `URL` as in a notification, as AWS has them.
-    pub fn payload(&self) -> Vec<u8> {
+    pub(crate) fn payload(&self) -> Vec<u8> {
         let attributes: Map<String, Value> = self
             .attributes
             .iter()

@@ -1,22 +1,18 @@
 //! Selects the protocol for a message.
 
 use bytes::Bytes;
+use levada_outbound::handover::Handover;
+use levada_outbound::{Invocation, NO_FUNCTION_HERE, Report, Standing, Transports};
 
 use crate::limits::REQUESTS_TIME_MAX;
 use crate::transport::email::{Mail, Mailer};
 use crate::transport::http::Post;
 use crate::transport::push::{Push, PushMessage};
 use crate::transport::sms::{SmsGateway, TextMessage};
-use levada_outbound::Client;
-use levada_outbound::Invocation;
-use levada_outbound::Report;
-use levada_outbound::Standing;
-use levada_outbound::handover::Handover;
-use levada_outbound::{NO_FUNCTION_HERE, Transports};
 
 /// A message in the form of its protocol.
 #[derive(Clone, Debug)]
-pub enum Outbound {
+pub(crate) enum Outbound {
     /// A request to an HTTP endpoint.
     Http(Post),
     /// A mail.
@@ -71,7 +67,6 @@ impl Senders {
     async fn send(&self, message: &Outbound, standing: Standing) -> Report {
         let missing = |what: &str| Report::never(None, format_args!("no {what} is configured"));
         match message {
-            Outbound::Http(post) => post.send(&self.transports.client, standing).await,
             Outbound::Mail(_) => missing("mail server"),
             Outbound::Sms(text) => match &self.sms {
                 Some(gateway) => gateway.send(&self.transports.client, text, standing).await,
@@ -86,7 +81,8 @@ impl Senders {
                 }
                 None => Report::never(None, NO_FUNCTION_HERE),
             },
-            Outbound::Firehose { .. } => missing("external delivery stream"),
+            // The dispatcher passes these to the shared delivery path.
+            Outbound::Http(_) | Outbound::Firehose { .. } => missing("transport"),
         }
     }
 }

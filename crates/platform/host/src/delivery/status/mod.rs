@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use levada_broker::{Broker, Channel};
 use levada_outbound::limits::DETAIL_BYTES_MAX;
-use levada_types::boxed;
+use levada_types::{AccountId, boxed};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::info;
 
 use self::table::{Entry, Origin, Table};
-use super::error::DeliveryError;
+use super::error::{DeliveryError, ErrorKind};
 use super::route::Route;
 use crate::prometheus::Page;
 
@@ -92,7 +92,12 @@ impl Status {
         error: Option<&DeliveryError>,
         records: usize,
     ) {
-        self.count(route.sender.service, target_kind, error, records);
+        self.count(
+            route.sender.service,
+            target_kind,
+            error.map(|error| error.kind),
+            records,
+        );
         self.set(route, error.map(|error| error.message.as_str()));
     }
 
@@ -101,11 +106,11 @@ impl Status {
         &self,
         source_kind: &'static str,
         target_kind: &'static str,
-        error: Option<&DeliveryError>,
+        error: Option<ErrorKind>,
         records: usize,
     ) {
         if records > 0 {
-            let result = error.map_or("delivered", |error| error.kind.name());
+            let result = error.map_or("delivered", ErrorKind::name);
             *self
                 .lock()
                 .attempts
@@ -136,12 +141,17 @@ impl Status {
             error,
             origin: Origin::Unreported,
         });
-        // The table's limits also bound the log. The error is omitted, because it can quote a payload.
+        // The table's limits also bound the log. Errors and URLs are omitted, because they can contain secrets.
         if is_new
             && table
                 .targets(source)
                 .is_some_and(|targets| targets.contains_key(target))
         {
+            let target = if target.contains("://") {
+                "an HTTP endpoint"
+            } else {
+                target
+            };
             info!(
                 source,
                 target, "deliveries are failing; run `levada doctor` for the cause"
@@ -158,6 +168,18 @@ impl Status {
             at_ms: entry.at_ms,
             message: entry.error.clone()?,
         })
+    }
+
+    /// The source and target of each of an account's failing routes.
+    pub fn failing_routes(&self, account: AccountId) -> Vec<(String, String)> {
+        let state = self.lock();
+        let failing = state
+            .table
+            .entries()
+            .filter(|entry| entry.account == account.number() && entry.error.is_some());
+        failing
+            .map(|entry| (entry.source.clone(), entry.target.clone()))
+            .collect()
     }
 
     /// Whether any route from `source` has failed recently.

@@ -46,6 +46,10 @@ impl Table {
         self.routes.get(source)
     }
 
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.routes.values().flat_map(BTreeMap::values)
+    }
+
     pub(super) const fn is_empty(&self) -> bool {
         self.len == 0
     }

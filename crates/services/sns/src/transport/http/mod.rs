@@ -1,15 +1,8 @@
-//! Posts notifications and requests to confirm to HTTP endpoints, with AWS's headers.
-
-mod auth;
+//! The requests that carry notifications and confirmations to HTTP endpoints, with AWS's headers.
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use levada_types::boxed;
-
-use levada_outbound::Origin;
-use levada_outbound::Report;
-use levada_outbound::Standing;
-use levada_outbound::{Answer, Call, CallError, Client, Endpoint, Version};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use levada_outbound::{CallError, Endpoint, HttpPost, Report, Standing};
 
 /// AWS's own user agent: some firewalls let only that pass.
 const USER_AGENT: &str = "Amazon Simple Notification Service Agent";
@@ -18,7 +11,7 @@ const DOCUMENT: &str = "text/plain; charset=UTF-8";
 
 /// The kind of a post: `x-amz-sns-message-type`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PostKind {
+pub(crate) enum PostKind {
     /// A message of the topic.
     Notification,
     /// Asks the endpoint to confirm its subscription.
@@ -29,7 +22,7 @@ pub enum PostKind {
 
 impl PostKind {
     /// The header's value.
-    pub const fn as_str(self) -> &'static str {
+    pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Notification => "Notification",
             Self::SubscriptionConfirmation => "SubscriptionConfirmation",
@@ -40,7 +33,7 @@ impl PostKind {
 
 /// One post.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Post {
+pub(crate) struct Post {
     /// The subscription's endpoint, possibly with a user name and a password.
     pub url: String,
     /// Its kind.
@@ -97,45 +90,15 @@ impl Post {
         Ok(headers)
     }
 
-    /// Posts it once; a second time with user name and password if the endpoint asks for them. They are never sent
-    /// unasked.
-    #[boxed]
-    pub async fn send(&self, client: &Client, standing: Standing) -> Report {
-        let Ok(endpoint) = Endpoint::parse(&self.url) else {
-            return Report::never(None, "the endpoint is not a valid URL");
-        };
-        let sent = self.exchange(client, &endpoint, standing).await;
-        sent.map_or_else(Report::from, |answer| answer.report())
-    }
-
-    async fn exchange(
-        &self,
-        client: &Client,
-        endpoint: &Endpoint,
-        standing: Standing,
-    ) -> Result<Answer, CallError> {
-        let mut call = Call {
+    /// The request without its body, or the report if it cannot be sent.
+    pub(crate) fn request(&self, standing: Standing) -> Result<HttpPost, Report> {
+        let endpoint = Endpoint::parse(&self.url)
+            .map_err(|_| Report::never(None, "the endpoint is not a valid URL"))?;
+        Ok(HttpPost {
             endpoint,
-            origin: Origin::User,
+            headers: self.headers().map_err(CallError::from)?,
             standing,
-            version: Version::Http1,
-            party: None,
-            method: Method::POST,
-            headers: self.headers()?,
-            body: self.body.clone(),
-        };
-        let answer = client.call(call.clone()).await?;
-        let (StatusCode::UNAUTHORIZED, Some(user)) = (answer.status, endpoint.user()) else {
-            return Ok(answer);
-        };
-        let uri = endpoint.path_and_query();
-        let Some(proof) = auth::answer(&answer.headers, user, uri, &auth::client_nonce()) else {
-            return Ok(answer);
-        };
-        let mut proof = HeaderValue::from_str(&proof).map_err(http::Error::from)?;
-        proof.set_sensitive(true);
-        call.headers.insert(header::AUTHORIZATION, proof);
-        client.call(call).await
+        })
     }
 }
 

@@ -2,14 +2,23 @@
 
 use std::time::Duration;
 
+use http::Method;
+use levada_outbound::limits::{ANSWER_BYTES_MAX, CROSSING_TIME_MAX, RETRY_AFTER_MAX};
+use levada_outbound::{Call, Client, GuardSettings, Origin, Verdict, Version};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use super::*;
 use crate::stand_in::{Identity, Reply, Speaks, StandIn, client, guarded, hasty_client};
-use levada_outbound::GuardSettings;
-use levada_outbound::Verdict;
-use levada_outbound::limits::{ANSWER_BYTES_MAX, CROSSING_TIME_MAX, RETRY_AFTER_MAX};
+
+impl Post {
+    async fn send(&self, client: &Client, standing: Standing) -> Report {
+        match self.request(standing) {
+            Ok(request) => request.send(client, self.body.clone()).await,
+            Err(report) => report,
+        }
+    }
+}
 
 fn post(url: String) -> Post {
     Post {

@@ -13,7 +13,7 @@ use crate::workload::Shared;
 
 pub(super) type Request = http::Request<Bytes>;
 
-fn request(method: &str, path: &str, headers: &[(&str, &str)], body: String) -> Request {
+pub(super) fn request(method: &str, path: &str, headers: &[(&str, &str)], body: String) -> Request {
     let mut request = http::Request::builder().method(method).uri(path);
     for (name, value) in headers {
         request = request.header(*name, *value);

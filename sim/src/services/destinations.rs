@@ -140,14 +140,13 @@ impl State {
             self.token = Some(token.to_owned());
         }
         let mut records = records_in(body);
-        if !matches!(flow, Flow::QueueMapping | Flow::LogSubscription)
-            && records.iter().copied().any(is_poison)
-        {
+        if flow.has_poison() && records.iter().copied().any(is_poison) {
             return (StatusCode::PAYLOAD_TOO_LARGE, String::new());
         }
         let mut failures = Vec::new();
         for item in request["Records"].as_array().into_iter().flatten() {
-            if self.fails() {
+            // A handler of a FIFO queue stops at its first failure.
+            if self.fails() || (flow == Flow::FifoMapping && !failures.is_empty()) {
                 let id = item
                     .get("messageId")
                     .unwrap_or(&item["kinesis"]["sequenceNumber"]);
@@ -156,6 +155,7 @@ impl State {
                 records.retain(|record| !failed.contains(record));
             }
         }
+        self.ledger(flow).sequence.extend(&records);
         let accepted = records.into_iter().map(|record| (path.to_owned(), record));
         self.ledger(flow).accepted.extend(accepted);
         let response = json!({ "requestId": request["requestId"], "batchItemFailures": failures, "state": {} });

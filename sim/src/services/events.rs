@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::client::{Request, json_rpc};
 
-fn events(action: &str, input: Value) -> Request {
+pub(super) fn events(action: &str, input: Value) -> Request {
     json_rpc(&format!("AWSEvents.{action}"), "1.1", &input)
 }
 

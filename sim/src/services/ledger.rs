@@ -13,6 +13,8 @@ use crate::world::Failure;
 pub(super) const RECORD_PREFIX: &str = "record-";
 /// Functions and endpoints always reject one record in this many.
 const POISON_INTERVAL: u64 = 7;
+/// The message groups of the FIFO queue.
+pub(super) const GROUPS: u64 = 3;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// A source, its worker and its destinations.
@@ -27,10 +29,15 @@ pub(super) enum Flow {
     TopicPush,
     LogSubscription,
     EventRule,
+    FifoMapping,
+    /// Its first queue denies the notifications until the update.
+    BucketNotification,
+    Schedule,
+    Alarm,
 }
 
 impl Flow {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::DirectToBucket,
         Self::StreamToBucket,
         Self::DirectToEndpoint,
@@ -40,6 +47,10 @@ impl Flow {
         Self::TopicPush,
         Self::LogSubscription,
         Self::EventRule,
+        Self::FifoMapping,
+        Self::BucketNotification,
+        Self::Schedule,
+        Self::Alarm,
     ];
 
     /// The name of the flow's resources.
@@ -64,12 +75,30 @@ impl Flow {
         self.name() + "-new"
     }
 
-    /// Whether the targets are queues: for failed records, or for a rule's events.
+    /// Whether the targets are queues: for failed records, or for events.
     pub(super) fn has_failure_queue(self) -> bool {
         matches!(
             self,
-            Self::StreamMapping | Self::AsyncInvocation | Self::TopicPush | Self::EventRule
+            Self::StreamMapping
+                | Self::AsyncInvocation
+                | Self::TopicPush
+                | Self::EventRule
+                | Self::BucketNotification
         )
+    }
+
+    /// Whether each record is a resource of its own, which always has the new target.
+    pub(super) fn creates_resources(self) -> bool {
+        matches!(self, Self::Schedule | Self::Alarm)
+    }
+
+    /// Whether the flow has a place for the records that its function or endpoint rejects.
+    pub(super) fn has_poison(self) -> bool {
+        !self.creates_resources()
+            && !matches!(
+                self,
+                Self::QueueMapping | Self::FifoMapping | Self::LogSubscription
+            )
     }
 
     pub(super) fn reads_stream(self) -> bool {
@@ -116,6 +145,10 @@ pub(super) struct Ledger {
     pub(super) failed_ranges: Vec<(String, [(String, String); 2])>,
     /// The records that each endpoint, function and failure queue accepted.
     pub(super) accepted: BTreeSet<(String, u64)>,
+    /// The records that functions and endpoints accepted, in order.
+    pub(super) sequence: Vec<u64>,
+    /// Whether a queue received a record while its policy denied that.
+    pub(super) has_bypassed_deny: bool,
     /// The size and the records of each object, by path. Overwriting an object loses its records.
     pub(super) objects: BTreeMap<String, (usize, Vec<u64>)>,
     /// The drop counters of each process.
@@ -146,6 +179,14 @@ impl Ledger {
         all
     }
 
+    /// An acknowledged record that was first processed after a later one of its group.
+    fn overtaken(&self) -> Option<u64> {
+        let (mut unseen, mut last) = (self.acknowledged.clone(), BTreeMap::new());
+        self.sequence.iter().copied().find(|record| {
+            unseen.remove(record) && last.insert(record % GROUPS, *record) > Some(*record)
+        })
+    }
+
     pub(super) fn has_probe_arrived(&self) -> bool {
         self.arrivals()
             .iter()
@@ -160,6 +201,20 @@ impl Ledger {
                 what: format!("{flow:?}: {what}"),
             })
         };
+        if self.has_bypassed_deny {
+            return broken(
+                "an explicit Deny holds",
+                "the queue has messages".to_owned(),
+            );
+        }
+        if flow == Flow::FifoMapping
+            && let Some(record) = self.overtaken()
+        {
+            return broken(
+                "a message group is processed in order",
+                format!("{record} is late in {:?}", self.sequence),
+            );
+        }
         let arrivals = self.arrivals();
         let arrived = arrivals.iter().map(|(_, record)| *record).collect();
         let missing = &self.acknowledged - &arrived;

@@ -1,4 +1,4 @@
-//! The services workload: EventBridge, Firehose, Lambda, Logs and SNS workers run on every node, and are driven through AWS's APIs.
+//! The services workload: the workers of all services that deliver records run on every node, and are driven through AWS's APIs.
 
 mod client;
 pub(crate) mod destinations;
@@ -6,6 +6,7 @@ mod events;
 mod ledger;
 mod logs;
 pub(crate) mod node;
+mod notifications;
 mod resources;
 pub(crate) mod scenario;
 pub(crate) mod stacks;

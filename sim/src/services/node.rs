@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use levada_broker::{Broker, HomeKind};
 use levada_firehose::{Firehose, Stores};
-use levada_host::{Caller, Host, Options, Process, Service};
+use levada_host::ports::Ports;
+use levada_host::{
+    Caller, ConditionKey, Context, Failure, Host, Options, Pending, Process, Service,
+};
 use levada_identity::{AuthMode, Identity, ModeSetting};
 use levada_outbound::{
     Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets, Transports,
@@ -13,6 +16,7 @@ use levada_sns::deliver::ExitSettings;
 use levada_sns::transport::{Push, PushAddresses, Senders};
 use levada_sns::{MessageSigner, Sns, SnsOptions};
 use levada_types::{AccountId, Region};
+use levada_wire::{Api, ApiRequest, AwsError};
 
 use super::destinations::{Destinations, URL};
 use super::ledger::Flow;
@@ -53,6 +57,9 @@ impl Services {
             Arc::new(levada_lambda::Lambda::new(broker.clone())),
             Arc::new(levada_events::EventBridge::default()),
             Arc::new(levada_logs::Logs::default()),
+            Arc::new(levada_cloudwatch::CloudWatch::new(broker.clone())),
+            Arc::new(levada_s3::S3::new(u64::MAX, None)),
+            Arc::new(ExternalBuckets),
             Arc::new(levada_cloudformation::CloudFormation::new(
                 &resource_types.concat(),
             )),
@@ -85,6 +92,8 @@ impl Services {
             senders.transports,
             services.clone(),
         );
+        let status = host.clone();
+        tokio::spawn(async move { status.deliveries.run().await });
         for service in services {
             let host = host.clone();
             tokio::spawn(async move { service.run(&host).await });
@@ -141,11 +150,12 @@ impl Services {
 impl Drop for Services {
     fn drop(&mut self) {
         self.save_drop_counters();
-        // Lambda's RPC handler and the broker refer to each other, and would outlive a simulated process.
-        self.host.broker().answer_at_home(
-            HomeKind::Functions,
-            Arc::new(|_| Box::pin(std::future::pending())),
-        );
+        // These RPC handlers and the broker refer to each other, and would outlive a simulated process.
+        for kind in [HomeKind::Functions, HomeKind::Metrics] {
+            self.host
+                .broker()
+                .answer_at_home(kind, Arc::new(|_| Box::pin(std::future::pending())));
+        }
     }
 }
 
@@ -166,6 +176,28 @@ fn outbound(destinations: &Destinations) -> Senders {
             client,
             function_endpoint: Endpoint::parse(URL).ok(),
         },
+    }
+}
+
+/// Hides the built-in buckets from Firehose, so that it writes to the simulated store, which can fail.
+struct ExternalBuckets;
+
+impl Service for ExternalBuckets {
+    fn api(&self) -> &'static Api {
+        static API: Api = Api::new("external-buckets", &[]);
+        &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
+    }
+
+    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
+        Err(AwsError::unknown_operation().into())
+    }
+
+    fn provide(self: Arc<Self>, ports: &mut Ports) {
+        ports.buckets = None;
     }
 }
 

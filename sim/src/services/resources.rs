@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::client::{Client, Request, firehose, kinesis, lambda, sns, sqs, text};
 use super::destinations::{Destinations, URL};
-use super::ledger::{Flow, RECORD_PREFIX};
-use super::{events, logs};
+use super::ledger::{Flow, GROUPS, RECORD_PREFIX};
+use super::{events, logs, notifications};
 
 pub(super) const FUNCTIONS: &str = "/2015-03-31/functions";
 pub(super) const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
@@ -25,11 +25,25 @@ pub(super) fn queue_url(name: &str) -> String {
     format!("{URL}/{}/{name}", AccountId::DEFAULT)
 }
 
-/// The request that sends a record to a flow's source.
-pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Request {
+/// The requests that send a record to a flow's source.
+pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Vec<Request> {
     let (name, text) = (flow.name(), format!("{RECORD_PREFIX}{record}"));
     let data = BASE64_STANDARD.encode(&text);
-    match flow {
+    let (resource, function) = (
+        format!("{name}-{record}"),
+        arn("lambda", &format!("function:{}", flow.new_target())),
+    );
+    let request = match flow {
+        Flow::Schedule => return notifications::schedule(&resource, &text, &function),
+        Flow::Alarm => return notifications::raise_alarm(&resource, &text, &function),
+        Flow::BucketNotification => notifications::put_object(&name, &text),
+        Flow::FifoMapping => sqs(
+            "SendMessage",
+            json!({
+                "QueueUrl": queue_url(&format!("{name}.fifo")), "MessageBody": text,
+                "MessageGroupId": (record % GROUPS).to_string(), "MessageDeduplicationId": text,
+            }),
+        ),
         Flow::DirectToBucket | Flow::DirectToEndpoint => firehose(
             "PutRecord",
             json!({ "DeliveryStreamName": name, "Record": { "Data": data } }),
@@ -53,7 +67,8 @@ pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Request {
             "Publish",
             &[("TopicArn", &arn("sns", &name)), ("Message", &text)],
         ),
-    }
+    };
+    vec![request]
 }
 
 pub(super) fn create_function(name: &str) -> Request {
@@ -111,7 +126,20 @@ impl Client {
                 self.call(firehose("CreateDeliveryStream", input)).await;
                 return String::new();
             }
-            Flow::QueueMapping => {
+            Flow::Schedule | Flow::Alarm => String::new(),
+            Flow::BucketNotification => {
+                self.create_bucket(&name).await;
+                self.call(notifications::set_queue_policy(&old, "Deny"))
+                    .await;
+                String::new()
+            }
+            Flow::QueueMapping | Flow::FifoMapping => {
+                let name = name
+                    + if flow == Flow::FifoMapping {
+                        ".fifo"
+                    } else {
+                        ""
+                    };
                 self.create_queue(&name).await;
                 self.call(create_function(&flow.new_target())).await;
                 self.create_mapping(&old, json!({ "EventSourceArn": arn("sqs", &name) }))
@@ -151,6 +179,19 @@ impl Client {
             Flow::DirectToBucket | Flow::StreamToBucket | Flow::DirectToEndpoint => {
                 return self.update_destination(flow, target).await;
             }
+            Flow::Schedule | Flow::Alarm => return,
+            Flow::BucketNotification => {
+                if target == flow.new_target() {
+                    self.call(notifications::set_queue_policy(&flow.old_target(), "Allow"))
+                        .await;
+                }
+                notifications::notify_queue(&name, &queue)
+            }
+            Flow::FifoMapping => lambda(
+                "PUT",
+                &format!("{MAPPINGS}/{id}"),
+                json!({ "FunctionName": target }),
+            ),
             Flow::QueueMapping => {
                 mapping["FunctionName"] = json!(target);
                 lambda("PUT", &format!("{MAPPINGS}/{id}"), mapping)
@@ -237,7 +278,10 @@ impl Client {
     }
 
     async fn create_queue(&mut self, name: &str) {
-        let input = json!({ "QueueName": name, "Attributes": { "VisibilityTimeout": "3" } });
+        let mut input = json!({ "QueueName": name, "Attributes": { "VisibilityTimeout": "3" } });
+        if name.ends_with(".fifo") {
+            input["Attributes"]["FifoQueue"] = json!("true");
+        }
         self.call(sqs("CreateQueue", input)).await;
     }
 

@@ -18,6 +18,7 @@ use crate::world::{Failure, World};
 
 /// The time between two records of a flow.
 const PUT_INTERVAL_MS: RangeInclusive<u64> = 50..=600;
+const CREATE_INTERVAL_MS: RangeInclusive<u64> = 1_000..=4_000;
 /// Longer than the retention of a stream, and shorter than that of a queue.
 const OUTAGE_MS: u64 = 25 * 3_600_000;
 /// The longest that a message stays hidden, while SNS waits for a dead-letter queue.
@@ -156,7 +157,8 @@ impl Scenario {
         if flow.has_failure_queue() {
             tokio::spawn(self.clone().consume(flow, flow.new_target()));
             // Deleting the queue later would delete failed records with it.
-            if self.has_outage || client.random.per_mille(500) {
+            if flow != Flow::BucketNotification && (self.has_outage || client.random.per_mille(500))
+            {
                 client
                     .call(sqs(
                         "DeleteQueue",
@@ -173,7 +175,13 @@ impl Scenario {
     async fn produce(&self, flow: Flow) {
         let mut client = self.client("producer", flow);
         while self.shared.sends() {
-            client.sleep(PUT_INTERVAL_MS).await;
+            client
+                .sleep(if flow.creates_resources() {
+                    CREATE_INTERVAL_MS
+                } else {
+                    PUT_INTERVAL_MS
+                })
+                .await;
             self.send(&mut client, flow, self.shared.take_number())
                 .await;
         }
@@ -184,9 +192,13 @@ impl Scenario {
         let Some(now_ms) = client.cluster_time_ms().await else {
             return false;
         };
-        let Some(response) = client.try_call(put(flow, record, now_ms)).await else {
-            return false;
-        };
+        let mut response = Value::Null;
+        for request in put(flow, record, now_ms) {
+            let Some(next) = client.try_call(request).await else {
+                return false;
+            };
+            response = next;
+        }
         if response.get("rejectedLogEventsInfo").is_some() || response["FailedEntryCount"] == 1 {
             return false;
         }
@@ -211,6 +223,9 @@ impl Scenario {
         client.sleep(0..=self.fault_ms / 4).await;
         if flow.reads_stream() {
             client.split(flow).await;
+        }
+        if flow == Flow::BucketNotification && client.has_messages(&flow.old_target()).await {
+            self.destinations.lock().ledger(flow).has_bypassed_deny = true;
         }
         if !self.has_outage {
             client.sleep(0..=self.fault_ms / 4).await;

@@ -54,7 +54,7 @@ pub use streams::{
 };
 pub use tables::Table;
 pub use tables::blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
-pub use tables::own::{Before, Put as ShelfPut};
+pub use tables::own::{Before, Put as PutResult};
 pub use tiering::{TIERING_TASK, TieringStatus, run_tiering};
 pub use topics::{
     Audience, Destination, Outgoing, PublishError, ReplayWatch, Subscribed, Subscription, Topic,

@@ -15,7 +15,7 @@ const STORE: OwnTable = OwnTable("shelf");
 impl Broker {
     /// The value of that name, if there is one.
     #[boxed]
-    pub async fn shelf_get(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
+    pub async fn get_shared(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
         match STORE.find(self).await? {
             Some(table) => own::get(self, table, kind, name).await,
             None => Ok(None),
@@ -24,7 +24,7 @@ impl Broker {
 
     /// Stores a value in place of what is there, if `before` holds.
     #[boxed]
-    pub async fn shelf_put(
+    pub async fn put_shared(
         &self,
         kind: &str,
         name: &str,
@@ -43,7 +43,7 @@ impl Broker {
 
     /// Removes a value. One that is not there is no error.
     #[boxed]
-    pub async fn shelf_remove(&self, kind: &str, name: &str) -> Result<(), RouteError> {
+    pub async fn remove_shared(&self, kind: &str, name: &str) -> Result<(), RouteError> {
         let Some(table) = STORE.find(self).await? else {
             return Ok(());
         };
@@ -58,7 +58,7 @@ impl Broker {
 
     /// Up to `max` values of a kind whose names follow `after`, by name.
     #[boxed]
-    pub async fn shelf_page(
+    pub async fn list_shared(
         &self,
         kind: &str,
         after: Option<&str>,

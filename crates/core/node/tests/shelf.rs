@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Before, ShelfPut};
+use levada_broker::{Before, PutResult};
 use levada_node::{Node, NodeOptions};
 use levada_types::{AccountId, Region};
 
@@ -19,35 +19,38 @@ async fn things_are_kept_by_kind_and_name() {
     let ready = tokio::time::timeout(PATIENCE, node.wait_ready());
     ready.await.expect("ready in time");
     let broker = node.broker();
-    let get = async |kind: &str, name: &str| broker.shelf_get(kind, name).await.expect("a leader");
+    let get = async |kind: &str, name: &str| broker.get_shared(kind, name).await.expect("a leader");
     let put = async |kind: &str, name: &str, value: &'static str, before: Before| {
         let value = Bytes::from_static(value.as_bytes());
-        let put = broker.shelf_put(kind, name, value, &before).await;
+        let put = broker.put_shared(kind, name, value, &before).await;
         put.expect("a leader")
     };
     // Before its table exists.
     assert_eq!(get("k", "a").await, None);
-    assert_eq!(broker.shelf_page("k", None, 9).await, Ok(Vec::new()));
-    broker.shelf_remove("k", "a").await.expect("nothing to do");
+    assert_eq!(broker.list_shared("k", None, 9).await, Ok(Vec::new()));
+    broker.remove_shared("k", "a").await.expect("nothing to do");
 
-    assert_eq!(put("k", "a", "1", Before::Nothing).await, ShelfPut::Done);
-    assert_eq!(put("k", "a", "2", Before::Nothing).await, ShelfPut::Changed);
+    assert_eq!(put("k", "a", "1", Before::Nothing).await, PutResult::Done);
+    assert_eq!(
+        put("k", "a", "2", Before::Nothing).await,
+        PutResult::Changed
+    );
     let other = Before::Value(Bytes::from_static(b"0"));
-    assert_eq!(put("k", "a", "2", other).await, ShelfPut::Changed);
+    assert_eq!(put("k", "a", "2", other).await, PutResult::Changed);
     assert_eq!(get("k", "a").await, Some(Bytes::from_static(b"1")));
     let same = Before::Value(Bytes::from_static(b"1"));
-    assert_eq!(put("k", "a", "2", same).await, ShelfPut::Done);
-    assert_eq!(put("k", "c", "3", Before::Anything).await, ShelfPut::Done);
-    assert_eq!(put("k", "b", "4", Before::Anything).await, ShelfPut::Done);
-    assert_eq!(put("l", "a", "5", Before::Nothing).await, ShelfPut::Done);
+    assert_eq!(put("k", "a", "2", same).await, PutResult::Done);
+    assert_eq!(put("k", "c", "3", Before::Anything).await, PutResult::Done);
+    assert_eq!(put("k", "b", "4", Before::Anything).await, PutResult::Done);
+    assert_eq!(put("l", "a", "5", Before::Nothing).await, PutResult::Done);
 
-    let page = broker.shelf_page("k", None, 2).await.expect("a leader");
+    let page = broker.list_shared("k", None, 2).await.expect("a leader");
     let names: Vec<&str> = page.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["a", "b"]);
-    let page = broker.shelf_page("k", Some("b"), 2).await;
+    let page = broker.list_shared("k", Some("b"), 2).await;
     let rest = vec![("c".to_owned(), Bytes::from_static(b"3"))];
     assert_eq!(page, Ok(rest));
-    broker.shelf_remove("k", "a").await.expect("a leader");
+    broker.remove_shared("k", "a").await.expect("a leader");
     assert_eq!(get("k", "a").await, None);
     assert_eq!(get("l", "a").await, Some(Bytes::from_static(b"5")));
 

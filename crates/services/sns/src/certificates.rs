@@ -2,7 +2,7 @@
 //! at any node, also when the first one is gone.
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, RouteError, ShelfPut};
+use levada_broker::{Before, Broker, PutResult, RouteError};
 
 const KIND: &str = "certificate";
 
@@ -10,15 +10,15 @@ const KIND: &str = "certificate";
 pub(crate) async fn publish(broker: &Broker, name: &str, pem: String) -> Result<(), RouteError> {
     // `Changed` means that it is there already: its name is derived from its content.
     match broker
-        .shelf_put(KIND, name, pem.into(), &Before::Nothing)
+        .put_shared(KIND, name, pem.into(), &Before::Nothing)
         .await?
     {
-        ShelfPut::Done | ShelfPut::Changed => Ok(()),
-        ShelfPut::Full => Err(RouteError::Overloaded),
+        PutResult::Done | PutResult::Changed => Ok(()),
+        PutResult::Full => Err(RouteError::Overloaded),
     }
 }
 
 /// The certificate of a name, in PEM form.
 pub(crate) async fn find(broker: &Broker, name: &str) -> Result<Option<Bytes>, RouteError> {
-    broker.shelf_get(KIND, name).await
+    broker.get_shared(KIND, name).await
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, RouteError, ShelfPut};
+use levada_broker::{Before, Broker, PutResult, RouteError};
 use levada_wire::message::Uuid;
 use sha2::{Digest as _, Sha256};
 
@@ -94,7 +94,7 @@ pub(crate) async fn endpoint(
 }
 
 async fn get(broker: &Broker, kind: &str, name: &str) -> Result<Option<Attributes>, RouteError> {
-    let found = broker.shelf_get(kind, name).await?;
+    let found = broker.get_shared(kind, name).await?;
     found.map(|value| read(&value)).transpose()
 }
 
@@ -120,7 +120,7 @@ pub(crate) async fn change(
     edit: impl Fn(&mut Attributes) + Send + Sync,
 ) -> Result<Changed, RouteError> {
     for _ in 0..CHANGE_ATTEMPTS_MAX {
-        let Some(before) = broker.shelf_get(kind, name).await? else {
+        let Some(before) = broker.get_shared(kind, name).await? else {
             return Ok(Changed::NotThere);
         };
         let mut attributes = read(&before)?;
@@ -130,12 +130,12 @@ pub(crate) async fn change(
             return Ok(Changed::Same);
         }
         let put = broker
-            .shelf_put(kind, name, after, &Before::Value(before))
+            .put_shared(kind, name, after, &Before::Value(before))
             .await?;
         match put {
-            ShelfPut::Done => return Ok(Changed::Done),
-            ShelfPut::Full => return Ok(Changed::Full),
-            ShelfPut::Changed => {}
+            PutResult::Done => return Ok(Changed::Done),
+            PutResult::Full => return Ok(Changed::Full),
+            PutResult::Changed => {}
         }
     }
     Err(RouteError::Overloaded)

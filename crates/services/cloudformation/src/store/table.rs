@@ -1,7 +1,7 @@
 //! Typed access to the groups of rows in the stack table.
 
 use bytes::Bytes;
-use levada_broker::{Before, RouteError, ShelfPut, StackStore, StackWrite};
+use levada_broker::{Before, PutResult, RouteError, StackStore, StackWrite};
 use levada_host::{Caller, Failure, Host};
 use levada_types::{AccountId, boxed};
 use serde::Serialize;
@@ -168,9 +168,9 @@ impl Store {
     /// Applies a transaction. Returns false if one of its conditions failed.
     pub(crate) async fn commit(&self, writes: &[StackWrite]) -> Result<bool, Failure> {
         match self.0.write(writes).await? {
-            ShelfPut::Done => Ok(true),
-            ShelfPut::Changed => Ok(false),
-            ShelfPut::Full => Err(ErrorKind::LimitExceeded
+            PutResult::Done => Ok(true),
+            PutResult::Changed => Ok(false),
+            PutResult::Full => Err(ErrorKind::LimitExceeded
                 .error("The cluster's stack table is full. Delete unused stacks and change sets.")
                 .into()),
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, RouteError, ShelfPut};
+use levada_broker::{Before, Broker, PutResult, RouteError};
 use levada_host::Host;
 use levada_host::quotas::Reservation;
 use levada_wire::message::Uuid;
@@ -76,7 +76,7 @@ async fn fire_if_due(
 ) -> Result<u64, RouteError> {
     let (broker, name) = (host.broker(), key.row_name());
     dispatcher.rules.confirm(broker).await?;
-    let stored = broker.shelf_get(KIND, &name).await?;
+    let stored = broker.get_shared(KIND, &name).await?;
     let progress = Progress::decode(stored.clone().unwrap_or_default()).unwrap_or_default();
     let Some(rule) = dispatcher.rules.rule(broker, key) else {
         return Ok(0);
@@ -111,7 +111,7 @@ async fn fire_if_due(
     };
     let claim = Bytes::from(claim.encode_to_vec());
     match broker
-        .shelf_put(
+        .put_shared(
             KIND,
             &name,
             claim.clone(),
@@ -119,9 +119,9 @@ async fn fire_if_due(
         )
         .await?
     {
-        ShelfPut::Done => {}
-        ShelfPut::Changed => return Ok(0),
-        ShelfPut::Full => return Err(RouteError::DiskFull),
+        PutResult::Done => {}
+        PutResult::Changed => return Ok(0),
+        PutResult::Full => return Err(RouteError::DiskFull),
     }
     if let Some(event) = event {
         dispatcher.trigger(host, &rules, event).await?;
@@ -133,7 +133,7 @@ async fn fire_if_due(
     let claim = Before::Value(claim);
     // Giving up here would repeat the delivery.
     while broker
-        .shelf_put(KIND, &name, completed.encode_to_vec().into(), &claim)
+        .put_shared(KIND, &name, completed.encode_to_vec().into(), &claim)
         .await
         .is_err()
     {
@@ -182,7 +182,7 @@ pub(super) async fn delete_orphaned_progress(broker: &Broker) -> Result<(), Rout
     let mut after: Option<String> = None;
     loop {
         let page = broker
-            .shelf_page(KIND, after.as_deref(), CLEANUP_PAGE_ROWS)
+            .list_shared(KIND, after.as_deref(), CLEANUP_PAGE_ROWS)
             .await?;
         if page.is_empty() {
             return Ok(());
@@ -190,7 +190,7 @@ pub(super) async fn delete_orphaned_progress(broker: &Broker) -> Result<(), Rout
         broker.catch_up_catalog().await?;
         for (name, _) in page {
             if RuleKey::from_row_name(&name).is_none_or(|key| key.find(broker).is_none()) {
-                broker.shelf_remove(KIND, &name).await?;
+                broker.remove_shared(KIND, &name).await?;
             }
             after = Some(name);
         }

@@ -1,6 +1,6 @@
 //! Creates, lists and deletes log streams.
 
-use levada_broker::ShelfPut;
+use levada_broker::PutResult;
 use levada_host::Failure;
 
 use super::call::{
@@ -49,9 +49,9 @@ pub(super) async fn create(
         )));
     }
     match streams::create(call.broker, &group, name).await? {
-        ShelfPut::Done => Ok(()),
-        ShelfPut::Changed => Err(already_exists("log stream")),
-        ShelfPut::Full => Err(limit_exceeded(
+        PutResult::Done => Ok(()),
+        PutResult::Changed => Err(already_exists("log stream")),
+        PutResult::Full => Err(limit_exceeded(
             "The cluster's table storage is full. Delete unused log streams or table items.",
         )),
     }

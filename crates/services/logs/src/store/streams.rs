@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use futures::future::try_join_all;
-use levada_broker::{Before, Broker, RouteError, ShelfPut};
+use levada_broker::{Before, Broker, PutResult, RouteError};
 use levada_types::AccountId;
 
 use super::index::{self, Span};
@@ -46,7 +46,7 @@ async fn rows(
     loop {
         let after = rows.last().map_or(prefix, |(key, _)| key);
         let page = broker
-            .shelf_page(&kind(account), (!after.is_empty()).then_some(after), PAGE)
+            .list_shared(&kind(account), (!after.is_empty()).then_some(after), PAGE)
             .await?;
         let is_last = page.last().is_none_or(|(key, _)| !key.starts_with(prefix));
         for (key, value) in page.into_iter().filter(|(key, _)| key.starts_with(prefix)) {
@@ -68,7 +68,7 @@ async fn remove_rows(
 ) -> Result<(), RouteError> {
     let kind = kind(account);
     for page in rows.chunks(PAGE) {
-        try_join_all(page.iter().map(|(key, _)| broker.shelf_remove(&kind, key))).await?;
+        try_join_all(page.iter().map(|(key, _)| broker.remove_shared(&kind, key))).await?;
     }
     Ok(())
 }
@@ -116,10 +116,10 @@ pub(crate) async fn create(
     broker: &Broker,
     group: &Group,
     stream: &str,
-) -> Result<ShelfPut, RouteError> {
+) -> Result<PutResult, RouteError> {
     let created = broker.now_ms().to_be_bytes().to_vec();
     broker
-        .shelf_put(
+        .put_shared(
             &kind(group.account()),
             &key(group, stream),
             created.into(),
@@ -136,7 +136,7 @@ pub(crate) async fn has_row(
 ) -> Result<bool, RouteError> {
     Ok(stream.len() <= STREAM_NAME_BYTES_MAX
         && broker
-            .shelf_get(&kind(group.account()), &key(group, stream))
+            .get_shared(&kind(group.account()), &key(group, stream))
             .await?
             .is_some())
 }
@@ -158,7 +158,7 @@ pub(crate) async fn delete(broker: &Broker, group: &Group, stream: &str) -> Resu
     };
     index::write(broker, group, stream, &deletion).await?;
     broker
-        .shelf_remove(&kind(group.account()), &key(group, stream))
+        .remove_shared(&kind(group.account()), &key(group, stream))
         .await
 }
 

@@ -71,7 +71,7 @@ pub(super) async fn set_attributes(
             Changed::NotThere => {
                 let none = platform_store::written(&Attributes::new());
                 cx.broker
-                    .shelf_put(KIND, &name, none, &Before::Nothing)
+                    .put_shared(KIND, &name, none, &Before::Nothing)
                     .await?;
             }
         }

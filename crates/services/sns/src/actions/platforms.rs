@@ -1,6 +1,6 @@
 //! Actions on platform applications and their endpoints. Both are in the shared store, where deliveries read them.
 
-use levada_broker::{Before, ShelfPut};
+use levada_broker::{Before, PutResult};
 use levada_host::{Failure, pagination};
 use levada_types::limits::SNS_LIST_RESULTS;
 
@@ -92,10 +92,10 @@ pub(super) async fn create(
     admit(cx, &attributes).await?;
     let value = written(&attributes);
     let name = application_name(&arn);
-    let put = cx.broker.shelf_put(&kind, &name, value, &Before::Anything);
+    let put = cx.broker.put_shared(&kind, &name, value, &Before::Anything);
     match put.await? {
-        ShelfPut::Full => Err(no_room()),
-        ShelfPut::Done | ShelfPut::Changed => Ok(CreatePlatformApplicationResponse {
+        PutResult::Full => Err(no_room()),
+        PutResult::Done | PutResult::Changed => Ok(CreatePlatformApplicationResponse {
             platform_application_arn: arn.to_string(),
         }),
     }
@@ -111,16 +111,16 @@ pub(super) async fn delete(
     };
     let kind = applications_of(arn.account, &arn.region);
     cx.broker
-        .shelf_remove(&kind, &application_name(&arn))
+        .remove_shared(&kind, &application_name(&arn))
         .await?;
     let kind = endpoints_of(&arn);
     loop {
-        let page = cx.broker.shelf_page(&kind, None, SNS_LIST_RESULTS).await?;
+        let page = cx.broker.list_shared(&kind, None, SNS_LIST_RESULTS).await?;
         if page.is_empty() {
             return Ok(NoResult {});
         }
         for (id, _) in page {
-            cx.broker.shelf_remove(&kind, &id).await?;
+            cx.broker.remove_shared(&kind, &id).await?;
         }
     }
 }
@@ -213,7 +213,7 @@ async fn page(
     // One more than a page holds, to see whether there is another page.
     let mut page = cx
         .broker
-        .shelf_page(kind, after.as_deref(), SNS_LIST_RESULTS + 1)
+        .list_shared(kind, after.as_deref(), SNS_LIST_RESULTS + 1)
         .await?;
     let next_token =
         pagination::truncate(&mut page, SNS_LIST_RESULTS, |(name, _)| encode_token(name));
@@ -237,11 +237,13 @@ pub(super) async fn create_endpoint(
         };
         let kind = endpoints_of(&application);
         let value = written(&attributes);
-        let put = cx.broker.shelf_put(&kind, &arn.id, value, &Before::Nothing);
+        let put = cx
+            .broker
+            .put_shared(&kind, &arn.id, value, &Before::Nothing);
         let found = match put.await? {
-            ShelfPut::Done => None,
-            ShelfPut::Full => return Err(no_room()),
-            ShelfPut::Changed => store::endpoint(cx.broker, &arn).await?,
+            PutResult::Done => None,
+            PutResult::Full => return Err(no_room()),
+            PutResult::Changed => store::endpoint(cx.broker, &arn).await?,
         };
         let endpoint_arn = arn.to_string();
         match found {
@@ -272,7 +274,7 @@ pub(super) async fn delete_endpoint(
     if let Ok(arn) = own_endpoint(cx, request.endpoint()?) {
         let was_there = store::endpoint(cx.broker, &arn).await?.is_some();
         let kind = endpoints_of(&arn.application);
-        cx.broker.shelf_remove(&kind, &arn.id).await?;
+        cx.broker.remove_shared(&kind, &arn.id).await?;
         if was_there {
             publish_event(cx, &arn, Event::Deleted).await?;
         }

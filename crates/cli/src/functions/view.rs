@@ -155,10 +155,7 @@ fn page(document: &FunctionDetails) -> String {
         figure(document.function.average_ms),
     ));
     if let Some(error) = &document.function.last_error {
-        say(format!(
-            "last asynchronous invocation: {}",
-            one_line(error, LINE_CHARS_MAX)
-        ));
+        say(format!("last error: {}", one_line(error, LINE_CHARS_MAX)));
     }
     if let Some(error) = document.function.destination_error.as_deref() {
         let count = figure(document.function.undelivered_events);

@@ -16,6 +16,7 @@ use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind, StartingPosition};
 use crate::model::name::ResourceKey;
 use crate::model::rows_in;
+use crate::recursion;
 use crate::workers::checkpoint::Checkpoint;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
@@ -197,7 +198,8 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
         last_error: host
             .deliveries
             .failure(&key.arn(), INVOCATION)
-            .map(|failure| failure.message),
+            .map(|failure| failure.message)
+            .or_else(|| recursion::recent_error(host, &key, function)),
         undelivered_events: undelivered,
         destination_error: results
             .get(RESULT_KEY)

@@ -1,11 +1,15 @@
 //! Stops functions that invoke themselves in a loop, directly or through other resources.
 
+use levada_host::Host;
 use levada_host::delivery::lineage::{self, HOPS_MAX};
 
+use crate::destination::SENDER;
+use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::shapes::RecursiveLoop;
 
+const STATUS_TARGET: &str = "recursion";
 pub(crate) const LOOP_ERROR: &str = "Lambda stopped a recursive loop: one chain of requests has invoked the function 16 times. Remove the loop, or allow it with PutFunctionRecursionConfig";
 
 /// How often the chain of requests in `trace` has invoked the function.
@@ -19,8 +23,7 @@ pub(crate) fn depth(trace: &str, key: &ResourceKey) -> u32 {
 
 /// Whether the function must not be invoked for a request with this trace header.
 pub(crate) fn is_loop(trace: &str, key: &ResourceKey, function: &Function) -> bool {
-    function.attachments.recursive_loop != Some(RecursiveLoop::Allow)
-        && depth(trace, key) >= HOPS_MAX
+    !is_allowed(function) && depth(trace, key) >= HOPS_MAX
 }
 
 /// The trace header that an invocation receives.
@@ -33,4 +36,23 @@ pub(crate) fn enter(trace: &str, key: &ResourceKey, now_ms: u64) -> String {
 pub(crate) fn skip(trace: &str, key: &ResourceKey, now_ms: u64) -> Option<String> {
     let resource = format!("{key}/skipped");
     (lineage::hops(trace, &resource) < HOPS_MAX).then(|| lineage::add_hop(trace, &resource, now_ms))
+}
+
+/// Records that invocations were stopped. Unlike an error, this is not cleared by the next success, which a loop also has.
+pub(crate) fn report(host: &Host, key: &ResourceKey, count: u64) {
+    Metric::RECURSIVE_DROPPED.record(host, key, count);
+    host.deliveries.set(
+        &SENDER.route(key.account, &key.arn(), STATUS_TARGET),
+        Some(LOOP_ERROR),
+    );
+}
+
+/// The error, if a loop was stopped recently and is still not allowed.
+pub(crate) fn recent_error(host: &Host, key: &ResourceKey, function: &Function) -> Option<String> {
+    let failure = host.deliveries.failure(&key.arn(), STATUS_TARGET)?;
+    (!is_allowed(function)).then_some(failure.message)
+}
+
+fn is_allowed(function: &Function) -> bool {
+    function.attachments.recursive_loop == Some(RecursiveLoop::Allow)
 }

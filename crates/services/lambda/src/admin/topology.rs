@@ -1,7 +1,7 @@
 //! Functions with their event sources and destinations in the topology.
 
 use futures::future::{BoxFuture, join_all};
-use levada_broker::Broker;
+
 use levada_host::Host;
 use levada_host::admin::{ViewError, whole};
 use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
@@ -14,6 +14,7 @@ use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
 use crate::model::rows_under;
+use crate::recursion;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
 
@@ -29,11 +30,12 @@ impl Topology for Functions {
         host: &'a Host,
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
-        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+        Box::pin(async move { Ok(graph(host, account).await) })
     }
 }
 
-async fn graph(broker: &Broker, account: AccountId) -> Graph {
+async fn graph(host: &Host, account: AccountId) -> Graph {
+    let broker = host.broker();
     let mut functions = broker.documents::<Function>(&format!("{account}/"));
     functions.truncate(NODES_MAX);
     let mappings: Vec<Mapping> = rows_under(broker, &account);
@@ -42,7 +44,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
         let described = join_all(
             batch
                 .iter()
-                .map(|(name, row)| describe(broker, name, row, &mappings)),
+                .map(|(name, row)| describe(host, name, row, &mappings)),
         )
         .await;
         for (node, edges) in described.into_iter().flatten() {
@@ -54,13 +56,15 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
 }
 
 async fn describe(
-    broker: &Broker,
+    host: &Host,
     row_name: &str,
     function: &Function,
     mappings: &[Mapping],
 ) -> Option<(Node, Vec<Edge>)> {
     let key = ResourceKey::parse(row_name)?;
     let mut node = Node::new(Kind::Function, key.arn(), key.region.as_str(), &key.name);
+    node.error = recursion::recent_error(host, &key, function);
+    let broker = host.broker();
     let status = fetch_status(broker, &key).await.ok();
     if let Some(status) = &status {
         node.accepted = Some(status.stats.invocations);

@@ -211,7 +211,7 @@ impl Dispatcher {
         let (target, secs) = (&resolved.target, resolved.snapshot().timeout_secs());
         if recursion::is_loop(trace, &target.key, &resolved.function) {
             if let Some(host) = self.host() {
-                Metric::RECURSIVE_DROPPED.record(&host, &target.key, 1);
+                recursion::report(&host, &target.key, 1);
             }
             return Err(InvokeError::Loop);
         }

@@ -38,8 +38,7 @@ pub(crate) async fn finish(
         Metric::THROTTLES.record(&cx.host, key, 1);
     }
     if condition == RECURSIVE_LOOP {
-        Metric::RECURSIVE_DROPPED.record(&cx.host, key, 1);
-        cx.record_invocation(key, Some(recursion::LOOP_ERROR));
+        recursion::report(&cx.host, key, 1);
     }
     let (event, now_ms) = (&mut received.event, cx.broker.now_ms());
     let trace = match event.attempts {

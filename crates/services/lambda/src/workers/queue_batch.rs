@@ -22,7 +22,7 @@ use tracing::debug;
 use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::pool::Reservation;
 use crate::limits::BATCH_EVENT_BYTES_MAX;
-use crate::metrics::Metric;
+
 use crate::recursion;
 use crate::workers::batch_result::BatchResult;
 use crate::workers::context::{MappingConfig, Updates, WorkerContext};
@@ -241,7 +241,7 @@ impl Held {
             })
             .collect();
         if count > 0 {
-            Metric::RECURSIVE_DROPPED.record(&cx.host, &config.key, count);
+            recursion::report(&cx.host, &config.key, count);
             cx.pool
                 .record_result(&config.mapping.uuid, Some(recursion::LOOP_ERROR.to_owned()));
             let timeout =

@@ -24,14 +24,9 @@ const LARGER: &[(&str, usize, &str)] = &[
         "so is the cluster, whose operations begin what its tasks finish",
     ),
     (
-        "crates/formats/wire/src/dynamodb/value.rs",
-        9,
-        "items stand in expressions, expressions in requests, and refusals quote both",
-    ),
-    (
-        "crates/formats/wire/src/kinesis/shape.rs",
+        "crates/platform/host/src/host.rs",
         7,
-        "every request names a stream or a queue, and what is wrong with a name is an error of requests",
+        "the host owns the services, and each trait that they implement receives the host",
     ),
 ];
 

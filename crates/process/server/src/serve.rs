@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
 
-use futures::FutureExt as _;
-
 use bytes::Bytes;
+use futures::FutureExt as _;
 use futures::future::join_all;
 use levada_broker::tier::TierOptions;
 use levada_cloudformation::CloudFormation;
@@ -30,7 +29,6 @@ use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::resource_types::resource_types;
 use crate::tls::{self, TlsStartError};
 use crate::transports::{Transports, TransportsError};
-
 use crate::{auth, doctor, function_host, greeting, process, services, templates};
 
 /// Time for requests under way, once the process was told to stop.
@@ -262,7 +260,7 @@ async fn run(
     let clock = node.replicas().clock().clone();
     // Neither requests nor workers may act on a wall clock that no other member has confirmed.
     let has_time = async move { clock.wait_until_known().await };
-    let signer = match NodeSigner::open(&config.data_dir).await {
+    let signer = match NodeSigner::open(&config.data_dir, std::time::SystemTime::now()).await {
         Ok(signer) => signer,
         Err(e) => return e.into(),
     };

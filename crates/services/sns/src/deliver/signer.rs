@@ -2,11 +2,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
+
+use levada_types::boxed;
+use tracing::error;
 
 use crate::sign::{SignatureVersion, Signer, SigningError};
 use crate::signer::MessageSigner;
-use levada_types::boxed;
-use tracing::error;
 
 /// The key's directory, below the data directory.
 const DIRECTORY: &str = "sns";
@@ -18,9 +20,9 @@ pub struct NodeSigner(Arc<Signer>);
 impl NodeSigner {
     /// Reads the node's key, or creates one, which takes up to some seconds.
     #[boxed]
-    pub async fn open(data_dir: &Path) -> Result<Self, SigningError> {
+    pub async fn open(data_dir: &Path, now: SystemTime) -> Result<Self, SigningError> {
         let directory = data_dir.join(DIRECTORY);
-        let opened = tokio::task::spawn_blocking(move || Signer::open(&directory)).await;
+        let opened = tokio::task::spawn_blocking(move || Signer::open(&directory, now)).await;
         let opened = opened.map_err(|error| SigningError::Unmade(error.to_string()))?;
         Ok(Self(Arc::new(opened?)))
     }

@@ -91,7 +91,7 @@ impl std::fmt::Debug for Signer {
 impl Signer {
     /// Reads the key and the certificate in a directory. Missing ones are created, which takes up to some seconds of
     /// CPU time: call it on a blocking thread.
-    pub(crate) fn open(directory: &Path) -> Result<Self, SigningError> {
+    pub(crate) fn open(directory: &Path, now: SystemTime) -> Result<Self, SigningError> {
         let key_path = directory.join(KEY_FILE);
         let key_pem = match files::read(&key_path)? {
             Some(pem) => pem,
@@ -105,7 +105,7 @@ impl Signer {
         let certificate_path = directory.join(CERTIFICATE_FILE);
         let certificate_pem = match files::read(&certificate_path)? {
             Some(pem) => pem,
-            None => files::make(&certificate_path, &new_certificate(&key_pem)?, 0o644)?,
+            None => files::make(&certificate_path, &new_certificate(&key_pem, now)?, 0o644)?,
         };
         let certificate = CertificateDer::from_pem_slice(certificate_pem.as_bytes())
             .map_err(|_| SigningError::NotACertificate(certificate_path.display().to_string()))?;
@@ -144,7 +144,7 @@ impl Signer {
 
     /// The certificate's id: 32 hexadecimal digits of its SHA-256.
     #[cfg(test)]
-    pub fn id(&self) -> &str {
+    pub(crate) fn id(&self) -> &str {
         &self.id
     }
 
@@ -168,11 +168,11 @@ fn new_key() -> Result<String, SigningError> {
 }
 
 /// A self-signed certificate, which can't sign others.
-fn new_certificate(key_pem: &str) -> Result<String, rcgen::Error> {
+fn new_certificate(key_pem: &str, now: SystemTime) -> Result<String, rcgen::Error> {
     let key = rcgen::KeyPair::from_pkcs8_pem_and_sign_algo(key_pem, &rcgen::PKCS_RSA_SHA256)?;
     let mut params = rcgen::CertificateParams::new(Vec::new())?;
     // The library has date types of its own: the current time is computed from its epoch.
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    let since = now.duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
     params.not_before = now - CERTIFICATE_BEGUN_BEFORE;
     params.not_after = now + CERTIFICATE_GOOD_FOR;

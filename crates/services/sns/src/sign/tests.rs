@@ -31,7 +31,7 @@ fn public_key(pem: &str) -> Vec<u8> {
 fn files_are_made_once_and_the_key_is_private() {
     let directory = tempfile::tempdir().unwrap();
     let within = directory.path().join("new");
-    let first = Signer::open(&within).unwrap();
+    let first = Signer::open(&within, SystemTime::now()).unwrap();
     let mode = |name: &str| {
         let metadata = std::fs::metadata(within.join(name)).unwrap();
         metadata.permissions().mode() & 0o777
@@ -39,7 +39,7 @@ fn files_are_made_once_and_the_key_is_private() {
     assert_eq!(mode(KEY_FILE), 0o600);
     assert_eq!(mode(CERTIFICATE_FILE), 0o644);
     assert_eq!(std::fs::read_dir(&within).unwrap().count(), 2);
-    let again = Signer::open(&within).unwrap();
+    let again = Signer::open(&within, SystemTime::now()).unwrap();
     assert_eq!(again.certificate_pem(), first.certificate_pem());
     assert_eq!(again.id(), first.id());
     assert_eq!(first.id().len(), 32);
@@ -51,7 +51,7 @@ fn files_are_made_once_and_the_key_is_private() {
 
     // A missing certificate is made again, for the same key.
     std::fs::remove_file(within.join(CERTIFICATE_FILE)).unwrap();
-    let renewed = Signer::open(&within).unwrap();
+    let renewed = Signer::open(&within, SystemTime::now()).unwrap();
     assert_eq!(
         public_key(renewed.certificate_pem()),
         public_key(first.certificate_pem())
@@ -60,11 +60,14 @@ fn files_are_made_once_and_the_key_is_private() {
     // A file that is not a key is not replaced.
     std::fs::write(within.join(KEY_FILE), "no key").unwrap();
     assert!(matches!(
-        Signer::open(&within),
+        Signer::open(&within, SystemTime::now()),
         Err(SigningError::NotAKey(_))
     ));
     std::fs::write(within.join(KEY_FILE), [0xff]).unwrap();
-    assert!(matches!(Signer::open(&within), Err(SigningError::File(_))));
+    assert!(matches!(
+        Signer::open(&within, SystemTime::now()),
+        Err(SigningError::File(_))
+    ));
 
     signatures_fit_the_certificate(&first);
     openssl_agrees(&first);

@@ -2,15 +2,13 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
+use levada_outbound::{Answer, Call, Fate, Origin, Report, Standing, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::access::Grant;
 use super::{Inner, PushMessage, plain_data, remembered};
-use levada_outbound::Origin;
-use levada_outbound::Standing;
-use levada_outbound::{Answer, Call, Version};
-use levada_outbound::{Fate, Report};
 
 const SCOPE: &str = "messaging:push";
 
@@ -74,10 +72,18 @@ pub(super) async fn send(
     Ok(report(&answer, &message.token))
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Response {
+    reason: Option<String>,
+    #[serde(rename = "registrationID")]
+    registration_id: Option<String>,
+}
+
 fn report(answer: &Answer, token: &str) -> Report {
     let report = answer.report();
-    let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    match body["reason"].as_str() {
+    let body: Response = serde_json::from_slice(&answer.body).unwrap_or_default();
+    match body.reason.as_deref() {
         Some("Unregistered" | "InvalidRegistrationId") => return report.with_fate(Fate::Disable),
         // Too many messages for this device, which is temporary.
         Some("MaxRateExceeded") => {
@@ -85,7 +91,7 @@ fn report(answer: &Answer, token: &str) -> Report {
         }
         _ => {}
     }
-    match body["registrationID"].as_str() {
+    match body.registration_id.as_deref() {
         Some(new) if answer.status.is_success() && new != token && !new.is_empty() => {
             report.with_fate(Fate::Replace(new.to_owned()))
         }

@@ -4,9 +4,11 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use levada_outbound::{Answer, Call, Client, Endpoint, Fate, Origin, Report, Standing, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
@@ -14,10 +16,6 @@ use super::jwt::JwtKey;
 use super::remembered::{self, CredentialCache};
 use super::{PushCredentials, PushMessage};
 use crate::limits::APNS_TOKEN_AGE_MAX;
-use levada_outbound::Origin;
-use levada_outbound::Standing;
-use levada_outbound::{Answer, Call, Client, Endpoint, Version};
-use levada_outbound::{Fate, Report};
 
 #[derive(Debug)]
 pub(super) struct Apns {
@@ -216,12 +214,21 @@ fn is_background(document: &Map<String, Value>) -> bool {
         return false;
     };
     let shows = ["alert", "badge", "sound"];
-    aps["content-available"] == 1 && shows.iter().all(|name| aps.get(name).is_none())
+    aps.get("content-available")
+        .is_some_and(|value| *value == 1)
+        && shows.iter().all(|name| aps.get(name).is_none())
 }
 
 fn reason(answer: &Answer) -> Option<String> {
-    let body: Value = serde_json::from_slice(&answer.body).ok()?;
-    body["reason"].as_str().map(str::to_owned)
+    #[derive(Deserialize)]
+    struct Response {
+        reason: String,
+    }
+    Some(
+        serde_json::from_slice::<Response>(&answer.body)
+            .ok()?
+            .reason,
+    )
 }
 
 fn report(answer: &Answer) -> Report {

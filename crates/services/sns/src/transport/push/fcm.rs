@@ -7,6 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, header};
+use levada_outbound::{Answer, Call, Fate, Origin, Report, Standing, Version};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -14,10 +15,6 @@ use serde_json::{Map, Value, json};
 use super::access::Grant;
 use super::jwt::JwtKey;
 use super::{Inner, PushMessage, plain_data, remembered};
-use levada_outbound::Origin;
-use levada_outbound::Standing;
-use levada_outbound::{Answer, Call, Version};
-use levada_outbound::{Fate, Report};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -209,15 +206,33 @@ fn split_notification(
     (common, of_android)
 }
 
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Response {
+    error: ErrorStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ErrorStatus {
+    details: Vec<ErrorDetail>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ErrorDetail {
+    error_code: Option<String>,
+}
+
 /// Judges an answer by its status, and by Google's own code in it.
 fn report(answer: &Answer) -> Report {
     let report = answer.report();
-    let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    let details = body["error"]["details"].as_array();
-    let code = details
-        .into_iter()
-        .flatten()
-        .find_map(|detail| detail["errorCode"].as_str());
+    let body: Response = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let code = body
+        .error
+        .details
+        .iter()
+        .find_map(|detail| detail.error_code.as_deref());
     match code {
         Some("UNREGISTERED" | "SENDER_ID_MISMATCH") => report.with_fate(Fate::Disable),
         _ => report,

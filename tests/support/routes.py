@@ -1,0 +1,382 @@
+"""Every kind of delivery source and target, behind interfaces that let a test connect any pair of them."""
+
+import base64
+import contextlib
+import functools
+import gzip
+import json
+import re
+import secrets
+import time
+
+from botocore.exceptions import ClientError
+from support import boto
+from support.endpoints import HttpEndpoint, follow
+from support.functions import wanted
+from support.guarded import ACCOUNT, ROLE, fresh, may, may_not, policy
+from support.kinesis import wait_active
+from support.operate import eventually
+
+NO_BUFFERING = {"IntervalInSeconds": 0, "SizeInMBs": 1}
+
+
+def tokens_in(data):
+    """The test records in a payload, which may be compressed or contain base64."""
+    data = data.encode() if isinstance(data, str) else data
+    if data.startswith(b"\x1f\x8b"):
+        data = gzip.decompress(data)
+    found = {token.decode() for token in re.findall(rb"token-[0-9a-f]{16}", data)}
+    return found.union(*(tokens_in(base64.b64decode(text)) for text in re.findall(rb'"data": ?"([^"]+)"', data)))
+
+
+class Server(HttpEndpoint):
+    """Runs the functions and the HTTP endpoints, and responds with the status that is set for each."""
+
+    def __init__(self):
+        super().__init__(self.respond)
+        self.server.socket.listen(128)
+        self.statuses, self.accepted = {}, []
+
+    def respond(self, request):
+        name = re.search(r"n-[0-9a-f]{12}", request.path)[0]
+        if request.kind == "SubscriptionConfirmation":
+            follow(request.document["SubscribeURL"])
+        if (status := self.statuses[name]) == 200:
+            self.accepted.append((name, request.body))
+        body = {"requestId": request.headers.get("X-Amz-Firehose-Request-Id"), "timestamp": 1}
+        return status, json.dumps(body), {"Content-Type": "application/json"}
+
+
+class Site:
+    """The clients of one node, and the server."""
+
+    def __init__(self, node, server):
+        self.server = server
+        self.client = functools.cache(lambda service: boto.client(service, node.endpoint, retries={"total_max_attempts": 3}))
+
+
+class Resource:
+    """A target implements `payloads`, and `set_policy` if its policy can deny. A source implements `connect` and `send`."""
+
+    service, prefix, action = "", "", ""
+
+    def __init__(self, site):
+        self.site, self.name, self.seen = site, fresh(), set()
+        self.arn = f"arn:aws:{self.service}:us-east-1:{ACCOUNT}:{self.prefix}{self.name}"
+        self.create()
+
+    @property
+    def api(self):
+        return self.site.client(self.service)
+
+    def deny(self, is_denied):
+        statement = may_not if is_denied else may
+        self.set_policy(policy(statement(self.action, on=self.policy_resource(), Sid="test", Principal={"AWS": "*"})))
+
+    def policy_resource(self):
+        return self.arn
+
+    def received(self):
+        self.seen = self.seen.union(*map(tokens_in, self.payloads()))
+        return self.seen
+
+    def produce(self, padding=""):
+        token = f"token-{secrets.token_hex(8)}"
+        self.send(token + padding)
+        return token
+
+
+class Queue(Resource):
+    service, action = "sqs", "sqs:SendMessage"
+
+    def create(self):
+        self.url = self.api.create_queue(QueueName=self.name)["QueueUrl"]
+
+    def delete(self):
+        self.api.delete_queue(QueueUrl=self.url)
+
+    def set_policy(self, text):
+        self.api.set_queue_attributes(QueueUrl=self.url, Attributes={"Policy": text})
+
+    def payloads(self):
+        response = self.api.receive_message(QueueUrl=self.url, MaxNumberOfMessages=10, VisibilityTimeout=600)
+        return [message["Body"] for message in response.get("Messages", [])]
+
+    def connect(self, target):
+        self.action = "sqs:ReceiveMessage"
+        self.api.set_queue_attributes(QueueUrl=self.url, Attributes={"VisibilityTimeout": "3"})
+        target.api.create_event_source_mapping(FunctionName=target.name, EventSourceArn=self.arn)
+
+    def send(self, text):
+        self.api.send_message(QueueUrl=self.url, MessageBody=text)
+
+
+class Topic(Resource):
+    service, action = "sns", "sns:Publish"
+
+    def create(self):
+        # A waiting record must not arrive before the subscription exists.
+        self.queue = Queue(self.site)
+        self.api.create_topic(Name=self.name, Attributes={"Policy": policy(may_not(self.action, on=self.arn, Principal="*"))})
+        self.connect(self.queue)
+        self.deny(False)
+
+    def delete(self):
+        self.api.delete_topic(TopicArn=self.arn)
+
+    def set_policy(self, text):
+        self.api.set_topic_attributes(TopicArn=self.arn, AttributeName="Policy", AttributeValue=text)
+
+    def payloads(self):
+        return self.queue.payloads()
+
+    def connect(self, target):
+        retries = json.dumps({"healthyRetryPolicy": {"minDelayTarget": 2, "maxDelayTarget": 2, "numRetries": 100}})
+        attributes = {"firehose": {"SubscriptionRoleArn": ROLE}, "http": {"DeliveryPolicy": retries}}.get(target.service, {})
+        self.api.subscribe(TopicArn=self.arn, Protocol=target.service, Endpoint=target.arn, Attributes=attributes)
+        eventually(lambda: self.api.get_topic_attributes(TopicArn=self.arn)["Attributes"]["SubscriptionsPending"] == "0")
+
+    def send(self, text):
+        self.api.publish(TopicArn=self.arn, Message=text)
+
+
+class Stream(Resource):
+    service, prefix, action = "kinesis", "stream/", "kinesis:PutRecord"
+
+    def create(self):
+        self.api.create_stream(StreamName=self.name, ShardCount=1)
+        wait_active(self.api, self.name)
+        start = self.api.get_shard_iterator(StreamName=self.name, ShardId="shardId-000000000000", ShardIteratorType="TRIM_HORIZON")
+        self.iterator = start["ShardIterator"]
+
+    def delete(self):
+        self.api.delete_stream(StreamName=self.name)
+        eventually(lambda: self.name not in self.api.list_streams()["StreamNames"])
+
+    def set_policy(self, text):
+        self.api.put_resource_policy(ResourceARN=self.arn, Policy=text.replace('"*"', f'"{ACCOUNT}"'))
+
+    def saturate(self):
+        """Uses up the shard's write capacity for the moment."""
+        self.api.put_records(StreamName=self.name, Records=[{"PartitionKey": "k", "Data": b"x" * 20_000}] * 60)
+
+    def payloads(self):
+        with contextlib.suppress(self.api.exceptions.ProvisionedThroughputExceededException):
+            response = self.api.get_records(ShardIterator=self.iterator)
+            self.iterator = response["NextShardIterator"]
+            return [record["Data"] for record in response["Records"]]
+        return []
+
+    def connect(self, target):
+        self.action = "kinesis:GetRecords"
+        target.api.create_event_source_mapping(FunctionName=target.name, EventSourceArn=self.arn, StartingPosition="TRIM_HORIZON")
+
+    def send(self, text):
+        self.api.put_record(StreamName=self.name, PartitionKey="k", Data=text)
+
+
+class Bucket(Resource):
+    service, action = "s3", "s3:PutObject"
+
+    def create(self):
+        self.arn = f"arn:aws:s3:::{self.name}"
+        self.api.create_bucket(Bucket=self.name)
+
+    def delete(self):
+        self.api.delete_bucket(Bucket=self.name)
+
+    def policy_resource(self):
+        return f"{self.arn}/*"
+
+    def set_policy(self, text):
+        self.api.put_bucket_policy(Bucket=self.name, Policy=text)
+
+    def payloads(self):
+        listed = self.api.list_objects_v2(Bucket=self.name).get("Contents", [])
+        return [self.api.get_object(Bucket=self.name, Key=each["Key"])["Body"].read() for each in listed]
+
+    def connect(self, target):
+        kind = {"sqs": "Queue", "sns": "Topic", "lambda": "LambdaFunction"}.get(target.service)
+        rules = {f"{kind}Configurations": [{f"{kind}Arn": target.arn, "Events": ["s3:ObjectCreated:*"]}]}
+        self.api.put_bucket_notification_configuration(
+            Bucket=self.name, NotificationConfiguration=rules if kind else {"EventBridgeConfiguration": {}}
+        )
+
+    def send(self, text):
+        self.api.put_object(Bucket=self.name, Key=text, Body=b"data")
+
+
+class DeliveryStream(Resource):
+    service, prefix = "firehose", "deliverystream/"
+
+    def create(self, target=None):
+        self.bucket = target if isinstance(target, Bucket) else Bucket(self.site)
+        bucket = {"RoleARN": ROLE, "BucketARN": self.bucket.arn, "BufferingHints": NO_BUFFERING}
+        destination = {"ExtendedS3DestinationConfiguration": bucket}
+        if isinstance(target, Endpoint):
+            endpoint = {"EndpointConfiguration": {"Url": target.arn}, "BufferingHints": NO_BUFFERING, "S3Configuration": bucket}
+            destination = {"HttpEndpointDestinationConfiguration": endpoint}
+        self.api.create_delivery_stream(DeliveryStreamName=self.name, **destination)
+
+    def delete(self):
+        self.api.delete_delivery_stream(DeliveryStreamName=self.name)
+
+    def payloads(self):
+        return self.bucket.payloads()
+
+    def connect(self, target):
+        self.delete()
+        self.create(target)
+
+    def send(self, text):
+        self.api.put_record(DeliveryStreamName=self.name, Record={"Data": text})
+
+
+class Served(Resource):
+    def respond(self, status):
+        self.site.server.statuses[self.name] = status
+
+    def payloads(self):
+        return [body for name, body in self.site.server.accepted if name == self.name]
+
+
+class Endpoint(Served):
+    service = "http"
+
+    def create(self):
+        self.arn = f"{self.site.server.url}/{self.name}"
+        self.respond(200)
+
+    def delete(self):
+        self.respond(404)
+
+    def set_policy(self, text):
+        self.respond(403 if "Deny" in text else 200)
+
+
+class Function(Served):
+    service, prefix = "lambda", "function:"
+
+    def create(self):
+        self.respond(200)
+        self.api.create_function(**wanted(self.name))
+
+    def delete(self):
+        self.api.delete_function(FunctionName=self.name)
+        self.respond(404)
+
+    def connect(self, target):
+        self.respond(500)
+        destinations = {"OnFailure": {"Destination": target.arn}}
+        self.api.put_function_event_invoke_config(FunctionName=self.name, MaximumRetryAttempts=0, DestinationConfig=destinations)
+
+    def send(self, text):
+        self.api.invoke(FunctionName=self.name, InvocationType="Event", Payload=json.dumps(text))
+
+
+class Bus(Resource):
+    service, prefix, action = "events", "event-bus/", "events:PutEvents"
+
+    def create(self):
+        self.api.create_event_bus(Name=self.name)
+        self.observe()
+
+    def observe(self):
+        self.queue = Queue(self.site)
+        self.api.put_rule(Name="all", EventBusName=self.name, EventPattern=json.dumps({"account": [ACCOUNT]}))
+        self.api.put_targets(Rule="all", EventBusName=self.name, Targets=[{"Id": "1", "Arn": self.queue.arn}])
+
+    def delete(self):
+        self.api.remove_targets(Rule="all", EventBusName=self.name, Ids=["1"])
+        self.api.delete_rule(Name="all", EventBusName=self.name)
+        self.api.delete_event_bus(Name=self.name)
+
+    def set_policy(self, text):
+        self.api.put_permission(EventBusName=self.name, Policy=text)
+
+    def payloads(self):
+        return self.queue.payloads()
+
+
+class DefaultBus(Bus):
+    def create(self):
+        self.name, self.arn = "default", self.arn.replace(self.name, "default")
+        self.observe()
+
+
+class LogGroup(Resource):
+    service, prefix, action = "logs", "log-group:", "logs:PutLogEvents"
+
+    def create(self):
+        self.api.create_log_group(logGroupName=self.name)
+
+    def delete(self):
+        self.api.delete_log_group(logGroupName=self.name)
+
+    def policy_resource(self):
+        return f"{self.arn}:*"
+
+    def set_policy(self, text):
+        self.api.put_resource_policy(policyName=self.name, policyDocument=text)
+
+    def payloads(self):
+        return [event["message"] for event in self.api.filter_log_events(logGroupName=self.name)["events"]]
+
+    def connect(self, target):
+        self.api.create_log_stream(logGroupName=self.name, logStreamName="s")
+        role = {} if target.service == "lambda" else {"roleArn": ROLE}
+        self.api.put_subscription_filter(logGroupName=self.name, filterName="f", filterPattern="", destinationArn=target.arn, **role)
+        # The control message must not be lost with a deleted delivery stream.
+        eventually(lambda: target.service != "firehose" or target.payloads())
+
+    def send(self, text):
+        self.api.put_log_events(logGroupName=self.name, logStreamName="s", logEvents=[{"timestamp": int(time.time() * 1000), "message": text}])
+
+
+class Rule(Resource):
+    service = "events"
+
+    def create(self):
+        self.api.create_event_bus(Name=self.name)
+        self.arn = self.api.put_rule(Name=self.name, EventBusName=self.name, EventPattern='{"source": ["test"]}')["RuleArn"]
+
+    def connect(self, target):
+        self.api.put_targets(Rule=self.name, EventBusName=self.name, Targets=[{"Id": "1", "Arn": target.arn}])
+
+    def send(self, text):
+        entry = {"EventBusName": self.name, "Source": "test", "DetailType": "test", "Detail": json.dumps({"text": text})}
+        [result] = self.api.put_events(Entries=[entry])["Entries"]
+        if "ErrorCode" in result:
+            raise ClientError({"Error": {"Code": result["ErrorCode"], "Message": result["ErrorMessage"]}}, "PutEvents")
+
+
+class Alarm(Resource):
+    service, prefix = "cloudwatch", "alarm:"
+
+    def create(self):
+        """The alarm is created with its action."""
+
+    def connect(self, target):
+        metric = {"Namespace": "test", "MetricName": "absent", "Statistic": "Sum", "Period": 10, "TreatMissingData": "ignore"}
+        condition = {"EvaluationPeriods": 1, "Threshold": 1, "ComparisonOperator": "GreaterThanThreshold"}
+        self.api.put_metric_alarm(AlarmName=self.name, OKActions=[target.arn], **metric, **condition)
+
+    def send(self, text):
+        for state in ("INSUFFICIENT_DATA", "OK"):
+            self.api.set_alarm_state(AlarmName=self.name, StateValue=state, StateReason=text)
+
+
+class Stack(Resource):
+    service = "cloudformation"
+
+    def create(self):
+        template = json.dumps({"Resources": {"Topic": {"Type": "AWS::SNS::Topic"}}})
+        self.api.create_stack(StackName=self.name, TemplateBody=template)
+
+    def connect(self, target):
+        self.topic = target.arn
+
+    def send(self, text):
+        eventually(lambda: self.api.describe_stacks(StackName=self.name)["Stacks"][0]["StackStatus"].endswith("COMPLETE"))
+        change = {"Tags": [{"Key": "record", "Value": text}], "ClientRequestToken": text}
+        self.api.update_stack(StackName=self.name, UsePreviousTemplate=True, NotificationARNs=[self.topic], **change)

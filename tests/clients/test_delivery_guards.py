@@ -116,6 +116,14 @@ def test_a_deny_in_the_role_holds(enforcing, aws, service):
     eventually(lambda: not errors(enforcing, rule))
 
 
+def test_a_role_that_denies_everything_does_not_block_the_dead_letter(enforcing, aws):
+    role, (_, arn), (dead_url, dead) = execution_role(aws("iam"), service="events.amazonaws.com"), queue(enforcing), queue(enforcing)
+    aws("iam").put_role_policy(RoleName=role.split("/")[-1], PolicyName="deny", PolicyDocument=policy(may_not("*")))
+    put(aws("events"), new_bus(aws("events"), arn, RoleArn=role, DeadLetterConfig={"Arn": dead})[0])
+    [letter] = receive_all(aws("sqs"), dead_url, 1, MessageAttributeNames=["All"])
+    assert letter["MessageAttributes"]["ERROR_CODE"]["StringValue"] == "NO_PERMISSIONS"
+
+
 def test_another_accounts_queue_without_a_policy_is_reported_like_a_missing_one(node):
     owner, other = Tenant(node), Tenant(node)
     source, (url, arn) = owner("sns").create_topic(Name="orders")["TopicArn"], new_queue(other)

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use levada_broker::{Broker, DropReason, Queue, ReceivedMessage};
 use levada_host::Host;
+use levada_host::auth::resource::Arn;
 use levada_host::delivery::Record;
 use levada_types::PartitionId;
 use levada_wire::message::MessageAttributeValue;
@@ -144,9 +145,13 @@ impl Retries {
         dead_letter: Record,
         reason: DropReason,
     ) -> Option<Settled> {
-        let Some(route) = target.dead_letter_route() else {
+        let Some(mut route) = target.dead_letter_route() else {
             return Some(self.drop_event(target, reason));
         };
+        // As on AWS, dead letters do not depend on the role, whose policy may be the reason for the failure. Only another account needs it.
+        route.role.take_if(|_| {
+            Arn::parse(route.target).is_some_and(|queue| queue.account == route.account)
+        });
         let is_sent = self.host.deliver(&route, dead_letter).await.is_ok();
         self.count(
             if is_sent {

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
-    DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
+    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
 };
 use levada_outbound::{Invocation, Standing};
 
@@ -28,6 +28,8 @@ impl Target for Dispatcher {
             tags: function.tags,
         });
         Some(TargetInfo {
+            is_external: host.outbound.function_endpoint.is_some()
+                && !Function::exists(host.broker(), &target.key),
             record_bytes_max: FUNCTION_RECORD_BYTES_MAX,
             ..TargetInfo::new(INVOKE_ACTION, &Arn::parse(&target.scope_arn())?, resource)
         })
@@ -36,8 +38,7 @@ impl Target for Dispatcher {
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
             let (host, arn) = (write.host, write.route.target);
-            let missing =
-                || ErrorKind::NotFound.error(format!("The function {arn} does not exist."));
+            let missing = || self.not_found(write.route);
             let target = FunctionRef::from_arn(arn).ok_or_else(missing)?;
             if write.target.exists {
                 let event = StoredEvent::new(record.body, &target, write.caller, host.now_ms());
@@ -48,7 +49,6 @@ impl Target for Dispatcher {
                 .outbound
                 .function_endpoint
                 .as_ref()
-                .filter(|_| !Function::exists(host.broker(), &target.key))
                 .ok_or_else(missing)?;
             let invocation = Invocation {
                 function_arn: arn.to_owned(),

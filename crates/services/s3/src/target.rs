@@ -3,7 +3,9 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_host::delivery::{
+    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
+};
 use levada_wire::AwsError;
 
 use crate::access::effective_policy;
@@ -53,6 +55,15 @@ impl Target for S3 {
         })
     }
 
+    fn not_found(&self, route: &Route<'_>) -> DeliveryError {
+        match self.external {
+            Some(_) => AwsError::no_buckets().into(),
+            None => no_such_bucket(bucket_name(route).unwrap_or_default())
+                .failure
+                .into(),
+        }
+    }
+
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
             put(self, write, record)
@@ -84,7 +95,7 @@ async fn put(service: &S3, write: Write<'_>, record: Record) -> Result<()> {
     check_key(&key)?;
     // Names are global, so another account may have created the bucket since the authorization.
     let bucket = Bucket::local(host.broker(), name)
-        .filter(|bucket| target.exists && bucket.owner() == target.owner)
+        .filter(|bucket| bucket.owner() == target.owner)
         .ok_or_else(|| no_such_bucket(name))?;
     let (size, admission) = (
         record.body.len() as u64,

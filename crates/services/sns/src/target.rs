@@ -3,10 +3,12 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_host::delivery::{
+    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
+};
 
 use crate::actions;
-use crate::codec::{PublishRequest, TopicArn};
+use crate::codec::{PublishRequest, SnsError, TopicArn};
 use crate::service::Sns;
 use crate::topic::attributes_for_publishing;
 
@@ -28,6 +30,10 @@ impl Target for Sns {
                 .maximum_message_size_bytes as usize;
         }
         Some(target)
+    }
+
+    fn not_found(&self, _: &Route<'_>) -> DeliveryError {
+        SnsError::topic_does_not_exist().into()
     }
 
     fn write<'a>(&'a self, write: Write<'a>, mut record: Record) -> BoxFuture<'a, DeliveryResult> {

@@ -3,12 +3,14 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_host::delivery::{
+    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
+};
 use levada_types::QueueArn;
 use levada_wire::AwsError;
 
 use crate::actions;
-use crate::codec::{Request, Response, SendMessageRequest};
+use crate::codec::{Request, Response, SendMessageRequest, SqsError};
 use crate::service::Sqs;
 
 impl Target for Sqs {
@@ -22,6 +24,10 @@ impl Target for Sqs {
             Some(queue) => TargetInfo::of_queue(&queue),
             None => TargetInfo::new("sqs:SendMessage", &Arn::parse(route.target)?, None),
         })
+    }
+
+    fn not_found(&self, _: &Route<'_>) -> DeliveryError {
+        SqsError::queue_does_not_exist().into()
     }
 
     fn write<'a>(&'a self, write: Write<'a>, mut record: Record) -> BoxFuture<'a, DeliveryResult> {

@@ -57,6 +57,10 @@ impl Host {
         record: Record,
     ) -> DeliveryResult {
         let target = self.authorize_cached(route, &record).await?;
+        // A write could reach a target that has just been created, whose policy has not been checked.
+        if !target.exists && !target.is_external {
+            return Err(kind.not_found(route));
+        }
         // Within an account, a delivery moves a record that was already admitted. Topics and buses reserve quota for their copies.
         if target.owner != route.account
             && self.quotas.is_enabled()

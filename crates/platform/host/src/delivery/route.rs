@@ -126,6 +126,8 @@ pub struct TargetInfo {
     pub region: Region,
     /// Whether it exists.
     pub exists: bool,
+    /// Whether an endpoint outside the cluster receives the records in its place.
+    pub is_external: bool,
     /// Its policy and tags.
     pub resource: Resource,
     /// Whether it has no stored policy, and AWS's default allows every principal whose `aws:SourceOwner` is its account.
@@ -161,6 +163,7 @@ impl TargetInfo {
             resource: resource.unwrap_or_default(),
             has_default_policy: false,
             needs_role: false,
+            is_external: false,
             record_bytes_max: usize::MAX,
             keys: Vec::new(),
         }

@@ -2,7 +2,7 @@
 
 use futures::future::BoxFuture;
 
-use super::error::DeliveryResult;
+use super::error::{DeliveryError, DeliveryResult, ErrorKind};
 use super::record::Record;
 use super::route::{Route, TargetInfo};
 use crate::auth::caller::Caller;
@@ -20,8 +20,16 @@ pub trait Target: Send + Sync {
         record: Option<&Record>,
     ) -> Option<TargetInfo>;
 
-    /// Stores an authorized record, or reports that the target does not exist.
+    /// Stores an authorized record.
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult>;
+
+    /// The error for a target that does not exist.
+    fn not_found(&self, route: &Route<'_>) -> DeliveryError {
+        ErrorKind::NotFound.error(format!(
+            "{} does not exist. Create it, or change the target.",
+            route.target
+        ))
+    }
 }
 
 /// The context of an authorized delivery.

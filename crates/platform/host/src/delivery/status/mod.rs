@@ -73,7 +73,7 @@ impl Status {
             let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
             entries
                 .into_iter()
-                .for_each(|entry| state.table.insert(entry));
+                .for_each(|entry| state.table.merge(entry));
             changed.notify_one();
         };
         broker.on_broadcast(Channel::DeliveryStatus, Box::new(merge));
@@ -127,7 +127,7 @@ impl Status {
             .targets(source)
             .and_then(|targets| targets.get(target));
         if error.is_none() && known.is_none_or(|entry| entry.error.is_none()) {
-            return;
+            return table.record_success(source, target, self.broker.now_ms());
         }
         let is_new = known.is_none();
         let error = error.map(|text| {

@@ -1,6 +1,7 @@
 //! The routes whose last delivery failed. Nodes merge their entries, and the latest entry of a route wins.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::BuildHasher as _;
 
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,8 @@ pub(super) struct Table {
     routes: BTreeMap<String, BTreeMap<String, Entry>>,
     counts: BTreeMap<u64, usize>,
     len: usize,
+    /// When routes without an entry last succeeded here, by hash. A peer's earlier failure can arrive afterwards.
+    successes: HashMap<u64, u64>,
 }
 
 impl Table {
@@ -52,6 +55,32 @@ impl Table {
 
     pub(super) const fn is_empty(&self) -> bool {
         self.len == 0
+    }
+
+    fn hash(&self, source: &str, target: &str) -> u64 {
+        self.successes.hasher().hash_one((source, target))
+    }
+
+    pub(super) fn record_success(&mut self, source: &str, target: &str, at_ms: u64) {
+        if self.successes.len() >= ROUTES_MAX {
+            self.successes.clear();
+        }
+        self.successes.insert(self.hash(source, target), at_ms);
+    }
+
+    /// Adds a peer's entry. A failure that preceded a success on this node becomes a recovery.
+    pub(super) fn merge(&mut self, mut entry: Entry) {
+        let known = self
+            .targets(&entry.source)
+            .and_then(|targets| targets.get(&entry.target));
+        if entry.error.is_some()
+            && known.is_none_or(|known| known.at_ms < entry.at_ms)
+            && let Some(&at_ms) = self.successes.get(&self.hash(&entry.source, &entry.target))
+            && at_ms > entry.at_ms
+        {
+            (entry.at_ms, entry.error, entry.origin) = (at_ms, None, Origin::Unreported);
+        }
+        self.insert(entry);
     }
 
     pub(super) fn insert(&mut self, mut entry: Entry) {
@@ -160,6 +189,23 @@ mod tests {
             (table.report(false).len(), table.report(true).len()),
             (0, 1)
         );
+    }
+
+    #[test]
+    fn a_failure_that_is_reported_after_a_later_success_is_cleared() {
+        let mut table = Table::default();
+        table.record_success("1", "0", 600);
+        table.merge(failure(1, 0, 500));
+        assert!(matches!(
+            table.report(false)[..],
+            [Entry {
+                at_ms: 600,
+                error: None,
+                ..
+            }]
+        ));
+        table.merge(failure(1, 0, 700));
+        assert!(table.targets("1").unwrap()["0"].error.is_some());
     }
 
     #[test]

@@ -76,7 +76,13 @@ fn edge(host: &Host, account: AccountId, topic: &str, row: &Subscription, parts:
         role: row.attribute("SubscriptionRoleArn"),
         ..SENDER.route(account, topic, &status.endpoint)
     };
-    let error = status.last_error.filter(|error| !error.delivered_since);
+    // One part of a delivery queue retains its error when the next message succeeds in another part.
+    let has_recovered = status.backlog == Some(0)
+        && matches!(&*row.protocol, "http" | "https" | "lambda" | "firehose")
+        && host.deliveries.failure(topic, &status.endpoint).is_none();
+    let error = status
+        .last_error
+        .filter(|error| !error.delivered_since && !has_recovered);
     Edge {
         is_disabled: !status.confirmed,
         backlog: status.backlog,

@@ -150,6 +150,13 @@ impl Transport for Dispatcher {
                 Some(&ErrorKind::NotFound.error(NO_FUNCTION_HERE)),
                 1,
             );
+        } else if matches!(outbound, Outbound::Lambda(_)) {
+            self.host.deliveries.record(
+                &route,
+                kind,
+                DeliveryError::from_report(&report).as_ref(),
+                1,
+            );
         } else if report.verdict != Verdict::NotTried {
             // The delivery queue records the last error with its status code. The address may be personal or secret.
             self.host.deliveries.count(

@@ -5,7 +5,7 @@ use levada_wire::message::{Md5, StoredAttribute, StoredMessage, StoredNotificati
 
 use super::Outgoing;
 
-/// A published message with the text for a protocol. `sender_id` and `deduplication_id` are what a receiver is told.
+/// The stored form of a published message, with `text` as its body. `ReceiveMessage` returns `sender_id` and `deduplication_id` as system attributes.
 pub fn published(
     outgoing: &Outgoing<'_>,
     text: &str,

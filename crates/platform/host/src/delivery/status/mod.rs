@@ -1,7 +1,7 @@
 //! Counts delivery attempts, and shares the last error of each route with all nodes.
 //!
 //! Any node can deliver on a route, so a success on one node must clear a failure on another. Only failures and recoveries are
-//! stored and broadcast; a healthy route has no entry.
+//! broadcast. For a healthy route, a node records only the time of its last success.
 
 mod table;
 

@@ -7,11 +7,13 @@ use levada_host::delivery::{DeliveryError, ErrorKind, Grant, Grantee, Record, Ro
 use levada_identity::AuthMode;
 use levada_outbound::{NO_FUNCTION_HERE, Report, Standing, Verdict};
 use levada_wire::message::StoredMessage;
+use tokio::time::timeout;
 
 use super::exit::Exit;
 use super::outbound_message::OutboundMessage;
 use super::worker::Transport;
 use crate::documents::DocumentSigner;
+use crate::limits::REQUESTS_TIME_MAX;
 use crate::queue_policy::SENDER;
 use crate::transport::Outbound;
 
@@ -59,7 +61,10 @@ impl Dispatcher {
         if let Ok(stored) = StoredMessage::from_payload(message.payload.clone()) {
             record.trace = String::from_utf8_lossy(&stored.trace_header).into_owned();
         }
-        let Err(error) = self.host.deliver(route, record).await else {
+        let Ok(result) = timeout(REQUESTS_TIME_MAX, self.host.deliver(route, record)).await else {
+            return Report::retry(None, "the delivery timed out");
+        };
+        let Err(error) = result else {
             self.exit
                 .store_copy(outbound, || message.entry_info())
                 .await;

@@ -49,9 +49,11 @@ impl Router {
 
     /// The partition's voters according to a current local replica, or else according to the catalog.
     pub fn voters_of(&self, partition: PartitionId) -> BTreeSet<NodeId> {
-        match self
+        let group = self
             .route(partition)
-            .and_then(|route| route.serving_group())
+            .and_then(|route| route.serving_group());
+        // A removed replica may never receive the new membership, and is not deleted while its group lacks a majority.
+        match group.filter(|group| group.is_leader() || self.is_assigned(partition) != Some(false))
         {
             Some(group) => group.status().voters,
             None => self.set_of(partition).into_iter().collect(),

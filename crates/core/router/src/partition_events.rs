@@ -114,10 +114,12 @@ fn catalog_changed(router: &Router, pending: &Pending) {
     let queues = &pending.catalog_queues;
     for route in router.routes() {
         if all {
+            route.recheck.notify_one();
             route.changed.all();
             continue;
         }
         if pending.catalog_partitions.contains(&route.partition()) {
+            route.recheck.notify_one();
             route.changed.members();
         }
         if !queues.is_empty() {

@@ -14,6 +14,7 @@ CHART_PROBE = "/health/ready?then=serving"
 def test_a_partition_without_a_majority_is_avoided_and_reported(survivor):
     with small_cluster(5, {"LEVADA_PARTITIONS": "10"}) as cluster:
         levada("cluster", "wait", endpoint=cluster.endpoints[0])
+        assert len(cluster.nodes[0].document("/_levada/status")["partitions"][1]["set"]) == 3
         nodes = {name(node): node for node in cluster.nodes}
         eventually(lambda: all(node.status(CHART_PROBE) == 200 for node in cluster.nodes))
         with contextlib.closing(Client(cluster.endpoints[0])) as client:
@@ -24,7 +25,11 @@ def test_a_partition_without_a_majority_is_avoided_and_reported(survivor):
             nodes.pop(node).kill()
 
         for node in nodes.values():
-            eventually(lambda node=node: 'levada_partition_has_leader{partition="1"} 0' in node.text("/metrics"), 30)
+            eventually(
+                lambda node=node: 'levada_partition_has_leader{partition="1"} 0' in node.text("/metrics"),
+                30,
+                lambda node=node: (name(node), partition, node.document("/_levada/status")["partitions"][1]),
+            )
         for node in nodes.values():
             eventually(lambda node=node: node.status("/health/serving") == node.status(CHART_PROBE) == 200)
             with contextlib.closing(Client(node.endpoint)) as client:

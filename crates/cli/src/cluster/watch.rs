@@ -11,6 +11,8 @@ use crate::connection::NodeArgs;
 use crate::document::{or_dash, parse};
 use crate::error::Error;
 
+/// The replicas of a partition.
+const REPLICAS: usize = 3;
 /// How often the status is read.
 const POLL_EVERY: Duration = Duration::from_millis(300);
 /// For how long a command waits. The cluster goes on without it.
@@ -55,7 +57,9 @@ pub(super) async fn until_balanced(via: &NodeArgs) -> Result<(), Error> {
 pub(super) async fn until_settled(via: &NodeArgs) -> Result<(), Error> {
     watch(async || {
         let document = parse::<Status>(&via.status().await?)?;
-        let has_sets = document.partitions.iter().any(|p| p.placed);
+        // A new cluster of this size starts with a replica on every node, and then assigns the sets.
+        let has_sets =
+            document.members.len() > REPLICAS || document.partitions.iter().any(|p| p.placed);
         if document.change.is_none() && !has_sets {
             return Ok(None);
         }

@@ -1,6 +1,7 @@
 //! The state machine of one group: applies entries to the core, and keeps its checkpoints.
 
 mod cut_points;
+mod origins;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,15 +9,17 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
-use levada_engine::{BlockRef, Effects, Partition, read_proposal};
+use levada_engine::{BlockRef, Effects, LINKED_BLOCKS_FORMAT, Partition, read_proposal};
 use levada_storage::blocks::{BlockId, BlockStore, PinGuard};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
+use levada_storage::log::LogStore;
 use levada_types::{NodeId, PartitionId, Timestamp};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot};
 use prost::Message as _;
 use tokio::sync::watch;
 
+use self::origins::Origins;
 use crate::backup::CutPoint;
 use crate::codec::{self, LogId, Stored};
 use crate::config::{Command, TypeConfig};
@@ -34,6 +37,7 @@ pub(crate) struct Applied {
     id: PartitionId,
     state: Mutex<State>,
     events: Arc<Events>,
+    log: Arc<LogStore>,
     blocks: Arc<BlockStore>,
     checkpoints: Arc<CheckpointStore>,
     saved: watch::Sender<Saved>,
@@ -54,6 +58,7 @@ struct State {
     last: Option<LogId>,
     membership: Stored,
     clock: PartitionClock,
+    origins: Origins,
     /// Retains the blocks that were tiered since the last checkpoint, which may still refer to them.
     tiered: Vec<PinGuard>,
     /// The states that backups need and that have not been serialized yet.
@@ -61,13 +66,13 @@ struct State {
 }
 
 impl Applied {
-    /// From the newest checkpoint that verifies, or empty. The log holds nothing below `floor`.
+    /// From the newest checkpoint that verifies, or empty.
     pub(crate) fn load(
         id: PartitionId,
         events: Arc<Events>,
         blocks: Arc<BlockStore>,
         checkpoints: Arc<CheckpointStore>,
-        floor: u64,
+        log: Arc<LogStore>,
         host: Host,
     ) -> io::Result<Self> {
         let mut state = State {
@@ -75,12 +80,13 @@ impl Applied {
             last: None,
             membership: Stored::default(),
             clock: PartitionClock::new(),
+            origins: Origins::default(),
             tiered: Vec::new(),
             cut_points: Vec::new(),
         };
         // sled can silently open with an older state, so this fails if entries are missing between checkpoint and log.
         let found = checkpoints
-            .load_reaching(id, floor)
+            .load_reaching(id, log.floor(id))
             .map_err(io::Error::other)?;
         if let Some(checkpoint) = found {
             let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
@@ -105,6 +111,7 @@ impl Applied {
             saved,
             state: Mutex::new(state),
             events,
+            log,
             blocks,
             checkpoints,
             bytes_since_checkpoint: AtomicU64::new(0),
@@ -152,7 +159,12 @@ impl Applied {
     }
 
     /// An error ends the replica, and the process with it: what cannot be read must not be skipped.
-    fn apply_command(&self, state: &mut State, command: Command) -> io::Result<Vec<Vec<Outcome>>> {
+    fn apply_command(
+        &self,
+        state: &mut State,
+        index: u64,
+        command: Command,
+    ) -> io::Result<Vec<Vec<Outcome>>> {
         let bytes = command.len() as u64;
         self.bytes_since_checkpoint
             .fetch_add(bytes, Ordering::Relaxed);
@@ -164,11 +176,19 @@ impl Applied {
             outcomes.push(state.partition.apply(command.at, proposal, &mut effects));
         }
         state.clock.observe(state.partition.last_applied_at());
+        // The log counts from 1, Raft from 0.
+        if !effects.payloads.is_empty()
+            && state.partition.format() >= LINKED_BLOCKS_FORMAT
+            && let Some(entry) = self.log.cached_entry(self.id, index + 1)
+        {
+            state.origins.add(&entry, &effects.payloads);
+        }
         // Under the lock, so that no reader looks for a block that has left the engine's memory and
         // is not in the block store yet. Neither call does I/O.
         for sealed in std::mem::take(&mut effects.sealed) {
+            let origins = state.origins.take(&sealed);
             self.blocks
-                .put(block_id(self.id, sealed.block), sealed.records);
+                .put_logged(block_id(self.id, sealed.block), sealed.records, origins);
         }
         if !effects.tiered.is_empty() {
             let ids: Vec<_> = effects
@@ -258,6 +278,7 @@ impl Applied {
         state.clock.observe(partition.last_applied_at());
         state.partition = partition;
         state.tiered.clear();
+        state.origins.clear();
         state.last = meta.last_log_id;
         state.membership = meta.last_membership.clone();
         drop(state);
@@ -317,7 +338,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 let outcomes = match entry.payload {
                     EntryPayload::Blank => Vec::new(),
                     EntryPayload::Normal(command) => {
-                        self.applied.apply_command(&mut state, command)?
+                        self.applied
+                            .apply_command(&mut state, entry.log_id.index, command)?
                     }
                     EntryPayload::Membership(m) => {
                         state.membership = Stored::new(Some(entry.log_id), m);
@@ -367,6 +389,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Machine {
         blocking
             .run(move || {
                 let tiered = std::mem::take(&mut applied.lock().tiered);
+                applied.lock().origins.clear();
                 let captured = applied.capture();
                 applied.bytes_since_checkpoint.store(0, Ordering::Relaxed);
                 applied.save(&captured)?;

@@ -105,11 +105,11 @@ impl Replicas {
         log.finish_purge()?;
         let events = Arc::new(Events::default());
         let (blocks, checkpoints) = (self.blocks.clone(), self.checkpoints.clone());
-        let (loading, floor) = (events.clone(), self.log.floor(partition));
+        let (loading, store) = (events.clone(), self.log.clone());
         let host = self.options.host.clone();
         let blocking = host.blocking;
         let applied = blocking
-            .run(move || Applied::load(partition, loading, blocks, checkpoints, floor, host))
+            .run(move || Applied::load(partition, loading, blocks, checkpoints, store, host))
             .await??;
         let applied = Arc::new(applied);
         let config = self

@@ -34,17 +34,17 @@ impl StoreBuilder<TypeConfig, GroupLog, Machine, Guard> for Builder {
             .expect("a new block store");
         let checkpoints =
             CheckpointStore::open(&dir.checkpoints_path()).expect("a new checkpoint store");
-        let partition = PartitionId(3);
+        let (partition, log) = (PartitionId(3), Arc::new(log));
         let applied = Applied::load(
             partition,
             Arc::new(Events::default()),
             Arc::new(blocks),
             Arc::new(checkpoints),
-            log.floor(partition),
+            log.clone(),
             Host::default(),
         )
         .expect("an empty state");
-        let log = GroupLog::new(partition, Arc::new(log));
+        let log = GroupLog::new(partition, log);
         Ok((
             Guard {
                 _dir: dir,

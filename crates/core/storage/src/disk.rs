@@ -37,6 +37,8 @@ pub trait Disk: Send + Sync {
     fn open_direct(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>>;
     /// Removes a file.
     fn delete(&self, path: &Path) -> io::Result<()>;
+    /// Creates a hard link.
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Renames a file.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 }
@@ -77,6 +79,10 @@ impl Disk for RealDisk {
 
     fn delete(&self, path: &Path) -> io::Result<()> {
         std::fs::remove_file(path)
+    }
+
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        std::fs::hard_link(from, to)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -374,6 +374,11 @@ impl Disk for FaultDisk {
         RealDisk.delete(path)
     }
 
+    fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        drop(self.powered()?);
+        RealDisk.link(from, to)
+    }
+
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.powered()?;
         RealDisk.rename(from, to)?;

@@ -34,6 +34,8 @@ pub struct Effects {
     /// Blocks that left memory. Every replica keeps them until they are dropped. One may be in
     /// `dropped` as well: sealed first, then dropped.
     pub sealed: Vec<SealedBlock>,
+    /// The shard, position and payload of each new stream record. Its encoded `proto::Record` ends with the payload.
+    pub payloads: Vec<(QueueId, u64, Bytes)>,
     /// Blocks in which nothing is live any more.
     pub dropped: Vec<BlockRef>,
     /// Blocks that an object has replaced. A replica retains them until its next checkpoint.

@@ -12,6 +12,9 @@ pub const VALUES_FORMAT: u32 = 3;
 /// The first format in which workers can renew claims without overriding explicit changes.
 pub const RENEWAL_FORMAT: u32 = 6;
 
+/// The first format whose blocks can refer to payloads in the Raft log.
+pub const LINKED_BLOCKS_FORMAT: u32 = 6;
+
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Format(u32);

@@ -137,6 +137,9 @@ impl Shard {
                 continue;
             }
             self.bytes_taken += bytes;
+            effects
+                .payloads
+                .push((self.log.queue(), self.log.next_position(), new.data.clone()));
             let record = Record {
                 sent_at: at.as_millis(),
                 group: new.partition_key,

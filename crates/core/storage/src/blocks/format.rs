@@ -2,9 +2,12 @@
 //!
 //! ```text
 //! offset  0 magic "LVDBLOCK"   8 salt   16 sequence   24 log   32 first   40 payload length
-//!        48 partition   52 version   56 count   60 payload CRC32C   64 header CRC32C   68 zeros
+//!        48 partition   52 version   56 count   60 payload CRC32C   64 header CRC32C   68 link CRC32C
 //! payload: count x { position u64, length u32 }, then the records, one after the other; all of it sealed, if the store is encrypted
 //! ```
+//!
+//! In a [linked block](super::linked), the count has its highest bit set, and the payload follows { file id u64, bytes u32 }, which
+//! its length includes. The version is unchanged, because an older release would delete segments in which it finds no block.
 //!
 //! Numbers are little endian. A block begins at a multiple of [`ALIGNMENT`], so that after a damaged header
 //! the next block can be found. The salt is the segment's own random number, which stands in its file's
@@ -13,7 +16,7 @@
 use bytes::Bytes;
 use levada_types::PartitionId;
 
-use super::{BlockId, BlockRecords};
+use super::block::{BlockId, BlockRecords};
 use crate::seal::Seal;
 
 /// Blocks begin at multiples of this: a disk's smallest sector.
@@ -23,7 +26,32 @@ pub(super) const HEADER_LEN: usize = 72;
 const MAGIC: &[u8; 8] = b"LVDBLOCK";
 const VERSION: u32 = 1;
 const CRC_AT: usize = 64;
+const LINKED: u32 = 1 << 31;
+/// Bytes of an encoded [`Link`].
+pub(super) const LINK_LEN: usize = 12;
 pub(super) const TABLE_ROW_LEN: usize = 12;
+
+/// The log file that holds a linked block's payloads, and their size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Link {
+    pub(super) file: u64,
+    pub(super) bytes: u32,
+}
+
+impl Link {
+    fn encode(self) -> Vec<u8> {
+        [&self.file.to_le_bytes()[..], &self.bytes.to_le_bytes()].concat()
+    }
+
+    fn decode(encoded: &[u8], crc: u32) -> Option<Self> {
+        let (file, rest) = encoded.split_first_chunk()?;
+        let link = Self {
+            file: u64::from_le_bytes(*file),
+            bytes: u32::from_le_bytes(*rest.first_chunk()?),
+        };
+        (crc32c::crc32c(&encoded[..LINK_LEN]) == crc).then_some(link)
+    }
+}
 
 /// The header of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,12 +62,18 @@ pub(super) struct Header {
     pub(super) count: u32,
     pub(super) payload_len: u64,
     pub(super) payload_crc: u32,
+    pub(super) link: Option<Link>,
 }
 
 impl Header {
+    /// Bytes of the payload, including those in a linked file.
+    pub(super) fn content_bytes(&self) -> u64 {
+        self.payload_len + self.link.map_or(0, |link| link.bytes.into())
+    }
+
     /// Bytes of the payload without its table of records.
     pub(super) fn record_bytes(&self) -> u64 {
-        self.payload_len
+        self.content_bytes()
             .saturating_sub(u64::from(self.count) * TABLE_ROW_LEN as u64)
     }
 
@@ -61,18 +95,22 @@ impl Header {
         for (n, word) in words.into_iter().enumerate() {
             out[8 + n * 8..16 + n * 8].copy_from_slice(&word.to_le_bytes());
         }
-        let halves = [self.id.partition.0, VERSION, self.count, self.payload_crc];
+        let count = self.count | self.link.map_or(0, |_| LINKED);
+        let halves = [self.id.partition.0, VERSION, count, self.payload_crc];
         for (n, half) in halves.into_iter().enumerate() {
             out[48 + n * 4..52 + n * 4].copy_from_slice(&half.to_le_bytes());
         }
         let crc = crc32c::crc32c(&out[..CRC_AT]);
         out[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_le_bytes());
+        if let Some(link) = self.link {
+            out[CRC_AT + 4..].copy_from_slice(&crc32c::crc32c(&link.encode()).to_le_bytes());
+        }
         out
     }
 
     /// Reads a header, or nothing if there is none of this segment.
     pub(super) fn decode(bytes: &[u8], salt: u64) -> Option<Self> {
-        let bytes: &[u8; HEADER_LEN] = bytes.get(..HEADER_LEN)?.try_into().ok()?;
+        let (bytes, rest) = bytes.split_first_chunk::<HEADER_LEN>()?;
         let word = |at: usize| bytes[at..at + 8].try_into().map(u64::from_le_bytes).ok();
         let half = |at: usize| bytes[at..at + 4].try_into().map(u32::from_le_bytes).ok();
         let intact = bytes.starts_with(MAGIC)
@@ -90,7 +128,11 @@ impl Header {
             },
             sequence: word(16)?,
             payload_len: word(40)?,
-            count: half(56)?,
+            count: half(56)? & !LINKED,
+            link: match half(56)? & LINKED {
+                0 => None,
+                _ => Some(Link::decode(rest, half(CRC_AT + 4)?)?),
+            },
             payload_crc: half(60)?,
         })
     }
@@ -117,11 +159,14 @@ pub(super) fn encode(
     sequence: u64,
     id: BlockId,
     records: &[(u64, Bytes)],
+    link: Option<Link>,
     seal: Option<&Seal>,
 ) -> Header {
     let begin = out.len();
     out.resize(begin + HEADER_LEN, 0);
     let payload = out.len();
+    out.extend(link.into_iter().flat_map(Link::encode));
+    let table = out.len();
     let bytes: usize = records.iter().map(|(_, record)| record.len()).sum();
     out.reserve(records.len() * TABLE_ROW_LEN + bytes + ALIGNMENT as usize);
     for (position, record) in records {
@@ -132,14 +177,15 @@ pub(super) fn encode(
         out.extend_from_slice(record);
     }
     if let Some(seal) = seal {
-        let sealed = seal.seal(&place(id), &out[payload..]);
-        out.truncate(payload);
+        let sealed = seal.seal(&place(id), &out[table..]);
+        out.truncate(table);
         out.extend_from_slice(&sealed);
     }
     let header = Header {
         id,
         sequence,
         count: records.len() as u32,
+        link,
         payload_len: (out.len() - payload) as u64,
         payload_crc: crc32c::crc32c(&out[payload..]),
     };
@@ -168,6 +214,7 @@ pub(super) fn decode_payload(
             header.payload_crc
         ));
     }
+    let payload = &payload.slice(header.link.map_or(0, |_| LINK_LEN).min(payload.len())..);
     let opened = seal.map(|seal| seal.open(&place(header.id), payload));
     let opened = opened.transpose().map_err(|e| e.to_string())?;
     let payload = opened.as_ref().unwrap_or(payload);
@@ -209,7 +256,7 @@ mod tests {
     fn block() -> (Vec<u8>, Header) {
         let mut out = Vec::new();
         let records = [(100, Bytes::from_static(b"one")), (107, Bytes::new())];
-        let header = encode(&mut out, 42, 5, ID, &records, None);
+        let header = encode(&mut out, 42, 5, ID, &records, None, None);
         (out, header)
     }
 
@@ -230,7 +277,7 @@ mod tests {
         let seal = Seal::new(&[1; 32]);
         let mut out = Vec::new();
         let records = [(100, Bytes::from_static(b"a secret"))];
-        let header = encode(&mut out, 42, 5, ID, &records, Some(&seal));
+        let header = encode(&mut out, 42, 5, ID, &records, None, Some(&seal));
         assert!(!out.windows(8).any(|w| w == b"a secret"));
         let payload = Bytes::from(out).slice(HEADER_LEN..HEADER_LEN + header.payload_len as usize);
         assert_eq!(
@@ -266,6 +313,7 @@ mod tests {
         payload[8] = 200;
         let payload = Bytes::from(payload);
         let header = |count| Header {
+            link: None,
             id: ID,
             sequence: 1,
             count,

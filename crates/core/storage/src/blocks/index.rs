@@ -19,6 +19,7 @@ use levada_types::PartitionId;
 use super::format::TABLE_ROW_LEN;
 use super::segment::{Place, Segment};
 use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
+use crate::log::Origin;
 
 /// What a record costs in memory beyond its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 48;
@@ -31,6 +32,8 @@ struct Block {
     /// Its share of `Index::log_bytes`; 0 once it is dropped.
     payload_bytes: u64,
     records: Option<BlockRecords>,
+    /// Where the log has its payloads, until it is written.
+    origins: Arc<[Origin]>,
     place: Option<Place>,
     /// Where earlier blocks with the same id are, until this one is durable.
     older: Vec<Place>,
@@ -59,6 +62,7 @@ pub(super) struct ToWrite {
     pub(super) id: BlockId,
     pub(super) put: u64,
     pub(super) records: BlockRecords,
+    pub(super) origins: Arc<[Origin]>,
 }
 
 /// A caller that waits for blocks to be on disk.
@@ -111,7 +115,13 @@ fn memory_bytes(records: &BlockRecords) -> usize {
 }
 
 impl Index {
-    pub(super) fn put(&mut self, id: BlockId, records: BlockRecords, backlog_blocks: usize) {
+    pub(super) fn put(
+        &mut self,
+        id: BlockId,
+        records: BlockRecords,
+        origins: Arc<[Origin]>,
+        backlog_blocks: usize,
+    ) {
         self.uncount(id);
         let (mut older, mut pins) = (Vec::new(), 0);
         if let Some(mut old) = self.blocks.remove(&id) {
@@ -131,6 +141,7 @@ impl Index {
             id,
             Block {
                 records: Some(records),
+                origins,
                 memory_bytes,
                 payload_bytes,
                 older,
@@ -150,7 +161,7 @@ impl Index {
     pub(super) fn add_found(&mut self, place: Place) {
         let id = place.header.id;
         let block = Block {
-            payload_bytes: place.header.payload_len,
+            payload_bytes: place.header.content_bytes(),
             ..Block::default()
         };
         self.insert(id, block);
@@ -226,23 +237,28 @@ impl Index {
 
     /// Marks the bytes of a place as no longer needed.
     fn release_place(&mut self, place: &Place) {
-        if let Some(segment) = self.segments.get_mut(&place.segment)
-            && segment.live.remove(&place.offset).is_some()
-        {
-            segment.live_bytes -= place.header.footprint();
-            self.live_bytes -= place.header.footprint();
-            self.look = true;
+        for (segment, key, bytes) in place.extents() {
+            if let Some(segment) = self.segments.get_mut(&segment)
+                && segment.live.remove(&key).is_some()
+            {
+                segment.live_bytes -= bytes;
+                self.live_bytes -= bytes;
+                self.look = true;
+            }
         }
     }
 
     fn set_place(&mut self, id: BlockId, place: Place) {
-        if let Some(segment) = self.segments.get_mut(&place.segment) {
-            segment.live.insert(place.offset, id);
-            segment.live_bytes += place.header.footprint();
-            self.live_bytes += place.header.footprint();
+        for (segment, key, bytes) in place.extents() {
+            if let Some(segment) = self.segments.get_mut(&segment) {
+                segment.live.insert(key, id);
+                segment.live_bytes += bytes;
+                self.live_bytes += bytes;
+            }
         }
         if let Some(block) = self.blocks.get_mut(&id) {
             block.place = Some(place);
+            block.origins = Arc::default();
         }
     }
 
@@ -444,6 +460,7 @@ impl Index {
                     id: *id,
                     put: *put,
                     records,
+                    origins: block.origins.clone(),
                 })
             })
             .collect()
@@ -496,6 +513,7 @@ impl Index {
     /// Records a segment's new length.
     pub(super) fn extend_segment(&mut self, number: u64, bytes: u64, sealed: bool) {
         if let Some(segment) = self.segments.get_mut(&number) {
+            let bytes = bytes.max(segment.bytes);
             self.disk_bytes += bytes - segment.bytes;
             segment.bytes = bytes;
             segment.sealed = sealed;
@@ -528,7 +546,10 @@ impl Index {
             .filter_map(|(offset, id)| {
                 let block = self.blocks.get(id)?;
                 let place = block.place.clone()?;
-                (place.segment == segment && place.offset == *offset).then_some((block.put, place))
+                let is_current = place
+                    .extents()
+                    .any(|(number, key, _)| (number, key) == (segment, *offset));
+                is_current.then_some((block.put, place))
             })
             .collect()
     }

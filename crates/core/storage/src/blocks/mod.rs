@@ -12,8 +12,10 @@
 //! One mutex guards the index and is never held during I/O. Calls that read or wait say so: an async
 //! caller takes them to a blocking thread.
 
+mod block;
 mod format;
 mod index;
+mod linked;
 mod readers;
 mod scan;
 mod segment;
@@ -33,29 +35,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_types::PartitionId;
 
+pub use block::{BlockId, BlockRecords};
 pub use stats::BlockStats;
 pub use verify::{VerifiedBlocks, verify};
 
 use crate::Work;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
+use crate::log::Origin;
 use crate::seal::Seal;
 use index::{Found, Index};
+use linked::EntryCache;
 use writer::Writer;
-
-/// Names a block: the log that it is a piece of, and the position of its first record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct BlockId {
-    /// The partition that holds the log.
-    pub partition: PartitionId,
-    /// The log's number within the partition.
-    pub log: u64,
-    /// The position of the first record.
-    pub first: u64,
-}
-
-/// A block's records, in rising order of position. Shared, never changed.
-pub type BlockRecords = Arc<[(u64, Bytes)]>;
 
 /// A block on disk. Rewriting blocks in this order empties one segment after another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -167,6 +158,7 @@ struct Shared {
     /// There is something for the writer to do.
     work: Condvar,
     stats: BlockStats,
+    decrypted: EntryCache,
 }
 
 impl Shared {
@@ -196,6 +188,7 @@ impl BlockStore {
             index: Mutex::new(index),
             work: Condvar::new(),
             stats: BlockStats::default(),
+            decrypted: EntryCache::default(),
         });
         shared
             .stats
@@ -234,12 +227,23 @@ impl BlockStore {
     /// Takes a block, or replaces one. It is readable at once and durable after the next sync; until then
     /// a crash brings back the one that it replaces. Records must be in rising order of position. No I/O.
     pub fn put(&self, id: BlockId, records: Vec<(u64, Bytes)>) {
+        self.put_logged(id, records, Vec::new());
+    }
+
+    /// Like [`Self::put`], for records whose payloads are in the log. The block may refer to them there. `origins` must
+    /// be in order of position.
+    pub fn put_logged(&self, id: BlockId, records: Vec<(u64, Bytes)>, origins: Vec<Origin>) {
         debug_assert!(
             records.is_sorted_by(|a, b| a.0 < b.0),
             "positions of {id:?} must be increasing"
         );
         let mut index = self.shared.index();
-        index.put(id, records.into(), self.shared.options.backlog_blocks);
+        index.put(
+            id,
+            records.into(),
+            origins.into(),
+            self.shared.options.backlog_blocks,
+        );
         self.shared.release(index);
     }
 
@@ -258,7 +262,12 @@ impl BlockStore {
             .collect();
         let mut index = self.shared.index();
         if index.stored(id).is_some() {
-            index.put(id, records, self.shared.options.backlog_blocks);
+            index.put(
+                id,
+                records,
+                Arc::default(),
+                self.shared.options.backlog_blocks,
+            );
         }
         self.shared.release(index);
     }
@@ -348,12 +357,17 @@ impl BlockStore {
         if let Some(records) = self.resident_block(id) {
             return Ok(records);
         }
-        let records = scan::read_block(id, &place, self.shared.options.seal.as_deref())
-            .inspect_err(|e| {
-                if matches!(e, BlockError::Corrupt { .. }) {
-                    self.shared.stats.count_corrupt();
-                }
-            })?;
+        let records = scan::read_block(
+            id,
+            &place,
+            self.shared.options.seal.as_deref(),
+            &self.shared.decrypted,
+        )
+        .inspect_err(|e| {
+            if matches!(e, BlockError::Corrupt { .. }) {
+                self.shared.stats.count_corrupt();
+            }
+        })?;
         self.shared.stats.count_miss();
         let mut index = self.shared.index();
         index.cache(id, put, records.clone(), self.shared.options.cache_bytes);

@@ -9,10 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bytes::{BufMut as _, BytesMut};
-
-use super::format::{ALIGNMENT, HEADER_LEN, Header, decode_payload};
+use super::format::{ALIGNMENT, HEADER_LEN, Header, LINK_LEN, decode_payload};
 use super::index::Index;
+use super::linked::{self, EntryCache};
 use super::segment::{Place, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
 use crate::Work;
@@ -25,20 +24,25 @@ const RESYNC_BYTES: usize = 1 << 20;
 /// time, and a disk answers many such reads nearly as soon as one.
 pub(super) const SCANNERS_MAX: usize = 16;
 const SUFFIX: &str = ".blocks";
+const LOG_SUFFIX: &str = ".payloads";
 
 /// The name of a segment's file: its number and its salt.
-pub(super) fn file_name(number: u64, salt: u64) -> String {
-    format!("{number:016x}-{salt:016x}{SUFFIX}")
+pub(super) fn file_name(number: u64, salt: u64, is_log: bool) -> String {
+    let suffix = if is_log { LOG_SUFFIX } else { SUFFIX };
+    format!("{number:016x}-{salt:016x}{suffix}")
 }
 
-fn parse_file_name(name: &str) -> Option<(u64, u64)> {
-    let (number, salt) = name.strip_suffix(SUFFIX)?.split_once('-')?;
+fn parse_file_name(name: &str) -> Option<(u64, u64, bool)> {
+    let (number, salt) = name
+        .strip_suffix(SUFFIX)
+        .or(name.strip_suffix(LOG_SUFFIX))?
+        .split_once('-')?;
     let hex = |text: &str| {
         (text.len() == 16)
             .then(|| u64::from_str_radix(text, 16).ok())
             .flatten()
     };
-    Some((hex(number)?, hex(salt)?))
+    Some((hex(number)?, hex(salt)?, name.ends_with(LOG_SUFFIX)))
 }
 
 /// A segment, and what a scan has found in it.
@@ -66,10 +70,21 @@ pub(super) fn scan(
     let mut index = Index::default();
     let mut places: BTreeMap<BlockId, Vec<Place>> = BTreeMap::new();
     let mut damaged = 0;
+    let logs = segments.iter().filter(|segment| segment.file.is_log);
+    let logs: BTreeMap<_, _> = logs
+        .map(|log| (log.file.salt, (log.number, log.file.clone())))
+        .collect();
     for segment in segments {
         damaged += segment.damaged;
-        for place in segment.places {
-            places.entry(place.header.id).or_default().push(place);
+        for mut place in segment.places {
+            place.linked = place
+                .header
+                .link
+                .and_then(|link| logs.get(&link.file).cloned());
+            // A log file is deleted once its blocks are dropped or copied.
+            if place.linked.is_some() == place.header.link.is_some() {
+                places.entry(place.header.id).or_default().push(place);
+            }
         }
         index.add_segment(
             segment.number,
@@ -84,7 +99,7 @@ pub(super) fn scan(
             0 | 1 => None,
             _ => copies
                 .iter()
-                .rposition(|place| read_block(id, place, seal).is_ok()),
+                .rposition(|place| read_block(id, place, seal, &EntryCache::default()).is_ok()),
         };
         let chosen = intact.unwrap_or(copies.len() - 1);
         index.add_found(copies.swap_remove(chosen));
@@ -100,7 +115,7 @@ fn open_segments(dir: &Path, disk: &dyn Disk) -> io::Result<Vec<Scanned>> {
             .file_name()
             .and_then(|n| n.to_str())
             .and_then(parse_file_name);
-        let Some((number, salt)) = name else {
+        let Some((number, salt, is_log)) = name else {
             tracing::warn!(path = %path.display(), "ignoring a file that is not a segment file");
             continue;
         };
@@ -108,7 +123,12 @@ fn open_segments(dir: &Path, disk: &dyn Disk) -> io::Result<Vec<Scanned>> {
         segments.push(Scanned {
             number,
             size: file.size()?,
-            file: Arc::new(SegmentFile { path, salt, file }),
+            file: Arc::new(SegmentFile {
+                path,
+                salt,
+                is_log,
+                file,
+            }),
             places: Vec::new(),
             damaged: 0,
         });
@@ -136,8 +156,8 @@ fn scan_side_by_side(segments: &mut [Scanned]) -> io::Result<()> {
 fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
     let (file, size) = (&segment.file, segment.size);
     let mut offset = 0;
-    let mut bytes = [0; HEADER_LEN];
-    while offset < size {
+    let mut bytes = [0; HEADER_LEN + LINK_LEN];
+    while offset < size && !file.is_log {
         let read = file.file.read_at(&mut bytes, offset)?;
         match Header::decode(&bytes[..read], file.salt).filter(|h| fits(h, offset, size)) {
             Some(header) => {
@@ -146,6 +166,7 @@ fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
                     file: file.clone(),
                     offset,
                     header,
+                    linked: None,
                 });
                 offset += header.footprint();
             }
@@ -193,6 +214,36 @@ pub(super) fn read_block(
     id: BlockId,
     place: &Place,
     seal: Option<&Seal>,
+    cache: &EntryCache,
+) -> Result<BlockRecords, BlockError> {
+    let stored = read_stored(id, place, seal)?;
+    let Some(((_, file), link)) = place.linked.as_ref().zip(place.header.link) else {
+        return Ok(stored);
+    };
+    let reader = linked::Reader {
+        partition: id.partition,
+        file,
+        seal,
+        cache,
+    };
+    reader.read(&stored, link).map_err(|source| {
+        let path = file.path.clone();
+        match source.kind() {
+            io::ErrorKind::InvalidData => BlockError::Corrupt {
+                id,
+                path,
+                reason: source.to_string(),
+            },
+            _ => BlockError::Io { id, path, source },
+        }
+    })
+}
+
+/// Like [`read_block`], but does not follow a link.
+pub(super) fn read_stored(
+    id: BlockId,
+    place: &Place,
+    seal: Option<&Seal>,
 ) -> Result<BlockRecords, BlockError> {
     let path = || place.file.path.clone();
     let corrupt = |reason| BlockError::Corrupt {
@@ -202,26 +253,21 @@ pub(super) fn read_block(
     };
     let len = usize::try_from(place.header.payload_len)
         .map_err(|_| corrupt("the block length exceeds addressable memory".to_owned()))?;
-    // Not `vec![0; n]`: for that size the allocator returns the pages to the kernel to have them zeroed, and the page
-    // faults cost more than the read.
-    let mut bytes = BytesMut::with_capacity(HEADER_LEN + len);
-    bytes.put_bytes(0, HEADER_LEN + len);
-    let read = place
+    let mut bytes = place
         .file
-        .file
-        .read_at(&mut bytes, place.offset)
+        .read(place.offset, HEADER_LEN + len)
         .map_err(|source| BlockError::Io {
             id,
             path: path(),
             source,
         })?;
-    bytes.truncate(read);
+
     if Header::decode(&bytes, place.file.salt) != Some(place.header) {
         return Err(corrupt(
             "the block header on disk does not match the index".to_owned(),
         ));
     }
-    let payload = bytes.freeze().split_off(HEADER_LEN);
+    let payload = bytes.split_off(HEADER_LEN);
     decode_payload(&place.header, &payload, seal).map_err(corrupt)
 }
 
@@ -231,9 +277,9 @@ mod tests {
 
     #[test]
     fn a_segment_s_name_holds_its_number_and_salt() {
-        let name = file_name(10, u64::MAX);
+        let name = file_name(10, u64::MAX, false);
         assert_eq!(name, "000000000000000a-ffffffffffffffff.blocks");
-        assert_eq!(parse_file_name(&name), Some((10, u64::MAX)));
+        assert_eq!(parse_file_name(&name), Some((10, u64::MAX, false)));
         for other in [
             "a-b.blocks",
             "LOCK",

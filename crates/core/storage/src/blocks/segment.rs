@@ -1,11 +1,14 @@
 //! A segment file, and the place of a block in one. The index keeps them; the scan and the writer make them.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::BlockId;
+use bytes::{BufMut as _, Bytes, BytesMut};
+
+use super::block::BlockId;
 use super::format::Header;
 use crate::disk::DiskFile;
 
@@ -16,13 +19,40 @@ pub(super) struct Place {
     pub(super) file: Arc<SegmentFile>,
     pub(super) offset: u64,
     pub(super) header: Header,
+    /// The segment number and the file of a linked block's payloads.
+    pub(super) linked: Option<(u64, Arc<SegmentFile>)>,
+}
+
+impl Place {
+    /// The segments that the block occupies, each with the block's key in [`Segment::live`] and its size there.
+    pub(super) fn extents(&self) -> impl Iterator<Item = (u64, u64, u64)> {
+        let linked = self.linked.as_ref().zip(self.header.link);
+        let linked =
+            linked.map(|((segment, _), link)| (*segment, self.header.sequence, link.bytes.into()));
+        std::iter::once((self.segment, self.offset, self.header.footprint())).chain(linked)
+    }
 }
 
 /// An open segment file. It stays readable after it was deleted.
 pub(super) struct SegmentFile {
     pub(super) path: PathBuf,
     pub(super) salt: u64,
+    /// Whether it is a hard link to a file of the Raft log. It then holds only payloads.
+    pub(super) is_log: bool,
     pub(super) file: Arc<dyn DiskFile>,
+}
+
+impl SegmentFile {
+    /// Returns fewer than `len` bytes at the end of the file.
+    pub(super) fn read(&self, offset: u64, len: usize) -> io::Result<Bytes> {
+        // Not `vec![0; n]`: for that size the allocator returns the pages to the kernel to have them zeroed, and the page
+        // faults cost more than the read.
+        let mut bytes = BytesMut::with_capacity(len);
+        bytes.put_bytes(0, len);
+        let read = self.file.read_at(&mut bytes, offset)?;
+        bytes.truncate(read);
+        Ok(bytes.freeze())
+    }
 }
 
 /// A segment, as the index sees it.
@@ -32,7 +62,7 @@ pub(super) struct Segment {
     pub(super) bytes: u64,
     /// Bytes of the blocks that can still be read.
     pub(super) live_bytes: u64,
-    /// By offset: an old and a new copy of one block may be in one segment.
+    /// By offset: an old and a new copy of one block may be in one segment. In a log file, by sequence.
     pub(super) live: BTreeMap<u64, BlockId>,
     /// Whether nothing more is written to it.
     pub(super) sealed: bool,

@@ -6,6 +6,7 @@ use std::io;
 use std::path::Path;
 
 use super::index::Found;
+use super::linked::EntryCache;
 use super::{BlockId, scan};
 use crate::Work;
 use crate::disk::RealDisk;
@@ -29,11 +30,12 @@ pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
         .into_iter()
         .flat_map(|partition| index.ids(partition))
         .collect();
+    let cache = EntryCache::default();
     for id in ids {
         let Found::OnDisk { place, .. } = index.find(id) else {
             continue;
         };
-        match scan::read_block(id, &place, seal) {
+        match scan::read_block(id, &place, seal, &cache) {
             Ok(_) => {
                 verified.whole.insert(id);
             }

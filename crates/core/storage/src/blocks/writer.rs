@@ -5,12 +5,15 @@
 //! sparse segments. A write or a sync that fails calls the fatal hook. A file is deleted only after the blocks that
 //! were copied out of it are synced, and what is synced leaves the page cache unless somebody reads (`readers`).
 
+mod links;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use self::links::StoredForm;
 use super::format::encode;
 use super::index::{SyncRequest, ToWrite};
 use super::readers::Readers;
@@ -46,6 +49,8 @@ pub(super) struct Writer {
     /// Of blocks that are not in memory.
     file_readers: Readers,
     next_segment: u64,
+    /// False if the file system has rejected a hard link.
+    can_link: bool,
     buffer: Vec<u8>,
 }
 
@@ -139,6 +144,7 @@ impl Writer {
             dirty: BTreeMap::new(),
             unsynced_bytes: 0,
             next_segment,
+            can_link: true,
             buffer: Vec::new(),
         }
     }
@@ -225,6 +231,14 @@ impl Writer {
 
     /// Writes blocks to the end of the current segment.
     fn write(&mut self, blocks: &[ToWrite]) -> io::Result<()> {
+        let forms = blocks
+            .iter()
+            .map(|block| self.stored_form(block))
+            .collect::<io::Result<_>>()?;
+        self.write_forms(blocks, forms)
+    }
+
+    fn write_forms(&mut self, blocks: &[ToWrite], forms: Vec<StoredForm>) -> io::Result<()> {
         if blocks.is_empty() {
             return Ok(());
         }
@@ -237,14 +251,15 @@ impl Writer {
         };
         self.buffer.clear();
         let mut places = Vec::with_capacity(blocks.len());
-        for (sequence, block) in (first_sequence..).zip(blocks) {
+        for ((sequence, block), form) in (first_sequence..).zip(blocks).zip(forms) {
             let offset = begin + self.buffer.len() as u64;
             let header = encode(
                 &mut self.buffer,
                 file.salt,
                 sequence,
                 block.id,
-                &block.records,
+                &form.records,
+                form.link,
                 self.shared.options.seal.as_deref(),
             );
             places.push(Place {
@@ -252,6 +267,7 @@ impl Writer {
                 file: file.clone(),
                 offset,
                 header,
+                linked: form.linked,
             });
         }
         file.file.write_at(&self.buffer, begin)?;
@@ -291,7 +307,11 @@ impl Writer {
         let bytes = self.buffer.len() as u64;
         stats.written_bytes.fetch_add(bytes, Relaxed);
         let reads = stats.hits.load(Relaxed) + stats.misses.load(Relaxed);
-        let is_read = self.readers.are_behind(bytes, reads);
+        let linked: u64 = places
+            .iter()
+            .filter_map(|place| Some(u64::from(place.header.link?.bytes)))
+            .sum();
+        let is_read = self.readers.are_behind(bytes + linked, reads);
         let mut index = self.shared.index();
         index.extend_segment(number, end, full);
         for (block, place) in blocks.iter().zip(places) {
@@ -309,10 +329,15 @@ impl Writer {
         let number = self.next_segment;
         self.next_segment += 1;
         let salt = rand::random();
-        let path = self.shared.dir.join(scan::file_name(number, salt));
+        let path = self.shared.dir.join(scan::file_name(number, salt, false));
         let file = self.shared.options.disk.create(&path)?;
         sync_dir(&self.shared.dir)?;
-        let file = Arc::new(SegmentFile { path, salt, file });
+        let file = Arc::new(SegmentFile {
+            path,
+            salt,
+            is_log: false,
+            file,
+        });
         self.shared
             .index()
             .add_segment(number, Segment::new(file.clone(), 0, false));
@@ -363,9 +388,29 @@ impl Writer {
         let live = self.shared.index().live_in(segment);
         for (put, place) in live {
             let id = place.header.id;
-            match scan::read_block(id, &place, self.shared.options.seal.as_deref()) {
+            let seal = self.shared.options.seal.as_deref();
+            // A block stays linked unless its log file is the sparse segment.
+            let linked = place.linked.clone().filter(|(log, _)| *log != segment);
+            let read = match linked {
+                Some(_) => scan::read_stored(id, &place, seal),
+                None => scan::read_block(id, &place, seal, &self.shared.decrypted),
+            };
+            match read {
                 Ok(records) => {
-                    self.write(&[ToWrite { id, put, records }])?;
+                    let form = StoredForm {
+                        records: records.clone(),
+                        link: linked.as_ref().and(place.header.link),
+                        linked,
+                    };
+                    self.write_forms(
+                        &[ToWrite {
+                            id,
+                            put,
+                            records,
+                            origins: Arc::default(),
+                        }],
+                        vec![form],
+                    )?;
                     self.shared.stats.copied_blocks.fetch_add(1, Relaxed);
                 }
                 Err(e) => {

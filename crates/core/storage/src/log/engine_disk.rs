@@ -9,6 +9,7 @@ use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 
 use super::appender::Appender;
 use super::files;
+use super::location::{LogFile, LogFiles};
 use super::rewrite::SyncedLength;
 use crate::disk::{Disk, DiskFile};
 
@@ -16,6 +17,7 @@ use crate::disk::{Disk, DiskFile};
 pub(super) struct EngineDisk {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) synced: Arc<SyncedLength>,
+    pub(super) files: Arc<LogFiles>,
 }
 
 impl EngineDisk {
@@ -52,6 +54,9 @@ pub(super) struct Cursor {
 pub(super) struct WriteCursor {
     at: Cursor,
     appender: Appender,
+    /// Set for a file of the append queue.
+    tracked: Option<Arc<LogFile>>,
+    files: Arc<LogFiles>,
 }
 
 impl FileSystem for EngineDisk {
@@ -78,6 +83,10 @@ impl FileSystem for EngineDisk {
         self.disk.rename(from.as_ref(), to.as_ref())
     }
 
+    fn reuse<P: AsRef<Path>>(&self, from: P, to: P) -> io::Result<()> {
+        self.files.recycle(&*self.disk, from.as_ref(), to.as_ref())
+    }
+
     fn new_reader(&self, file: Arc<EngineFile>) -> io::Result<Cursor> {
         Ok(Cursor { file, offset: 0 })
     }
@@ -85,6 +94,11 @@ impl FileSystem for EngineDisk {
     fn new_writer(&self, file: Arc<EngineFile>) -> io::Result<WriteCursor> {
         Ok(WriteCursor {
             appender: Appender::new(&*self.disk, &file.path, file.file.clone()),
+            tracked: file
+                .rewrite
+                .is_none()
+                .then(|| self.files.opened(&file.path)),
+            files: self.files.clone(),
             at: Cursor { file, offset: 0 },
         })
     }
@@ -126,6 +140,10 @@ impl Read for Cursor {
 impl Write for WriteCursor {
     fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
         self.appender.write_at(buf, self.at.offset)?;
+        if let Some(file) = &self.tracked {
+            self.files
+                .record_write(file, self.at.offset..self.at.offset + buf.len() as u64);
+        }
         self.at.offset += buf.len() as u64;
         self.at
             .file

@@ -19,7 +19,7 @@ use raft_engine::MessageExt;
 use super::LogEntry;
 use crate::seal::Seal;
 
-const INDEX_LEN: usize = size_of::<u64>();
+pub(super) const INDEX_LEN: usize = size_of::<u64>();
 
 /// An entry in the form that raft-engine stores.
 #[derive(Clone, Debug, Default, PartialEq)]

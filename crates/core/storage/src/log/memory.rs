@@ -6,11 +6,13 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_types::PartitionId;
 
 use super::LogEntry;
+use super::location::{CachedEntry, TrackedEntry};
 
 /// What an entry costs in memory beyond its bytes: its slot and the buffer's header.
 const ENTRY_OVERHEAD_BYTES: usize = 64;
@@ -34,6 +36,7 @@ pub(super) struct PartitionLog {
 #[derive(Debug)]
 struct Cached {
     bytes: Bytes,
+    tracked: Option<Arc<TrackedEntry>>,
     /// The operation that writes it.
     seq: u64,
 }
@@ -121,6 +124,17 @@ impl Memory {
         self.partitions.get(&partition)
     }
 
+    pub(super) fn cached_entry(&self, partition: PartitionId, index: u64) -> Option<CachedEntry> {
+        let log = self.get(partition)?;
+        let cached = log
+            .cache
+            .get(index.checked_sub(log.cache_first())? as usize)?;
+        Some(CachedEntry {
+            tracked: cached.tracked.clone()?,
+            bytes: cached.bytes.clone(),
+        })
+    }
+
     pub(super) fn partitions(&self) -> Vec<PartitionId> {
         let mut all: Vec<_> = self.partitions.keys().copied().collect();
         all.sort_unstable();
@@ -183,6 +197,7 @@ impl Memory {
         let last = log.last;
         log.cache.extend(entries.iter().map(|e| Cached {
             bytes: e.bytes.clone(),
+            tracked: TrackedEntry::of(&e.bytes),
             seq,
         }));
         self.cache_bytes += entries.iter().map(|e| cost(&e.bytes)).sum::<usize>();

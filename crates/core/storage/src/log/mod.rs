@@ -18,6 +18,7 @@ mod engine_disk;
 mod entry;
 mod error;
 mod files;
+pub(crate) mod location;
 mod memory;
 mod open;
 mod pace;
@@ -40,6 +41,7 @@ use levada_types::PartitionId;
 use raft_engine::Engine;
 
 pub use error::LogOpenError;
+pub use location::{CachedEntry, Origin};
 pub use pace::Slowness;
 pub use stats::{LogStats, SYNC_BUCKETS_US};
 
@@ -49,6 +51,7 @@ use crate::fatal::{FatalHook, abort_process};
 use crate::seal::Seal;
 use engine_disk::EngineDisk;
 use entry::Record;
+use location::{LogFiles, TrackedEntry};
 use memory::{Memory, PartitionLog, Purged};
 use threads::Threads;
 
@@ -160,6 +163,7 @@ pub struct LogStore {
 /// What the callers and the threads share.
 struct Shared {
     engine: Engine<EngineDisk>,
+    files: Arc<LogFiles>,
     front: Mutex<Front>,
     /// Held while old entries are rewritten and their files purged; by the reader; and by the writer for a batch
     /// that overwrites or removes entries, as raft-engine asserts that this doesn't happen during a rewrite.
@@ -198,6 +202,8 @@ struct Operation {
 enum What {
     Append {
         records: Vec<Record>,
+        /// One for each record.
+        tracked: Vec<Option<Arc<TrackedEntry>>>,
         /// Whether there may be entries at these indexes on the disk.
         overwrites: bool,
     },
@@ -229,6 +235,17 @@ fn region(partition: PartitionId) -> u64 {
     u64::from(partition.0) + 1
 }
 
+/// Decrypts the bytes at an entry's [`location::Location`].
+pub(crate) fn decrypt_entry(
+    partition: PartitionId,
+    entry: LogEntry,
+    seal: &Seal,
+) -> io::Result<Bytes> {
+    Ok(Record::from(entry)
+        .open(region(partition), Some(seal))?
+        .bytes)
+}
+
 impl LogStore {
     /// Opens the log in `dir`, whose parent must exist, and reads back what it holds.
     pub fn open(dir: &Path, options: LogOptions) -> Result<Self, LogOpenError> {
@@ -247,12 +264,22 @@ impl LogStore {
             let overwrites = memory
                 .append(partition, &entries, seq)
                 .map_err(|e| io::Error::new(io::ErrorKind::InvalidInput, e))?;
+            let tracked = entries
+                .iter()
+                .map(|entry| Some(memory.cached_entry(partition, entry.index)?.tracked))
+                .collect();
             let records = entries.into_iter().map(Record::from).collect();
             Ok(What::Append {
                 records,
+                tracked,
                 overwrites,
             })
         });
+    }
+
+    /// An entry, if it is in memory and large enough for blocks to refer to.
+    pub fn cached_entry(&self, partition: PartitionId, index: u64) -> Option<CachedEntry> {
+        self.shared.front().memory.cached_entry(partition, index)
     }
 
     /// Drops the entries after `index`.

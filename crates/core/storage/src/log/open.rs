@@ -14,6 +14,7 @@ use raft_engine::{Command, Config, Engine, LogBatch, ReadableSize, RecoveryMode}
 use super::engine_disk::EngineDisk;
 use super::entry::{Record, Records};
 use super::error::LogOpenError;
+use super::location::LogFiles;
 use super::memory::{Memory, PartitionLog};
 use super::rewrite::SyncedLength;
 use crate::fatal::panic_text;
@@ -40,7 +41,8 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         dir: name.to_owned(),
         recovery_mode: RecoveryMode::TolerateTailCorruption,
         recovery_threads: RECOVERY_THREADS,
-        // lz4 would cost more processor time than it saves of the disk's; see ADR 2.
+        // lz4 would cost more processor time than it saves of the disk's; see ADR 2. Blocks also rely on
+        // uncompressed entries (`location`).
         batch_compression_threshold: ReadableSize(0),
         target_file_size: ReadableSize(options.file_bytes),
         purge_threshold: ReadableSize(options.purge_threshold_bytes.max(options.file_bytes)),
@@ -49,7 +51,9 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         prefill_limit: Some(ReadableSize(options.prefill_bytes)),
         ..Config::default()
     };
+    let files = Arc::new(LogFiles::new(options.file_bytes));
     let disk = Arc::new(EngineDisk {
+        files: files.clone(),
         disk: options.disk.clone(),
         synced,
     });
@@ -69,6 +73,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     );
     Ok(Shared {
         engine,
+        files,
         front: Mutex::new(Front {
             memory,
             queue: VecDeque::new(),

@@ -6,13 +6,14 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use raft_engine::{Command, LogBatch};
 
-use super::entry::Records;
+use super::entry::{INDEX_LEN, Record, Records};
+use super::location::{Location, TrackedEntry};
 use super::memory::Purged;
 use super::pace::Pace;
 use super::{KEY_END, KEY_FLOOR, NO_END, Operation, QUEUE_BYTES_MAX, Shared, What, region};
@@ -22,6 +23,42 @@ use crate::fatal::panic_text;
 const BATCH_BYTES_MAX: usize = 8 << 20;
 /// Every batch is synced, even one without callbacks: `tail` relies on it.
 pub(super) const SYNC: bool = true;
+
+/// raft-engine writes a header of this size, and then the batch's entries in order.
+const BATCH_HEADER_BYTES: u64 = 16;
+
+/// Where the large entries of a batch are.
+#[derive(Default)]
+struct Layout {
+    /// The size of all entries so far.
+    bytes: u64,
+    /// With the index, offset and length of each.
+    large: Vec<(Arc<TrackedEntry>, u64, u64, u32)>,
+}
+
+impl Layout {
+    fn add(&mut self, record: &Record, tracked: Option<Arc<TrackedEntry>>) {
+        let offset = self.bytes + INDEX_LEN as u64;
+        self.bytes = offset + record.bytes.len() as u64;
+        self.large
+            .extend(tracked.map(|entry| (entry, record.index, offset, record.bytes.len() as u32)));
+    }
+
+    /// Sets the locations, once the batch is synced.
+    fn publish(self, shared: &Shared, batch_bytes: usize) {
+        let Some((file, start)) = shared.files.last_write(batch_bytes) else {
+            return;
+        };
+        for (entry, index, offset, len) in self.large {
+            entry.set_location(Location {
+                file: file.clone(),
+                offset: start + BATCH_HEADER_BYTES + offset,
+                len,
+                index,
+            });
+        }
+    }
+}
 
 /// What the writer keeps from one batch to the next.
 #[derive(Default)]
@@ -132,8 +169,9 @@ fn write(
     batch: &mut LogBatch,
     operations: &mut [Operation],
 ) -> Result<Option<Duration>, String> {
+    let mut layout = Layout::default();
     for op in operations.iter_mut() {
-        add(shared, batch, op)
+        add(shared, batch, &mut layout, op)
             .map_err(|e| format!("failed to add a write batch to the Raft log: {e}"))?;
     }
     if batch.is_empty() {
@@ -161,14 +199,21 @@ fn write(
         .map_err(|e| format!("writing the Raft log failed: {e}"))?;
     let took = begun.elapsed();
     shared.stats.count_write(took, bytes);
+    layout.publish(shared, bytes);
     Ok(Some(took))
 }
 
-fn add(shared: &Shared, batch: &mut LogBatch, op: &mut Operation) -> raft_engine::Result<()> {
+fn add(
+    shared: &Shared,
+    batch: &mut LogBatch,
+    layout: &mut Layout,
+    op: &mut Operation,
+) -> raft_engine::Result<()> {
     let region = region(op.partition);
     match &mut op.what {
         What::Append {
             records,
+            tracked,
             overwrites,
         } => {
             if *overwrites {
@@ -180,6 +225,9 @@ fn add(shared: &Shared, batch: &mut LogBatch, op: &mut Operation) -> raft_engine
                 }
             }
             batch.add_entries::<Records>(region, records)?;
+            for (record, tracked) in records.iter().zip(tracked.drain(..)) {
+                layout.add(record, tracked);
+            }
             shared.stats.appends.fetch_add(1, Relaxed);
             shared
                 .stats

@@ -7,6 +7,8 @@ use crate::blocks::StoredBlock;
 
 /// A segment is sparse if less than one in this many of its bytes is live.
 const SPARSE_DIVISOR: u64 = 4;
+/// A linked log file is sparse below this share. Its other entries would otherwise stay for a stream's whole retention.
+const LOG_LIVE_PERCENT_MIN: u64 = 60;
 /// Segments that are small but not sparse are left alone up to this many: each restart begins a new one.
 const SMALL_SEGMENTS_MAX: usize = 32;
 /// The segment that is being written can be sparse once it has this size.
@@ -26,9 +28,12 @@ impl Index {
     pub(in crate::blocks) fn sparse(&mut self, options: &BlockOptions) -> Option<u64> {
         let now = Instant::now();
         for segment in self.segments.values_mut() {
-            if (segment.sealed || segment.bytes >= OPEN_SEGMENT_BYTES_MIN)
-                && segment.live_bytes.saturating_mul(SPARSE_DIVISOR) < segment.bytes
-            {
+            let is_sparse = if segment.file.is_log {
+                segment.live_bytes * 100 < segment.bytes * LOG_LIVE_PERCENT_MIN
+            } else {
+                segment.live_bytes.saturating_mul(SPARSE_DIVISOR) < segment.bytes
+            };
+            if (segment.sealed || segment.bytes >= OPEN_SEGMENT_BYTES_MIN) && is_sparse {
                 segment.sparse_since.get_or_insert(now);
             } else {
                 segment.sparse_since = None;

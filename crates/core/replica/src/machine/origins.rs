@@ -1,0 +1,43 @@
+//! Tracks which log entries hold the payloads of unsealed stream records, so that their blocks need not copy them.
+//!
+//! This is local to a node and optional: a record without an origin is stored in its block.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use levada_engine::SealedBlock;
+use levada_storage::log::{CachedEntry, Origin};
+use levada_types::LogId;
+
+/// By shard, in order of position.
+#[derive(Default)]
+pub(super) struct Origins(BTreeMap<LogId, Vec<Origin>>);
+
+impl Origins {
+    pub(super) fn add(&mut self, entry: &CachedEntry, payloads: &[(LogId, u64, Bytes)]) {
+        for run in payloads.chunk_by(|a, b| a.0 == b.0) {
+            let origins = run
+                .iter()
+                .filter_map(|(_, position, payload)| entry.origin(*position, payload));
+            self.0.entry(run[0].0).or_default().extend(origins);
+        }
+    }
+
+    /// Removes and returns the origins up to the end of a block.
+    pub(super) fn take(&mut self, sealed: &SealedBlock) -> Vec<Origin> {
+        let Some((origins, (last, _))) = self
+            .0
+            .get_mut(&sealed.block.queue)
+            .zip(sealed.records.last())
+        else {
+            return Vec::new();
+        };
+        let count = origins.partition_point(|origin| origin.position <= *last);
+        origins.drain(..count).collect()
+    }
+
+    /// Called at each checkpoint, which bounds what idle and deleted shards retain.
+    pub(super) fn clear(&mut self) {
+        self.0.clear();
+    }
+}

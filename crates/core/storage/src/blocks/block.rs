@@ -1,0 +1,20 @@
+//! The name and the content of a block.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use levada_types::PartitionId;
+
+/// Names a block: the log that it is a piece of, and the position of its first record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct BlockId {
+    /// The partition that holds the log.
+    pub partition: PartitionId,
+    /// The log's number within the partition.
+    pub log: u64,
+    /// The position of the first record.
+    pub first: u64,
+}
+
+/// A block's records, in rising order of position. Shared, never changed.
+pub type BlockRecords = Arc<[(u64, Bytes)]>;

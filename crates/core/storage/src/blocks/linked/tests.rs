@@ -1,0 +1,225 @@
+//! Linked blocks with a real log, which purges and recycles its files.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_types::PartitionId;
+
+use crate::fault::{Fault, FaultDisk, flip_bit, seeds};
+use crate::{
+    BlockError, BlockId, BlockOptions, BlockStore, LogEntry, LogOptions, LogStore, Seal, Work,
+};
+
+const PARTITION: PartitionId = PartitionId(1);
+const PAYLOAD_BYTES: usize = 2_000;
+const RECORDS: u64 = 8;
+const NEVER: Duration = Duration::MAX;
+
+struct Stores {
+    log: LogStore,
+    blocks: BlockStore,
+}
+
+fn id(block: u64) -> BlockId {
+    BlockId {
+        partition: PARTITION,
+        log: 7,
+        first: block * RECORDS,
+    }
+}
+
+fn records(block: u64) -> Vec<(u64, Bytes)> {
+    let record = |position| {
+        format!(
+            "key{}",
+            format!("secret{position:04}").repeat(PAYLOAD_BYTES / 10)
+        )
+    };
+    (block * RECORDS..(block + 1) * RECORDS)
+        .map(|position| (position, record(position).into()))
+        .collect()
+}
+
+fn linked_files(dir: &Path) -> Vec<PathBuf> {
+    let paths = std::fs::read_dir(dir.join("blocks"))
+        .unwrap()
+        .map(|entry| entry.unwrap().path());
+    let mut paths: Vec<_> = paths
+        .filter(|path| path.extension().unwrap() == "payloads")
+        .collect();
+    paths.sort();
+    paths
+}
+
+impl Stores {
+    fn open(dir: &Path, disk: &Arc<FaultDisk>, is_encrypted: bool, copy_delay: Duration) -> Self {
+        std::fs::create_dir_all(dir.join("blocks")).unwrap();
+        let seal = is_encrypted.then(|| Arc::new(Seal::new(&[1; 32])));
+        let log = LogOptions {
+            file_bytes: 60_000,
+            purge_threshold_bytes: 200_000,
+            prefill_bytes: 0,
+            disk: disk.clone(),
+            work: Work::OnCall,
+            fatal: Arc::new(|_| {}),
+            ..LogOptions::sealed_with(seal.clone())
+        };
+        let blocks = BlockOptions {
+            cache_bytes: 0,
+            segment_bytes: 16 << 10,
+            copy_delay,
+            disk: disk.clone(),
+            work: Work::OnCall,
+            fatal: Arc::new(|_| {}),
+            ..BlockOptions::sealed_with(seal)
+        };
+        Self {
+            log: LogStore::open(&dir.join("log"), log).unwrap(),
+            blocks: BlockStore::open(&dir.join("blocks"), blocks).unwrap(),
+        }
+    }
+
+    /// Appends an entry with a block's payloads, after an unrelated entry of `other_bytes`.
+    fn append(&self, block: u64, other_bytes: usize) -> Option<u64> {
+        let index = self
+            .log
+            .bounds(PARTITION)
+            .map_or(self.log.floor(PARTITION), |(_, last)| last + 1)
+            + 1;
+        let records = records(block);
+        let bytes: Bytes = records
+            .iter()
+            .flat_map(|(_, record)| record[2..].to_vec())
+            .collect();
+        let entries = vec![
+            LogEntry {
+                index: index - 1,
+                bytes: vec![1; other_bytes].into(),
+            },
+            LogEntry {
+                index,
+                bytes: bytes.clone(),
+            },
+        ];
+        self.log.append(PARTITION, entries, Box::new(drop));
+        let entry = self.log.cached_entry(PARTITION, index)?;
+        assert!(entry.origin(0, &records[0].1).is_none());
+        let origins = records.iter().zip(bytes.chunks(PAYLOAD_BYTES + 1));
+        // The first record stays in the block.
+        let origins = origins
+            .skip(1)
+            .map(|((position, _), chunk)| entry.origin(*position, &chunk[1..]).unwrap())
+            .collect();
+        self.blocks.put_logged(id(block), records, origins);
+        Some(index)
+    }
+
+    /// Returns whether the block is durable.
+    fn store(&self, block: u64, other_bytes: usize) -> bool {
+        let Some(index) = self.append(block, other_bytes) else {
+            return false;
+        };
+        let is_durable = self.log.work() && self.blocks.sync_all().is_ok();
+        self.log.purge_through(PARTITION, index - 1);
+        is_durable
+    }
+
+    fn check(&self, blocks: impl IntoIterator<Item = u64>) {
+        for block in blocks {
+            assert_eq!(*self.blocks.read_block(id(block)).unwrap(), records(block));
+        }
+    }
+}
+
+#[test]
+fn payloads_are_written_once_and_outlive_the_log() {
+    for is_encrypted in [false, true] {
+        let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
+        let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER);
+        assert!((0..100).all(|block| stores.store(block, 10)));
+        assert!(stores.blocks.stats().written_bytes.load(Relaxed) < 100 * 2 * PAYLOAD_BYTES as u64);
+        assert!(!dir.path().join("log/0000000000000001.raftlog").exists());
+        stores.check(0..100);
+        drop(stores);
+        let stores = Stores::open(dir.path(), &disk, is_encrypted, NEVER);
+        assert!((100..140).all(|block| stores.store(block, 10)));
+        stores.check(0..140);
+
+        let first = &linked_files(dir.path())[0];
+        assert_eq!(
+            std::fs::read(first)
+                .unwrap()
+                .windows(6)
+                .any(|text| text == b"secret"),
+            !is_encrypted
+        );
+        flip_bit(first, 8 * 5_000).unwrap();
+        assert!(matches!(
+            stores.blocks.read_block(id(0)),
+            Err(BlockError::Corrupt { .. })
+        ));
+        stores.check(1..140);
+
+        (0..140).for_each(|block| stores.blocks.drop_block(id(block)));
+        stores.blocks.sync_all().unwrap();
+        assert!(linked_files(dir.path()).is_empty());
+    }
+}
+
+#[test]
+fn unsynced_payloads_and_those_among_other_traffic_are_copied() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
+    let stores = Stores::open(dir.path(), &disk, false, NEVER);
+    stores.append(0, 10);
+    stores.blocks.sync_all().unwrap();
+    assert!((1..20).all(|block| stores.store(block, 20_000)));
+    assert!(linked_files(dir.path()).is_empty());
+    stores.check(0..20);
+}
+
+#[test]
+fn sparse_log_files_are_released() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
+    let stores = Stores::open(dir.path(), &disk, false, NEVER);
+    assert!((0..40).all(|block| stores.store(block, 10)));
+    drop(stores);
+    // Blocks 4 to 7 fill the second log file.
+    let live = [4, 5, 6, 7, 20, 30];
+    for _ in 0..2 {
+        let stores = Stores::open(dir.path(), &disk, false, Duration::ZERO);
+        stores.blocks.retain(PARTITION, &live.map(id).into());
+        stores.blocks.sync_all().unwrap();
+        assert_eq!(linked_files(dir.path()).len(), 1);
+        stores.check(live);
+    }
+}
+
+#[test]
+fn synced_blocks_survive_power_cuts() {
+    for seed in seeds(24) {
+        let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(seed));
+        let (mut durable, mut next) = (Vec::new(), 0);
+        for round in 0..5 {
+            let copy_delay = if round == 2 { Duration::ZERO } else { NEVER };
+            let stores = Stores::open(dir.path(), &disk, seed % 2 == 0, copy_delay);
+            durable.retain(|block| round != 2 || block % 2 == 0);
+            stores
+                .blocks
+                .retain(PARTITION, &durable.iter().copied().map(id).collect());
+            stores.check(durable.clone());
+            disk.arm(Fault::PowerCut, 20 + (seed * 7 + round * 31) % 90);
+            while stores.store(next, 10) {
+                durable.push(next);
+                next += 1;
+            }
+            next += 1;
+            disk.forget();
+            drop(stores);
+            disk.restore().unwrap();
+        }
+        assert!(!linked_files(dir.path()).is_empty(), "seed {seed}");
+    }
+}

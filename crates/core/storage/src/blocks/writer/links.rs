@@ -1,0 +1,94 @@
+//! Chooses the stored form of a block, and links the log files that blocks refer to.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::Writer;
+use crate::Work;
+use crate::blocks::format::Link;
+use crate::blocks::index::ToWrite;
+use crate::blocks::linked::LinkedBlock;
+use crate::blocks::segment::{Segment, SegmentFile};
+use crate::blocks::{BlockRecords, scan};
+use crate::disk::sync_dir;
+use crate::log::location::LogFile;
+
+/// How long a block waits for the log to sync its payloads. After that, they are copied.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What is written for a block.
+pub(super) struct StoredForm {
+    pub(super) records: BlockRecords,
+    pub(super) link: Option<Link>,
+    pub(super) linked: Option<(u64, Arc<SegmentFile>)>,
+}
+
+impl Writer {
+    pub(super) fn stored_form(&mut self, block: &ToWrite) -> io::Result<StoredForm> {
+        let options = &self.shared.options;
+        let timeout = match options.work {
+            Work::OnThreads => SYNC_TIMEOUT,
+            Work::OnCall => Duration::ZERO,
+        };
+        if self.can_link
+            && let Some(form) = LinkedBlock::new(
+                &block.records,
+                &block.origins,
+                options.seal.is_some(),
+                timeout,
+            )
+            && let Some((number, file)) = self.link(&form.file)?
+        {
+            self.shared.index().extend_segment(number, form.end, true);
+            return Ok(StoredForm {
+                records: form.records,
+                link: Some(form.link),
+                linked: Some((number, file)),
+            });
+        }
+        Ok(StoredForm {
+            records: block.records.clone(),
+            link: None,
+            linked: None,
+        })
+    }
+
+    /// Finds or creates the segment that retains a log file. `None` if the file cannot be retained.
+    fn link(&mut self, log: &LogFile) -> io::Result<Option<(u64, Arc<SegmentFile>)>> {
+        let shared = &self.shared;
+        if let Some((number, segment)) = shared
+            .index()
+            .segments
+            .iter()
+            .rfind(|(_, segment)| segment.file.salt == log.id)
+        {
+            return Ok((!segment.stuck).then(|| (*number, segment.file.clone())));
+        }
+        let (disk, number) = (&*shared.options.disk, self.next_segment);
+        self.next_segment += 1;
+        let path = shared.dir.join(scan::file_name(number, log.id, true));
+        if let Err(error) = log.link(disk, &path) {
+            if !matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::StorageFull
+            ) {
+                tracing::warn!(%error, path = %path.display(), "failed to create a hard link to the Raft log; stream records will be written twice");
+                self.can_link = false;
+            }
+            return Ok(None);
+        }
+        sync_dir(&shared.dir)?;
+        let file = Arc::new(SegmentFile {
+            file: disk.open(&path, false)?,
+            path,
+            salt: log.id,
+            is_log: true,
+        });
+        // The log may still be filling the file.
+        shared
+            .index()
+            .add_segment(number, Segment::new(file.clone(), log.target_bytes, true));
+        Ok(Some((number, file)))
+    }
+}

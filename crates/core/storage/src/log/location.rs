@@ -1,0 +1,205 @@
+//! Where large entries are on disk, so that blocks can refer to their payloads instead of copying them (ADR 75).
+//!
+//! The block store retains a log file by creating a hard link to it. The log never recycles a file that has such a link.
+
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::disk::Disk;
+
+/// Smaller entries are not tracked: reading a block would take too many reads.
+const ENTRY_BYTES_MIN: usize = 8 << 10;
+/// The share of a file, in percent, that payloads must fill for the file to be worth retaining.
+const PAYLOAD_PERCENT_MIN: u64 = 75;
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The files of the append queue.
+#[derive(Debug, Default)]
+pub(super) struct LogFiles {
+    file_bytes: u64,
+    /// Held while a file is linked or recycled.
+    names: Arc<Mutex<()>>,
+    last_write: Mutex<Option<(Arc<LogFile>, Range<u64>)>>,
+}
+
+impl LogFiles {
+    pub(super) fn new(file_bytes: u64) -> Self {
+        Self {
+            file_bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Describes a file that was opened for writing.
+    pub(super) fn opened(&self, path: &Path) -> Arc<LogFile> {
+        Arc::new(LogFile {
+            id: rand::random(),
+            target_bytes: self.file_bytes,
+            path: path.to_owned(),
+            names: self.names.clone(),
+            payload_bytes: AtomicU64::new(0),
+        })
+    }
+
+    pub(super) fn record_write(&self, file: &Arc<LogFile>, range: Range<u64>) {
+        *lock(&self.last_write) = Some((file.clone(), range));
+    }
+
+    /// The file and offset of the last write, provided that it had this length.
+    pub(super) fn last_write(&self, len: usize) -> Option<(Arc<LogFile>, u64)> {
+        let (file, range) = lock(&self.last_write).take()?;
+        (range.end - range.start == len as u64).then_some((file, range.start))
+    }
+
+    /// Renames a purged file so that it can be overwritten. A linked file is replaced with an empty one.
+    pub(super) fn recycle(&self, disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+        let _names = lock(&self.names);
+        if !is_linked(from)? {
+            return disk.rename(from, to);
+        }
+        disk.delete(from)?;
+        disk.create(to).map(drop)
+    }
+}
+
+fn is_linked(path: &Path) -> io::Result<bool> {
+    Ok(std::fs::metadata(path)?.nlink() > 1)
+}
+
+/// A file that this process has appended to.
+#[derive(Debug)]
+pub(crate) struct LogFile {
+    pub(crate) id: u64,
+    /// The size at which the log moves on to the next file.
+    pub(crate) target_bytes: u64,
+    path: PathBuf,
+    names: Arc<Mutex<()>>,
+    /// The bytes for which an [`Origin`] was created.
+    payload_bytes: AtomicU64,
+}
+
+impl LogFile {
+    /// Whether payloads fill most of the file's first `len` bytes.
+    pub(crate) fn is_dense(&self, len: u64) -> bool {
+        self.payload_bytes.load(Relaxed) * 100 >= len * PAYLOAD_PERCENT_MIN
+    }
+
+    /// Creates a hard link. Fails with `NotFound` if the file has been recycled.
+    pub(crate) fn link(&self, disk: &dyn Disk, to: &Path) -> io::Result<()> {
+        let _names = lock(&self.names);
+        disk.link(&self.path, to)?;
+        if is_linked(&self.path).unwrap_or(false) {
+            return Ok(());
+        }
+        disk.delete(to)?;
+        Err(io::Error::other(
+            "the file system does not report the number of hard links",
+        ))
+    }
+}
+
+/// The stored bytes of an entry, which are encrypted if the log is.
+#[derive(Clone, Debug)]
+pub(crate) struct Location {
+    pub(crate) file: Arc<LogFile>,
+    pub(crate) offset: u64,
+    pub(crate) len: u32,
+    pub(crate) index: u64,
+}
+
+/// A large entry. It has a location once it is synced, which can be after it is applied.
+#[derive(Debug, Default)]
+pub(crate) struct TrackedEntry {
+    state: Mutex<EntryState>,
+    synced: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct EntryState {
+    location: Option<Location>,
+    payload_bytes: u64,
+}
+
+impl TrackedEntry {
+    pub(super) fn of(bytes: &Bytes) -> Option<Arc<Self>> {
+        (bytes.len() >= ENTRY_BYTES_MIN).then(Arc::default)
+    }
+
+    pub(super) fn set_location(&self, location: Location) {
+        let mut state = lock(&self.state);
+        location
+            .file
+            .payload_bytes
+            .fetch_add(state.payload_bytes, Relaxed);
+        state.location = Some(location);
+        self.synced.notify_all();
+    }
+
+    /// Blocks the thread until the entry is synced, or for `timeout`.
+    pub(crate) fn location(&self, timeout: Duration) -> Option<Location> {
+        let waited = self
+            .synced
+            .wait_timeout_while(lock(&self.state), timeout, |state| {
+                state.location.is_none() && !timeout.is_zero()
+            });
+        waited
+            .unwrap_or_else(PoisonError::into_inner)
+            .0
+            .location
+            .clone()
+    }
+
+    fn count_payload(&self, bytes: u64) {
+        let mut state = lock(&self.state);
+        state.payload_bytes += bytes;
+        if let Some(location) = &state.location {
+            location.file.payload_bytes.fetch_add(bytes, Relaxed);
+        }
+    }
+}
+
+/// A large entry that is still in memory.
+pub struct CachedEntry {
+    pub(super) bytes: Bytes,
+    pub(super) tracked: Arc<TrackedEntry>,
+}
+
+impl CachedEntry {
+    /// The origin of the record at `position`, which must end with `payload`. `None` unless `payload` is a slice of this
+    /// entry's own memory.
+    pub fn origin(&self, position: u64, payload: &[u8]) -> Option<Origin> {
+        let start = payload
+            .as_ptr()
+            .addr()
+            .checked_sub(self.bytes.as_ptr().addr())?;
+        let end = start
+            .checked_add(payload.len())
+            .filter(|end| *end <= self.bytes.len())?;
+        let range = start.try_into().ok()?..end.try_into().ok()?;
+        self.tracked.count_payload(payload.len() as u64);
+        Some(Origin {
+            position,
+            entry: self.tracked.clone(),
+            range,
+        })
+    }
+}
+
+/// The part of a log entry with which a record ends.
+#[derive(Clone, Debug)]
+pub struct Origin {
+    /// The record's position.
+    pub position: u64,
+    pub(crate) entry: Arc<TrackedEntry>,
+    pub(crate) range: Range<u32>,
+}

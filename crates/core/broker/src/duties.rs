@@ -6,7 +6,7 @@ use levada_router::Duties;
 
 use crate::broker::State;
 use crate::usage::local;
-use crate::{homes, queues, streams, tables, tiering};
+use crate::{Broker, growth, homes, queues, streams, tables, tiering};
 
 impl State {
     /// What every node runs for queues, streams, tables and topics.
@@ -19,6 +19,10 @@ impl State {
         homes::add_duties(&mut duties, &self.homes);
         self.listeners.add_duties(&mut duties);
         local::add_duties(&mut duties, &self.usage);
+        let state = self.clone();
+        duties.beside_copies.push(Box::new(move |router, group| {
+            Box::pin(growth::run(Broker::new(router, state.clone()), group))
+        }));
         duties.watchers.push(self.clone());
         duties
     }

@@ -13,6 +13,7 @@ mod documents;
 mod dropped;
 mod duties;
 mod everything;
+mod growth;
 mod home_calls;
 mod homes;
 mod metadata;

@@ -7,15 +7,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use levada_engine::QUEUE_PARTS;
 use levada_placement::{
     CATALOG_VOTERS_MAX, COPIES, OpenPartition, Vote, choose_parts, leader_of_set, preferred_leader,
 };
 use levada_types::{NodeId, PartitionId};
 
 use crate::{Route, Router};
-
-/// Partitions that a standard or high-throughput FIFO queue of a cluster is spread over.
-const QUEUE_PARTS: usize = 3;
 
 impl Router {
     /// Whether this node should have a copy; None if the catalog does not say yet.
@@ -163,6 +161,26 @@ impl Router {
             QUEUE_PARTS.min(self.members().count()).max(1)
         };
         choose_parts(&open, parts, name)
+    }
+
+    /// The partitions to add to `parts` so that every member leads one, as far as there are enough partitions.
+    pub fn missing_parts(&self, parts: &[u32]) -> Vec<u32> {
+        let mut leaders: BTreeSet<_> = parts
+            .iter()
+            .filter_map(|part| self.leader_in_turn(PartitionId(*part)))
+            .collect();
+        let mut open = self.open_partitions();
+        open.sort_by_cached_key(|part| {
+            (
+                self.loads().of(*part),
+                self.catalog().read(|c| c.parts_in(*part)),
+            )
+        });
+        open.retain(|part| {
+            self.leader_in_turn(*part)
+                .is_some_and(|leader| leaders.insert(leader))
+        });
+        open.into_iter().map(|part| part.0).collect()
     }
 
     /// A partition for each of `count` new shards or tables: those with the fewest parts first.

@@ -127,8 +127,11 @@ fn catalog_changed(router: &Router, pending: &Pending) {
         }
     }
     for queue in queues {
-        // Polls on a deleted queue end now, not at their time-outs.
-        if router.catalog().is_gone(*queue) {
+        // Polls on a deleted queue end now, not at their time-outs. Those on a changed queue watch any new parts.
+        if router
+            .catalog()
+            .read(|catalog| catalog.is_gone(*queue) || catalog.queue(*queue).is_some())
+        {
             router.waiters().wake(*queue, u32::MAX);
         }
     }

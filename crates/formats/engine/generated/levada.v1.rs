@@ -1203,6 +1203,17 @@ pub struct SubscriptionOutcome {
     #[prost(bool, tag = "2")]
     pub existed: bool,
 }
+/// Spreads a standard queue or topic over more partitions. Its existing parts are unchanged.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddParts {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+    /// the number of parts that it must have now
+    #[prost(uint32, tag = "3")]
+    pub if_parts: u32,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum PublishStatus {
@@ -1889,7 +1900,7 @@ pub struct Removal {
 pub struct Catalog {
     #[prost(
         oneof = "catalog::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 90, 91, 100, 101, 102, 103, 110"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 90, 91, 100, 101, 102, 103, 104, 110"
     )]
     pub kind: ::core::option::Option<catalog::Kind>,
 }
@@ -1935,6 +1946,9 @@ pub mod catalog {
         SetSubscription(super::SetSubscription),
         #[prost(message, tag = "103")]
         DropSubscription(super::DropSubscription),
+        /// from format 6 on
+        #[prost(message, tag = "104")]
+        AddParts(super::AddParts),
         /// from format 3 on
         #[prost(message, tag = "110")]
         SetValues(super::SetValues),

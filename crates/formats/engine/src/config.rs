@@ -8,6 +8,9 @@ use levada_types::limits;
 use crate::catalog::{Catalog, attribute, is_fifo, redrive_policy};
 use crate::proto;
 
+/// The parts with which a cluster creates a standard topic, a standard queue or a high-throughput FIFO queue.
+pub const QUEUE_PARTS: usize = 3;
+
 /// The configuration of a queue whose messages are spread over `parts` partitions.
 ///
 /// Values that are missing or make no sense count as the default. A redrive target that does not exist,
@@ -17,7 +20,8 @@ pub fn config_of(row: &proto::QueueRow, catalog: &Catalog, parts: usize) -> prot
         let secs = attribute(row, name).and_then(|value| value.parse::<u32>().ok());
         u64::from(secs.unwrap_or(default_secs).min(secs_max)) * 1000
     };
-    let parts = u64::try_from(parts).unwrap_or(u64::MAX).max(1);
+    // Further parts add to the in-flight limit. Otherwise, growth would lower it for a backlog in the first parts.
+    let parts = parts.clamp(1, QUEUE_PARTS) as u64;
     proto::QueueConfig {
         queue: row.queue,
         version: row.version,
@@ -162,7 +166,7 @@ mod tests {
         assert_eq!(config.visibility_timeout_ms, 30_000);
         assert_eq!(config.delay_ms, 7_000);
         assert_eq!(config.retention_ms, 345_600_000);
-        assert_eq!(config.in_flight_max, 17_143);
+        assert_eq!(config.in_flight_max, 40_000);
         assert!(!config.fifo && !config.deduplicate_by_group && config.redrive.is_none());
     }
 

@@ -15,6 +15,9 @@ pub const RENEWAL_FORMAT: u32 = 6;
 /// The first format whose blocks can refer to payloads in the Raft log.
 pub const LINKED_BLOCKS_FORMAT: u32 = 6;
 
+/// The first format in which queues and topics can gain parts.
+pub const GROWTH_FORMAT: u32 = 6;
+
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Format(u32);

@@ -36,10 +36,12 @@ pub use catalog::{
     Catalog, Growth, IAM_KIND_PREFIX, MetadataUsage, Subscription, SubscriptionCounts, Value,
 };
 pub use compatibility::{NotKnown, read_proposal};
-pub use config::{config_of, replaced_shards, shard_config_of, table_config_of, topic_config_of};
+pub use config::{
+    QUEUE_PARTS, config_of, replaced_shards, shard_config_of, table_config_of, topic_config_of,
+};
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
-pub use format::{FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, VALUES_FORMAT};
+pub use format::{FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, VALUES_FORMAT};
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};
 pub use snapshot::RestoreError;

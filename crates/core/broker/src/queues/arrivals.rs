@@ -7,6 +7,7 @@ use levada_types::boxed;
 use tokio::time::{Duration, Instant};
 
 use super::Queue;
+use super::messages::{Current, Source as _};
 use crate::Broker;
 
 impl Broker {
@@ -24,9 +25,9 @@ impl Broker {
     ) -> Result<(), RouteError> {
         let deadline = Instant::now() + wait;
         let parked = self.router.waiters().park(queue.id);
-        let parts = queue.parts();
-        self.watch_remote_parts(&parts)?;
         loop {
+            let parts = Current(self, queue).parts();
+            self.watch_remote_parts(&parts)?;
             // Enabled before the look, so that a wake in between is not missed.
             let mut notified = std::pin::pin!(parked.notify.notified());
             notified.as_mut().enable();

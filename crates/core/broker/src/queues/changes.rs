@@ -12,6 +12,7 @@ use levada_engine::proto::{
 use levada_router::{Change, RouteError, unexpected};
 use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region, boxed};
 
+use super::messages::Current;
 use super::{Queue, QueueCounts, Source};
 use crate::Broker;
 
@@ -154,15 +155,21 @@ impl Broker {
     /// Deletes all messages; refused within 60 s of the last purge.
     #[boxed]
     pub async fn purge_queue(&self, queue: &Arc<Queue>) -> Change<()> {
-        let noted = self
-            .update_catalog(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
-            .await?;
-        if let Err(refusal) = noted {
-            return Ok(Err(refusal));
-        }
-        let purges = queue.partitions.iter().map(|partition| {
+        // The queue may have gained parts since the caller found it.
+        let row = match self
+            .change_catalog(catalog::Kind::NotePurge(NotePurge { queue: queue.id.0 }))
+            .await?
+        {
+            Ok(catalog_outcome::Kind::Queue(row)) => row,
+            other => return unexpected(other),
+        };
+        let purges = row.partitions.iter().map(|partition| {
             let purge = proto::Purge { queue: queue.id.0 };
-            self.on_queue(queue.as_ref(), *partition, command::Kind::Purge(purge))
+            self.on_queue(
+                queue.as_ref(),
+                PartitionId(*partition),
+                command::Kind::Purge(purge),
+            )
         });
         futures::future::try_join_all(purges).await?;
         Ok(Ok(()))
@@ -171,7 +178,8 @@ impl Broker {
     /// Counts over all parts, as their leaders know them.
     #[boxed]
     pub async fn counts(&self, queue: &Arc<Queue>) -> Result<QueueCounts, RouteError> {
-        let parts = queue
+        let current = Current(self, queue).parts();
+        let parts = current
             .partitions
             .iter()
             .map(|partition| self.counts_of(queue.id, *partition));

@@ -49,6 +49,29 @@ impl Source for Queue {
     }
 }
 
+/// A queue with the parts that it has now. A worker or a long poll can hold a [`Queue`] from before it grew.
+pub(super) struct Current<'a>(pub(super) &'a Broker, pub(super) &'a Queue);
+
+impl Source for Current<'_> {
+    fn parts(&self) -> Parts {
+        let Self(broker, queue) = self;
+        broker
+            .queue(queue.id)
+            .as_deref()
+            .filter(|now| now.version > queue.version)
+            .unwrap_or(queue)
+            .parts()
+    }
+
+    fn bring_up<'a>(
+        &'a self,
+        broker: &'a Broker,
+        partition: PartitionId,
+    ) -> BoxFuture<'a, Result<(), RouteError>> {
+        self.1.bring_up(broker, partition)
+    }
+}
+
 /// A claim of a poll at a part whose leader was lost before it answered. It may be carried out all the same, and what it
 /// gets is then hidden from everybody else: so the poll goes on waiting for the answer.
 pub(super) type LateClaim<'a> = (
@@ -109,7 +132,7 @@ impl Broker {
                 over_limit: false,
             });
         }
-        self.receive_from(&**queue, options).await
+        self.receive_from(&Current(self, queue), options).await
     }
 
     /// As [`Self::receive`], from any source.

@@ -44,6 +44,13 @@ impl Footprint {
         }
     }
 
+    pub(super) fn with_parts(self, added: usize) -> Self {
+        Self {
+            bytes: self.bytes + added as u64 * PART_BYTES,
+            ..self
+        }
+    }
+
     pub(super) fn of_queue(row: &QueueRow) -> Self {
         // A delivery queue counts against its subscriber, as a part of the subscription.
         if row.subscription != 0 {

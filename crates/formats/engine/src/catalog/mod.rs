@@ -12,6 +12,7 @@ mod epochs;
 mod footprint;
 mod members;
 mod move_tasks;
+mod parts;
 mod placement;
 mod queues;
 mod rows;
@@ -296,6 +297,7 @@ impl Catalog {
                 .set_subscription(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Subscription),
             Some(Kind::DropSubscription(c)) => self.drop_subscription(&c, effects).map(done),
+            Some(Kind::AddParts(c)) => self.add_parts(c, effects).map(done),
             Some(Kind::SetValues(c)) => self.set_values(format, c, effects).map(done),
             None => Err(proto::CatalogRefusal::Unspecified),
         };

@@ -240,9 +240,9 @@ impl Catalog {
         }
     }
 
-    /// Called when the queue of this name was created or deleted. Partitions know their redrive target by its id, so
+    /// Called when the queue of this name was created, grown or deleted. Partitions know their redrive target by its id, so
     /// the queues whose policy names it get a new version, and with it a new configuration.
-    fn redrive_target_changed(&mut self, target: &Name, effects: &mut Effects) {
+    pub(super) fn redrive_target_changed(&mut self, target: &Name, effects: &mut Effects) {
         let Some(sources) = self.by_redrive_target.get(target) else {
             return;
         };

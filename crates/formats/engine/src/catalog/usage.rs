@@ -150,6 +150,10 @@ impl Catalog {
                 row.tags.extend(tag.tags.clone());
                 Some((Some(row.queue), Footprint::of_queue(&row)))
             }
+            Kind::AddParts(add) => Some((
+                Some(add.id),
+                self.footprint(add.id)?.with_parts(add.partitions.len()),
+            )),
             Kind::SetStream(set) => {
                 let row = set.row.as_ref()?;
                 let stored = self.stream_by_name(&row.account, &row.region, &row.name);
@@ -202,6 +206,7 @@ impl Catalog {
     pub(super) fn addressed_row(&self, command: &Kind) -> Option<u64> {
         let stored_or_next = |id, if_version| if if_version == 0 { self.next_queue } else { id };
         Some(match command {
+            Kind::AddParts(add) => add.id,
             Kind::CreateQueue(_) => self.next_queue,
             Kind::DeleteQueue(delete) => delete.queue,
             Kind::SetQueueAttributes(set) => set.queue,

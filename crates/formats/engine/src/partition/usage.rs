@@ -1,4 +1,4 @@
-//! Reads from which the storage used by an account is computed.
+//! Reads from which storage usage and message rates are computed.
 
 use levada_types::QueueId;
 
@@ -14,6 +14,19 @@ impl Partition {
             .chain(self.topics.values().map(|topic| &topic.log))
             .chain(self.tables.values().map(|table| &table.blobs.log))
             .map(Footprint)
+    }
+
+    /// The number of records that each queue and topic has ever stored here.
+    pub fn appended(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+        let queues = self
+            .queues
+            .iter()
+            .map(|(id, queue)| (*id, queue.log.appended()));
+        queues.chain(
+            self.topics
+                .iter()
+                .map(|(id, topic)| (*id, topic.log.appended())),
+        )
     }
 
     /// The hash key and the size of each item of a table.

@@ -137,7 +137,9 @@ impl PartInbox {
         let Some(now) = Known::load(&self.broker, self.number).await? else {
             return Ok(None);
         };
-        let settings = Settings::of(&now.topic, &now.row, self.queue.partitions.len());
+        let queue = self.broker.queue(self.queue.id);
+        let parts = queue.as_ref().unwrap_or(&self.queue).partitions.len();
+        let settings = Settings::of(&now.topic, &now.row, parts);
         if settings != self.settings {
             return Ok(None);
         }

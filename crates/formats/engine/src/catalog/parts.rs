@@ -1,0 +1,48 @@
+//! Adds parts to a standard queue or topic. Parts are never removed or reordered, so messages and receipt handles stay valid.
+
+use levada_types::QueueId;
+
+use super::{Catalog, Name, is_fifo};
+use crate::effects::Effects;
+use crate::proto::{AddParts, CatalogRefusal as Refusal};
+
+impl Catalog {
+    /// The partitions of a queue or topic that can gain parts. A FIFO resource cannot, because its groups would move.
+    pub fn growable_parts(&self, id: QueueId) -> Option<&[u32]> {
+        match self.queue(id) {
+            Some(row) => (!is_fifo(row) && row.subscription == 0).then_some(&row.partitions),
+            None => self
+                .topic(id.0)
+                .filter(|row| !row.name.ends_with(".fifo"))
+                .map(|row| &row.partitions[..]),
+        }
+    }
+
+    pub(super) fn add_parts(
+        &mut self,
+        command: AddParts,
+        effects: &mut Effects,
+    ) -> Result<(), Refusal> {
+        let id = QueueId(command.id);
+        let current = self.growable_parts(id).ok_or(Refusal::NoSuchQueue)?;
+        if current.len() != command.if_parts as usize {
+            return Err(Refusal::Changed);
+        }
+        let mut added = command.partitions;
+        added.sort_unstable();
+        added.dedup();
+        added.retain(|partition| !current.contains(partition));
+        self.count_in(&added, true);
+        effects.catalog_queues.push(id);
+        if let Some(row) = self.queues.get_mut(&id.0) {
+            row.partitions.extend(added);
+            row.version += 1;
+            let name = Name::of_row(row);
+            self.redrive_target_changed(&name, effects);
+        } else if let Some(topic) = self.topics.rows.get_mut(&id.0) {
+            topic.row.partitions.extend(added);
+            topic.row.version += 1;
+        }
+        Ok(())
+    }
+}

@@ -62,7 +62,7 @@ fn owner_of(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
         if let Some((row, _)) = catalog.stream_queue(queue.0) {
             return owner("kinesis", &row.region, &row.account, "stream/", &row.name);
         }
-        let row = catalog.queue(queue)?;
+        let row = catalog.any_queue(queue)?;
         if row.subscription != 0 {
             let row = catalog.topic(catalog.subscription(row.subscription)?.topic)?;
             return owner("sns", &row.region, &row.account, "", &row.name);

@@ -43,7 +43,7 @@ impl CatalogCopy {
 
     /// Whether the number was given after what this copy has applied, so that the copy can't tell what it stands for.
     pub fn is_unheard_of(&self, number: QueueId) -> bool {
-        self.read(|catalog| catalog.next_queue_id() <= number)
+        self.read(|catalog| catalog.next_queue_id() <= number.assigned())
     }
 
     /// Where clients reach a member; empty if the member has not reported it.

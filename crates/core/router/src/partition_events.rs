@@ -38,6 +38,10 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                 for (queue, count) in &pending.wake {
                     router.waiters().wake(*queue, *count);
                     if leading {
+                        // A message that was in transit can recreate a deleted subscription's queue.
+                        if queue.subscription().is_some() && router.catalog().is_gone(*queue) {
+                            route.changed.numbers(&[*queue].into());
+                        }
                         for watcher in router.watchers() {
                             watcher.claimable(&router, *queue, partition);
                         }

@@ -1187,6 +1187,9 @@ pub struct DeliveryQueue {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+    /// from format 6 on: use the implicit queue, which needs no row
+    #[prost(bool, tag = "3")]
+    pub is_implicit: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropSubscription {

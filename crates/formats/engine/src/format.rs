@@ -18,6 +18,9 @@ pub const LINKED_BLOCKS_FORMAT: u32 = 6;
 /// The first format in which queues and topics can gain parts.
 pub const GROWTH_FORMAT: u32 = 6;
 
+/// The first format with implicit queues and stored fan-outs.
+pub const FAN_OUT_FORMAT: u32 = 6;
+
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Format(u32);

@@ -41,7 +41,9 @@ pub use config::{
 };
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
-pub use format::{FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, VALUES_FORMAT};
+pub use format::{
+    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, VALUES_FORMAT,
+};
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};
 pub use snapshot::RestoreError;

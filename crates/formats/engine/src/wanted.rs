@@ -100,6 +100,10 @@ impl Catalog {
     /// Whether what had the number was deleted. A number that this copy of the catalog has not given out yet is not
     /// gone.
     pub fn is_gone(&self, number: LogId) -> bool {
+        if let Some(subscription) = number.subscription() {
+            return self.subscription(subscription).is_none()
+                && self.next_queue_id().0 > subscription;
+        }
         self.row_of(number).is_none()
             && self.stream(number.0).is_none()
             && self.stream_queue(number.0).is_none()

@@ -238,6 +238,7 @@ impl World {
             row: Some(row.clone()),
             if_version: 0,
             delivery: is_pushed.then(|| proto::DeliveryQueue {
+                is_implicit: false,
                 partitions: vec![1],
                 ..Default::default()
             }),

@@ -33,6 +33,31 @@ id! {
 /// A log: a queue's, or a shard's of a stream. The catalog numbers both, and streams, from one counter.
 pub type LogId = QueueId;
 
+impl QueueId {
+    /// Marks the ID of an implicit queue. The catalog's counter never gets this far.
+    const IMPLICIT: u64 = 1 << 62;
+
+    /// A subscription's implicit queue. It has no catalog row, and exists in a partition only while it holds messages.
+    pub const fn implicit(subscription: u64) -> Self {
+        Self(subscription | Self::IMPLICIT)
+    }
+
+    /// The subscription, if this is its implicit queue.
+    pub const fn subscription(self) -> Option<u64> {
+        if self.0 / Self::IMPLICIT == 1 {
+            Some(self.0 - Self::IMPLICIT)
+        } else {
+            None
+        }
+    }
+
+    /// The number that the catalog assigned: its own, or its subscription's.
+    #[must_use]
+    pub fn assigned(self) -> Self {
+        self.subscription().map_or(self, Self)
+    }
+}
+
 impl PartitionId {
     /// The catalog's partition, of which every node has a copy.
     pub const CATALOG: Self = Self(0);

@@ -53,7 +53,10 @@ pub(crate) struct State {
 impl State {
     fn numbered(&self, catalog: &CatalogCopy, number: QueueId) -> Option<Arc<Queue>> {
         self.by_number.get(catalog, &number, |catalog| {
-            catalog.queue(number).and_then(Queue::from_row)
+            catalog
+                .any_queue(number)
+                .as_deref()
+                .and_then(Queue::from_row)
         })
     }
 

@@ -333,7 +333,7 @@ pub(super) async fn answer_look(
     let looks = request.queues.iter().map(|queue| {
         // The lock is taken for each queue, so that nothing waits long for it. A part that is not configured yet holds
         // nothing.
-        let view = group.read(|p| p.queue(QueueId(*queue)));
+        let view = group.read(|p| p.claims_of(QueueId(*queue)));
         let failure = state.failures.of(QueueId(*queue), partition);
         view.map_or_else(proto::PartLook::default, |view| proto::PartLook {
             ready: view.counts.ready,

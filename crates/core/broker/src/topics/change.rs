@@ -9,7 +9,7 @@ use levada_engine::proto::{
     SetTopic, SubscriptionOutcome, SubscriptionRow, TopicConfig, TopicRow, catalog,
     catalog_outcome, command, outcome,
 };
-use levada_engine::topic_config_of;
+use levada_engine::{Catalog, FAN_OUT_FORMAT, topic_config_of};
 use levada_router::{Change, RouteError, unexpected};
 use levada_types::{PartitionId, boxed};
 
@@ -121,9 +121,18 @@ impl Broker {
         row: SubscriptionRow,
         delivery: Option<BTreeMap<String, String>>,
     ) -> Change<Subscribed> {
-        let delivery = delivery.map(|attributes| DeliveryQueue {
-            partitions: self.router.place_queue(&row.endpoint, false),
-            attributes,
+        let delivery = delivery.map(|attributes| {
+            if self.format() >= FAN_OUT_FORMAT && attributes == Catalog::implicit_attributes() {
+                return DeliveryQueue {
+                    is_implicit: true,
+                    ..DeliveryQueue::default()
+                };
+            }
+            DeliveryQueue {
+                partitions: self.router.place_queue(&row.endpoint, false),
+                attributes,
+                is_implicit: false,
+            }
         });
         let set = SetSubscription {
             if_version: row.version,

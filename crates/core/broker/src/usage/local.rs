@@ -197,6 +197,11 @@ impl Cache {
 
 /// None for a deleted resource, and for data that all accounts share.
 fn owner_of(catalog: &Catalog, id: QueueId) -> Option<Owner> {
+    // An implicit queue counts as its topic.
+    let id = match id.subscription() {
+        Some(number) => QueueId(catalog.subscription(number)?.topic),
+        None => id,
+    };
     let account = if let Some(queue) = catalog.queue(id) {
         &queue.account
     } else if let Some(topic) = catalog.topic(id.0) {

@@ -63,7 +63,8 @@ pub(super) fn resources_in(partition: PartitionId, catalog: &Catalog) -> BTreeSe
 }
 
 pub(super) fn resource_name(id: LogId, catalog: &Catalog) -> String {
-    let (kind, account, region, name) = if let Some(row) = catalog.queue(id) {
+    let queue = catalog.any_queue(id);
+    let (kind, account, region, name) = if let Some(row) = &queue {
         if row.subscription != 0 {
             return format!(
                 "push subscription backlog {}/{}/{}",

@@ -80,6 +80,9 @@ impl Partition {
         f: impl FnOnce(&mut Queue, Timestamp) -> T,
     ) -> Result<T, Misconfigured> {
         let id = QueueId(queue);
+        if version <= 1 {
+            self.create_if_implicit(id);
+        }
         match self.queues.get_mut(&id) {
             Some(q) if q.config.version >= version => {
                 let result = f(q, self.at);

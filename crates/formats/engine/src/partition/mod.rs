@@ -6,6 +6,7 @@
 mod blobs;
 mod commands;
 mod compaction;
+mod implicit;
 mod queue;
 mod reads;
 mod recovery;
@@ -46,6 +47,8 @@ pub struct Partition {
     at: Timestamp,
     format: Format,
     queues: BTreeMap<QueueId, Queue>,
+    /// The first position of the next implicit queue; 0 until one has been removed.
+    implicit_start: u64,
     /// Shards of streams; no queue has the number of one.
     shards: BTreeMap<LogId, Shard>,
     /// Tables; no queue or shard has the number of one.
@@ -76,6 +79,7 @@ impl Partition {
             at: Timestamp::ZERO,
             format: Format::FIRST,
             queues: BTreeMap::new(),
+            implicit_start: 0,
             shards: BTreeMap::new(),
             tables: BTreeMap::new(),
             topics: BTreeMap::new(),
@@ -185,8 +189,9 @@ impl Partition {
         }
     }
 
-    /// Brings `due` up to date after a log changed.
+    /// Brings `due` up to date after a log changed, or removes an implicit queue that has become empty.
     fn reschedule(&mut self, log: LogId) {
+        self.remove_if_idle(log);
         let (after, before) = if let Some(queue) = self.queues.get_mut(&log) {
             (queue.next_due(), &mut queue.due)
         } else if let Some(shard) = self.shards.get_mut(&log) {

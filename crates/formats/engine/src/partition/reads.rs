@@ -32,11 +32,12 @@ impl Partition {
         self.queues.get(&queue).map(|q| q.view())
     }
 
-    /// Like `queue`, and also finds a queue on a stream, or its dead letters, by number.
+    /// Like `queue`, and also finds a queue on a stream, its dead letters, or an empty implicit queue.
     pub fn claims_of(&self, queue: QueueId) -> Option<QueueView> {
         let on_stream = self.stream_queue(queue.0);
         let view = on_stream.map(|found| self.view_stream_queue(found));
         view.or_else(|| self.queue(queue))
+            .or_else(|| Some(self.new_implicit(queue)?.view()))
     }
 
     /// Whether the partition had this queue and was told to drop it, within the last day.

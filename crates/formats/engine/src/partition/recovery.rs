@@ -142,13 +142,23 @@ impl Partition {
             .numbers()
             .into_iter()
             .chain(self.dropped.keys().copied());
-        ids.chain(items.map(|item| item.to_queue)).max()
+        ids.chain(items.map(|item| item.to_queue))
+            .map(QueueId::assigned)
+            .max()
     }
 
     fn conform_to(&mut self, catalog: &Catalog, now: Timestamp) -> Vec<Inconsistency> {
         let mut found = Vec::new();
         let wanted = catalog.numbers_in(self.id);
-        for id in self.numbers().difference(&wanted) {
+        let is_subscribed = |id: &QueueId| catalog.implicit_queue(*id).is_some();
+        // The catalog may be from before an Unsubscribe.
+        self.dropped.retain(|id, _| !is_subscribed(id));
+        self.dropped_order.retain(|(_, id)| !is_subscribed(id));
+        for id in self
+            .numbers()
+            .difference(&wanted)
+            .filter(|id| !is_subscribed(id))
+        {
             found.extend((!catalog.is_gone(*id)).then_some(Inconsistency::Orphaned(*id)));
             self.drop_queue(*id, &mut Effects::default());
         }

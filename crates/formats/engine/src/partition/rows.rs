@@ -30,6 +30,9 @@ impl Partition {
         header.u64(u64::from(self.format.number()));
         header.u64(u64::from(self.id.0));
         header.time(self.at);
+        if self.implicit_start > 0 {
+            header.u64(self.implicit_start);
+        }
         rows.put(Table::Header, &[], header.finish());
         self.remembered.encode(&mut rows);
         self.transfers.encode(&mut rows);
@@ -92,6 +95,7 @@ impl Partition {
             return Err(RestoreError::OtherPartition(id));
         }
         self.at = r.time()?;
+        self.implicit_start = if r.is_empty() { 0 } else { r.u64()? };
         Ok(())
     }
 

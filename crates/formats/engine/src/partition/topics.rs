@@ -91,9 +91,10 @@ impl Partition {
         Ok(outcome::Kind::Replay(topic.replay(c, out)))
     }
 
-    /// Whether the number belongs to something of another kind.
+    /// Whether the number belongs to something of another kind, such as an implicit queue.
     pub(super) fn is_another_kind(&self, id: QueueId, than: Kind) -> bool {
-        (than != Kind::Queue && self.queues.contains_key(&id))
+        id.subscription().is_some()
+            || (than != Kind::Queue && self.queues.contains_key(&id))
             || (than != Kind::Shard && self.shards.contains_key(&id))
             || (than != Kind::Table && self.tables.contains_key(&id))
             || (than != Kind::Topic && self.topics.contains_key(&id))

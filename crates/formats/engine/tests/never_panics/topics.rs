@@ -136,6 +136,7 @@ pub(super) fn topics_of_catalog() -> BoxedStrategy<catalog::Kind> {
                     ..Default::default()
                 };
                 let delivery = proto::DeliveryQueue {
+                    is_implicit: false,
                     partitions: vec![1],
                     ..Default::default()
                 };

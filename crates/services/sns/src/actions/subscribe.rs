@@ -3,11 +3,11 @@
 //! subscription of any protocol but SQS gets a delivery queue.
 
 use levada_broker::{Subscribed, Topic};
+use levada_engine::Catalog;
 use levada_engine::proto::{CatalogRefusal, SubscriptionRow};
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::{Failure, random};
 use levada_types::QueueArn;
-use levada_worker::InternalQueue;
 
 use super::context::Context;
 use super::{confirmation, large_messages, on_behalf, platforms, refusal, replay_policies};
@@ -84,7 +84,7 @@ async fn subscribe(
     attributes: &SubscriptionAttributes,
 ) -> Result<Subscribed, Failure> {
     for _ in 0..CHANGE_ATTEMPTS_MAX {
-        let delivery = (protocol != SubscriptionProtocol::Sqs).then(InternalQueue::attributes);
+        let delivery = (protocol != SubscriptionProtocol::Sqs).then(Catalog::implicit_attributes);
         let subscribed = cx.broker.subscribe(row.clone(), delivery).await;
         let subscribed = subscribed
             .map_err(refusal::of_route)?

@@ -1,13 +1,51 @@
 //! Delivery queues: messages that are pushed to a subscription's endpoint wait in one. They are ordinary queues, except
-//! that no name leads to them.
+//! that no name leads to them. From format 6 on, a new subscription uses its implicit queue, which has no stored row.
 
-use levada_types::{QueueId, Timestamp};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use levada_types::{QueueId, Timestamp, limits};
 
 use crate::catalog::Catalog;
 use crate::effects::Effects;
 use crate::proto::{DeliveryQueue, QueueRow, SubscriptionRow};
 
 impl Catalog {
+    /// The attributes of every implicit queue.
+    pub fn implicit_attributes() -> BTreeMap<String, String> {
+        [(
+            "MessageRetentionPeriod".to_owned(),
+            limits::MESSAGE_RETENTION_SECS_MAX.to_string(),
+        )]
+        .into()
+    }
+
+    /// The row of a queue. That of an implicit queue is derived from its subscription.
+    pub fn any_queue(&self, id: QueueId) -> Option<Cow<'_, QueueRow>> {
+        self.queue(id)
+            .map(Cow::Borrowed)
+            .or_else(|| self.implicit_queue(id).map(Cow::Owned))
+    }
+
+    /// An implicit queue belongs to the topic's owner, and has its parts in the topic's partitions.
+    pub(crate) fn implicit_queue(&self, id: QueueId) -> Option<QueueRow> {
+        let subscription = self.subscription(id.subscription()?)?;
+        let topic = self.topic(subscription.topic)?;
+        Some(QueueRow {
+            queue: id.0,
+            version: 1,
+            account: topic.account.clone(),
+            region: topic.region.clone(),
+            name: format!("subscription-{}", subscription.number),
+            attributes: Self::implicit_attributes(),
+            partitions: topic.partitions.clone(),
+            created_at: subscription.created_at,
+            modified_at: subscription.created_at,
+            subscription: subscription.number,
+            ..QueueRow::default()
+        })
+    }
+
     /// Creates a subscription's delivery queue; returns its number.
     pub(super) fn add_delivery_queue(
         &mut self,
@@ -16,6 +54,9 @@ impl Catalog {
         delivery: DeliveryQueue,
         effects: &mut Effects,
     ) -> u64 {
+        if delivery.is_implicit {
+            return QueueId::implicit(subscription.subscription).0;
+        }
         let queue = self.next_queue;
         self.next_queue += 1;
         let topic = self.topic(subscription.topic);

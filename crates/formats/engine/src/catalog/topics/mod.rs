@@ -368,6 +368,7 @@ impl Catalog {
         let Some(row) = self.topics.remove_subscription(subscription) else {
             return;
         };
+        effects.catalog_queues.push(QueueId::implicit(subscription));
         if row.queue != 0 {
             self.drop_delivery_queue(row.queue, effects);
         }

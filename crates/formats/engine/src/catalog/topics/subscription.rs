@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use levada_types::QueueId;
+
 use crate::proto::SubscriptionRow;
 use crate::transfer::spread_of_position;
 
@@ -92,6 +94,14 @@ impl Subscription {
     /// The token that confirms it; `None` once it is confirmed.
     pub fn token(&self) -> Option<[u8; 16]> {
         self.token.as_deref().copied()
+    }
+
+    /// The queue in which its undelivered messages wait. A subscribed SQS queue uses it only while it cannot accept them.
+    pub fn backlog_queue(&self) -> QueueId {
+        match self.queue {
+            0 => QueueId::implicit(self.number),
+            queue => QueueId(queue),
+        }
     }
 
     /// Whether messages go to it.

@@ -36,6 +36,7 @@ fn subscribe(catalog: &mut Catalog, topic: u64, endpoint: &str) -> SubscriptionO
         row: Some(row),
         if_version: 0,
         delivery: Some(DeliveryQueue {
+            is_implicit: false,
             partitions: vec![3, 4],
             ..DeliveryQueue::default()
         }),
@@ -74,7 +75,10 @@ fn a_topics_version_rises_with_its_subscriptions() {
     assert_eq!(catalog.topic(1).unwrap().version, 3);
     let counts = catalog.subscription_counts(1);
     assert_eq!((counts.confirmed, counts.deleted), (0, 1));
-    assert_eq!(fx.catalog_queues, [QueueId(row.queue), QueueId(1)]);
+    assert_eq!(
+        fx.catalog_queues,
+        [QueueId::implicit(2), QueueId(row.queue), QueueId(1)]
+    );
 }
 
 #[test]

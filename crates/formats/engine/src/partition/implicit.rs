@@ -1,0 +1,54 @@
+//! The implicit queues of subscriptions: created by the first command for them, and removed as soon as they are empty.
+//!
+//! Each new one starts after the positions of all removed ones, so an old receipt or block never matches a new message.
+
+use levada_types::{QueueId, limits};
+
+use super::Partition;
+use super::queue::Queue;
+use crate::effects::Effects;
+use crate::proto::QueueConfig;
+
+impl Partition {
+    /// An empty queue, if `id` is an implicit queue that has not been dropped.
+    pub(super) fn new_implicit(&self, id: QueueId) -> Option<Queue> {
+        id.subscription()?;
+        if self.dropped.contains_key(&id) {
+            return None;
+        }
+        // All replicas must agree on these values, so changing one requires a new format.
+        let config = QueueConfig {
+            queue: id.0,
+            version: 1,
+            visibility_timeout_ms: u64::from(limits::VISIBILITY_TIMEOUT_SECS_DEFAULT) * 1_000,
+            retention_ms: u64::from(limits::MESSAGE_RETENTION_SECS_MAX) * 1_000,
+            in_flight_max: limits::IN_FLIGHT_MAX,
+            ..QueueConfig::default()
+        };
+        let mut queue = Queue::new(config, self.format);
+        queue
+            .log
+            .skip_to(self.implicit_start, &mut Effects::default());
+        Some(queue)
+    }
+
+    pub(super) fn create_if_implicit(&mut self, id: QueueId) {
+        if id.subscription().is_some() && !self.queues.contains_key(&id) {
+            self.queues
+                .extend(self.new_implicit(id).map(|queue| (id, queue)));
+        }
+    }
+
+    pub(super) fn remove_if_idle(&mut self, id: QueueId) {
+        let is_empty = |queue: &Queue| queue.log.first_live_from() == queue.log.next_position();
+        if id.subscription().is_some()
+            && self.queues.get(&id).is_some_and(is_empty)
+            && let Some(queue) = self.queues.remove(&id)
+        {
+            self.implicit_start = self.implicit_start.max(queue.log.next_position());
+            if let Some(due) = queue.due {
+                self.due.remove(&(due, id));
+            }
+        }
+    }
+}

@@ -190,13 +190,13 @@ def test_a_full_account_can_drain_its_queue(tenant, server):
     eventually(lambda: not throttled(sqs.send_message, QueueUrl=url, MessageBody=BODY))
 
 
-def test_a_subscriber_throttles_another_accounts_topic_only_far_above_its_quota(tenant, server):
+def test_copies_for_a_subscriber_far_above_its_quota_are_held_back(tenant, server):
     owner, public = Tenant(server), policy(may("sqs:*", Principal="*"))
     sns, sqs = owner("sns"), owner("sqs")
     topic = sns.create_topic(Name="t", Attributes={"Policy": policy(may("sns:Subscribe", Principal="*"))})["TopicArn"]
     full, healthy = (new_queue(account, Policy=public) for account in (tenant, owner))
     sns.subscribe(TopicArn=topic, Protocol="sqs", Endpoint=healthy[1])
-    subscription = tenant("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=full[1])["SubscriptionArn"]
+    tenant("sns").subscribe(TopicArn=topic, Protocol="sqs", Endpoint=full[1])
 
     def publish(text, *queues):
         sns.publish(TopicArn=topic, Message=text)
@@ -211,9 +211,12 @@ def test_a_subscriber_throttles_another_accounts_topic_only_far_above_its_quota(
     # After a change of the quota, the next write waits for a new measurement.
     tenant.limit(stored_bytes="2kB")
     assert throttled(sqs.send_message, QueueUrl=full[0], MessageBody="x")
-    assert throttled(sns.publish, TopicArn=topic, Message="rejected")
-    sns.unsubscribe(SubscriptionArn=subscription)
-    publish("accepted", healthy)
+    publish("held", healthy)
+    assert not sqs.receive_message(QueueUrl=full[0], WaitTimeSeconds=2).get("Messages")
+    tenant.limit(stored_bytes="1GB")
+    (message,) = sqs.receive_message(QueueUrl=full[0], WaitTimeSeconds=20, VisibilityTimeout=3600)["Messages"]
+    assert json.loads(message["Body"])["Message"] == "held"
+    publish("accepted", full, healthy)
 
 
 def test_a_storage_quota_applies_immediately_after_a_restart():

@@ -14,7 +14,7 @@ use levada_outbound::{
 };
 use levada_sns::deliver::ExitSettings;
 use levada_sns::transport::{Push, PushAddresses, Senders};
-use levada_sns::{MessageSigner, Sns, SnsOptions};
+use levada_sns::{FanOutLimits, MessageSigner, Sns, SnsOptions};
 use levada_types::{AccountId, Region};
 use levada_wire::{Api, ApiRequest, AwsError};
 
@@ -68,6 +68,10 @@ impl Services {
                 signer: Arc::new(NoSigner),
                 signs_for_queues: false,
                 has_peers: false,
+                fan_out: FanOutLimits {
+                    direct_copies_max: 20,
+                    page_subscriptions_max: 3,
+                },
                 senders: senders.clone(),
                 exit: ExitSettings {
                     has_platforms: false,

@@ -42,7 +42,12 @@ pub struct State {
 
 impl Watcher for State {
     fn claimable(&self, router: &Router, queue: QueueId, partition: PartitionId) {
-        self.queues.note_ready(router.catalog(), queue, partition);
+        let catalog = router.catalog();
+        if !self.queues.note_ready(catalog, queue, partition)
+            && catalog.read(|rows| rows.topic(queue.0).is_some() || rows.next_queue_id() <= queue)
+        {
+            self.topics.fan_out_added.notify_one();
+        }
     }
 
     fn expired(&self, router: &Router, queue: QueueId, count: u64) {
@@ -51,6 +56,7 @@ impl Watcher for State {
 
     fn taken_over(&self, router: &Router, group: &Group) {
         self.queues.take_over(router.catalog(), group);
+        self.topics.fan_out_added.notify_one();
     }
 }
 

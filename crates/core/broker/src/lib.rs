@@ -58,7 +58,7 @@ pub use tables::blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 pub use tables::own::{Before, Put as PutResult};
 pub use tiering::{TIERING_TASK, TieringStatus, run_tiering};
 pub use topics::{
-    Audience, Destination, Outgoing, PublishError, ReplayWatch, Subscribed, Subscription, Topic,
-    keep_topics,
+    Audience, Destination, FanOutPage, Outgoing, PendingFanOut, PublishError, ReplayWatch,
+    Subscribed, Subscription, Topic, keep_topics,
 };
 pub use usage::StoredBytes;

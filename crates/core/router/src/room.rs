@@ -44,6 +44,13 @@ impl Router {
         full
     }
 
+    /// Whether the partition has a live majority with free space.
+    pub fn accepts_messages(&self, partition: PartitionId) -> bool {
+        self.route(partition)
+            .is_some_and(|route| route.is_healthy())
+            && self.has_space(partition)
+    }
+
     /// Whether the partition can store new messages without using any node's reserve.
     pub(crate) fn has_space(&self, partition: PartitionId) -> bool {
         let full = self.full_members();

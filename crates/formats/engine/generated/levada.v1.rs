@@ -958,6 +958,26 @@ pub struct Publish {
     pub version: u64,
     #[prost(message, repeated, tag = "3")]
     pub messages: ::prost::alloc::vec::Vec<PublishedMessage>,
+    /// From format 6 on, for a standard topic. If not 0, each message's first variant is stored for a fan-out to the
+    /// subscriptions up to this number, and `version` is ignored.
+    #[prost(uint64, tag = "4")]
+    pub fan_out_through: u64,
+}
+/// Sends a stored message to the next subscriptions and advances its cursor. The outcome is a `PublishOutcome`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ContinueFanOut {
+    #[prost(uint64, tag = "1")]
+    pub topic: u64,
+    #[prost(uint64, tag = "2")]
+    pub position: u64,
+    /// the expected cursor; otherwise the command is stale
+    #[prost(uint64, tag = "3")]
+    pub after: u64,
+    /// the new cursor
+    #[prost(uint64, tag = "4")]
+    pub through: u64,
+    #[prost(message, optional, tag = "5")]
+    pub message: ::core::option::Option<PublishedMessage>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PublishedMessage {
@@ -1424,7 +1444,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 110, 120, 121, 122, 123, 124, 130, 131"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 103, 110, 120, 121, 122, 123, 124, 130, 131"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1475,6 +1495,8 @@ pub mod command {
         Publish(super::Publish),
         #[prost(message, tag = "102")]
         Replay(super::Replay),
+        #[prost(message, tag = "103")]
+        ContinueFanOut(super::ContinueFanOut),
         #[prost(message, tag = "110")]
         RaiseFormat(super::RaiseFormat),
         #[prost(message, tag = "120")]

@@ -48,6 +48,7 @@ pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};
 pub use snapshot::RestoreError;
 pub use tier::{ObjectKey, TierUsage};
+pub use topic::fan_out::FanOut;
 pub use transfer::{OutboxItem, OutboxKind, Shipment, partition_of_group};
 pub use view::{Counts, Location, LogSlice, QueueView, ShardView, Waiting};
 

@@ -10,10 +10,13 @@
 //!
 //! Called by the partition, which owns the outboxes.
 
+pub(crate) mod fan_out;
+
 use std::collections::BTreeMap;
 
 use levada_types::{PartitionId, QueueId, Timestamp};
 
+use self::fan_out::FanOut;
 use crate::effects::Effects;
 use crate::fifo::dedup::{self, Deduplication};
 use crate::format::Format;
@@ -39,6 +42,7 @@ pub(crate) const PART_REPLAYS: u8 = 0x06;
 pub(crate) const PART_DEDUPLICATION: u8 = 0x07;
 /// Replaces the previous part if any ID has a group tag (format 6).
 const PART_TAGGED_DEDUPLICATION: u8 = 0x08;
+const PART_FAN_OUTS: u8 = 0x09;
 
 /// The progress of a replay.
 #[derive(Clone, Copy, Debug)]
@@ -77,6 +81,8 @@ pub(crate) struct Topic {
     deduplication: Deduplication,
     /// By subscription.
     replays: BTreeMap<u64, Replaying>,
+    /// By position.
+    pub(crate) fan_outs: BTreeMap<u64, FanOut>,
     /// Mirrors the partition's `due`.
     pub(crate) due: Option<Timestamp>,
 }
@@ -95,6 +101,7 @@ impl Topic {
             archive_from: 1,
             deduplication: Deduplication::default(),
             replays: BTreeMap::new(),
+            fan_outs: BTreeMap::new(),
             due: None,
         }
     }
@@ -370,6 +377,11 @@ impl Topic {
         } else {
             rows.put_all(PART_DEDUPLICATION, ids.iter(), Deduplication::write);
         }
+        rows.put_all(PART_FAN_OUTS, self.fan_outs.values(), |w, fan_out| {
+            w.u64(fan_out.position);
+            w.u64(fan_out.after);
+            w.u64(fan_out.last);
+        });
     }
 
     /// Reads one row that `encode` wrote, except the first, which is the configuration.
@@ -402,6 +414,15 @@ impl Topic {
             PART_TAGGED_DEDUPLICATION => {
                 while !r.is_empty() {
                     self.deduplication.restore_tagged(r.u64()?, &mut r)?;
+                }
+            }
+            PART_FAN_OUTS => {
+                while !r.is_empty() {
+                    self.add_fan_out(FanOut {
+                        position: r.u64()?,
+                        after: r.u64()?,
+                        last: r.u64()?,
+                    });
                 }
             }
             _ => self.log.load(part, suffix, value)?,

@@ -249,6 +249,7 @@ impl World {
         };
         let message_id = message.message_id.clone();
         let publish = proto::Publish {
+            fan_out_through: 0,
             topic: TOPIC,
             version: self.version,
             messages: vec![message],

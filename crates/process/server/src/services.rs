@@ -73,6 +73,7 @@ pub(crate) fn build(mut setup: Setup<'_>) -> Vec<Arc<dyn Service>> {
 
 fn sns(setup: &mut Setup<'_>) -> Arc<dyn Service> {
     let sns = Arc::new(levada_sns::Sns::new(levada_sns::SnsOptions {
+        fan_out: levada_sns::FanOutLimits::default(),
         signer: Arc::new(setup.signer.clone()),
         signs_for_queues: setup.config.delivery.sign_for_queues,
         has_peers: setup.config.peers.is_some(),

@@ -68,6 +68,46 @@ pub(crate) async fn narrowed(
     }))
 }
 
+/// Like [`narrowed`], without an index. The message has been acknowledged, so a policy that exceeds the work limit passes it.
+pub(crate) async fn narrowed_page(
+    expressions: &Expressions,
+    page: &Audience,
+    attributes: &MessageAttributeMap,
+    texts: &Messages<'_>,
+) -> Audience {
+    let (filtered, mut matching): (Vec<_>, Vec<_>) = page
+        .subscriptions
+        .iter()
+        .cloned()
+        .partition(|one| one.row.attribute("FilterPolicy").is_some());
+    let bytes = filtered
+        .iter()
+        .filter_map(|one| one.row.attribute("FilterPolicy"))
+        .map(str::len)
+        .sum();
+    let (account, attributes) = (page.topic.account, filter_attributes(attributes));
+    let policies: Vec<_> = expressions
+        .run_sized(account, bytes, || {
+            filtered
+                .iter()
+                .map(|one| (policy_of(&one.row), texts.for_key(&one.row.protocol)))
+                .collect()
+        })
+        .await;
+    let passed = expressions
+        .filter(account, &policies, |(policy, text), budget| {
+            policy.is_unfiltered() || policy.matches_message(&attributes, text, budget)
+        })
+        .await;
+    matching.extend(
+        filtered
+            .into_iter()
+            .zip(passed)
+            .filter_map(|(one, passes)| passes.then_some(one)),
+    );
+    page.with_only(matching)
+}
+
 /// The policies of exactly this version of the topic, for reading.
 async fn policies_of(
     expressions: &Expressions,

@@ -1,18 +1,20 @@
 //! Amazon SNS.
 //!
-//! `actions` handles requests, and `publisher` fans a message out to queues. Each push subscription has an internal delivery
-//! queue, which the workers in [`deliver`] drain.
+//! `actions` handles requests, and `publisher` sends a message to queues, or stores it for `fan_out`. Pushed messages wait in
+//! an internal delivery queue, which the workers in [`deliver`] drain.
 
 // A request is one future, and each layer below adds a level to its type.
 #![recursion_limit = "256"]
 
 mod actions;
 mod admin;
+mod admission;
 mod authorization;
 mod certificates;
 pub mod codec;
 pub mod deliver;
 mod documents;
+mod fan_out;
 mod filters;
 mod forms;
 mod limits;
@@ -34,6 +36,7 @@ mod target;
 mod topic;
 pub mod transport;
 
+pub use limits::FanOutLimits;
 pub use resource_types::RESOURCE_TYPES;
 pub use service::{API, Sns, SnsOptions};
 pub use sign::SigningError;

@@ -7,6 +7,24 @@ pub(crate) const CHANGE_ATTEMPTS_MAX: usize = 16;
 /// Attempts at a publish, each of which fails if the topic's subscriptions changed meanwhile. To fail this often in a
 /// row takes a topic that is subscribed to without a pause.
 pub(crate) const PUBLISH_ATTEMPTS_MAX: usize = 16;
+/// How large publishes are divided. The simulator uses small values.
+#[derive(Clone, Copy, Debug)]
+pub struct FanOutLimits {
+    /// A request that creates more copies (messages times matching subscriptions) is stored first and fanned out afterwards.
+    pub direct_copies_max: usize,
+    /// The subscriptions that one command of a fan-out serves. Each takes up to 500 bytes.
+    pub page_subscriptions_max: usize,
+}
+
+impl Default for FanOutLimits {
+    fn default() -> Self {
+        Self {
+            direct_copies_max: 4_096,
+            page_subscriptions_max: 2_048,
+        }
+    }
+}
+
 /// At most 1/`SIGNING_CORES_DIVISOR` of a node's cores sign for endpoints at one time.
 pub(crate) const SIGNING_CORES_DIVISOR: usize = 2;
 /// Limit of signatures that are kept for further receivers of the same messages, of half a KiB each.

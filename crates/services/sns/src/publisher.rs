@@ -1,8 +1,9 @@
 //! Turns validated messages into what a topic's part stores, and publishes them. Used by the gateway's actions and by
 //! workers of other services.
 
+pub(crate) mod stored;
+
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -11,12 +12,12 @@ use levada_broker::{
 };
 use levada_engine::proto::Published;
 use levada_host::Host;
-use levada_host::quotas::{QuotaExceeded, Quotas, Reservation};
 use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 use levada_wire::message::{StoredNotification, Uuid};
 
+use crate::admission::admit;
 use crate::codec::{self, Messages, SnsError, TopicAttributes, TopicFacts};
 use crate::forms::{Form, Forms};
 use crate::limits::PUBLISH_ATTEMPTS_MAX;
@@ -97,49 +98,10 @@ pub(crate) struct Publisher<'a> {
     pub(crate) is_from_client: bool,
 }
 
-/// Checks the storage quotas of the topic's owner and of the owner of each destination queue.
-async fn admit(
-    quotas: &Quotas,
-    topic: &Topic,
-    messages: &[Outgoing],
-    is_from_client: bool,
-) -> Result<Vec<Reservation>, QuotaExceeded> {
-    if !quotas.is_enabled() {
-        return Ok(Vec::new());
-    }
-    // By owner: the bytes of each message's first copy, and those of its further copies.
-    let mut demands = BTreeMap::<_, (usize, usize)>::new();
-    for message in messages {
-        let bytes = message.variants.iter().map(Bytes::len).max().unwrap_or(0);
-        let mut copies = BTreeMap::from([(topic.account, 0_usize)]);
-        for to in &message.destinations {
-            *copies.entry(to.queue.account).or_default() += 1;
-        }
-        for (owner, copies) in copies {
-            let (first, further) = demands.entry(owner).or_default();
-            *first += bytes;
-            *further += bytes * copies.saturating_sub(1);
-        }
-    }
-    let mut reservations = Vec::new();
-    for (owner, (first, further)) in demands {
-        let is_admitted = if owner == topic.account {
-            !is_from_client || quotas.try_store(owner, first).await
-        } else {
-            quotas.try_deliver(owner, first)
-        };
-        if !is_admitted {
-            return Err(quotas.reject_write(owner));
-        }
-        reservations.push(quotas.reserve_copies(owner, further)?);
-    }
-    Ok(reservations)
-}
-
 impl Publisher<'_> {
     /// Publishes messages to a topic. Returns a result for each. They go to the subscriptions that the
     /// topic has when its part takes them: if this node's version of the topic was older, the destinations are found
-    /// again.
+    /// again. Beyond `direct_copies_max` copies, a standard topic stores the messages for a fan-out.
     ///
     /// # Errors
     /// [`PublishError::Stale`] if the topic changed during every attempt.
@@ -148,11 +110,19 @@ impl Publisher<'_> {
         &self,
         topic: u64,
         messages: &[Message<'_>],
+        direct_copies_max: usize,
     ) -> Result<Result<Vec<Published>, AwsError>, PublishError> {
         for _ in 0..PUBLISH_ATTEMPTS_MAX {
+            // Checked first, because loading the audience of a large topic is slow.
+            if self.broker.unfiltered_subscriptions(topic) * messages.len() > direct_copies_max
+                && let Some(topic) = self.broker.topic(topic)
+                && self.broker.can_defer(&topic)
+            {
+                return self.store(&topic, messages).await;
+            }
             let audience = self.broker.audience(topic).ok_or(RouteError::NoSuchTopic)?;
             let of_topic = attributes_for_publishing(&audience.topic.row);
-            let mut outgoing = Vec::with_capacity(messages.len());
+            let (mut matches, mut copies) = (Vec::with_capacity(messages.len()), 0);
             let mut tally = Tally::default();
             for message in messages {
                 let attributes = message.outgoing.attributes;
@@ -172,20 +142,29 @@ impl Publisher<'_> {
                     }
                 };
                 tally.filtered_out += audience.subscriptions.len() - wanted.subscriptions.len();
+                copies += wanted.subscriptions.len();
+                if copies > direct_copies_max && self.broker.can_defer(&audience.topic) {
+                    return self.store(&audience.topic, messages).await;
+                }
+                matches.push(wanted);
+            }
+            let mut outgoing = Vec::with_capacity(messages.len());
+            for (message, wanted) in messages.iter().zip(matches) {
                 let addressed = self.addressed(&wanted, &of_topic, message, &mut tally);
                 outgoing.push(addressed.await?);
             }
-            let _reservations = match admit(
-                &self.host.quotas,
+            let admitted = match admit(
+                self.host,
                 &audience.topic,
-                &outgoing,
+                &mut outgoing,
                 self.is_from_client,
             )
             .await
             {
-                Ok(reservations) => reservations,
+                Ok(admitted) => admitted,
                 Err(exceeded) => return Ok(Err(exceeded.error("sns", "Publish"))),
             };
+            tally.delivered = tally.delivered.saturating_sub(admitted.held);
             let published = match (messages, &outgoing[..]) {
                 ([message], [one]) if message.is_once => {
                     self.broker.publish_once(&audience.topic, one).await

@@ -86,6 +86,11 @@ impl Recipient {
         self.suffix.is_empty()
     }
 
+    /// As documented: with raw delivery, a message of more attributes than a queue takes cannot be delivered.
+    const fn fits(&self, attributes: usize) -> bool {
+        !self.is_raw() || attributes <= MESSAGE_ATTRIBUTES_MAX
+    }
+
     fn text_for(&self) -> TextFor<'_> {
         match &self.platform {
             Some(platform) => TextFor::Platform(platform),
@@ -189,8 +194,7 @@ async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut F
         };
         let is_closed = queue.as_ref().is_some_and(|queue| !is_open(queue));
         found.refused += u64::from(is_closed);
-        // As documented: with raw delivery, a message of more attributes than a queue takes cannot be delivered.
-        let fits = is_pushed || !recipient.is_raw() || attributes <= MESSAGE_ATTRIBUTES_MAX;
+        let fits = is_pushed || recipient.fits(attributes);
         if !is_pushed && (is_closed || !fits || queue.is_none()) {
             found.errors.insert(index, fits);
         }
@@ -215,6 +219,26 @@ async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut F
         });
     }
     found
+}
+
+/// The queue that gets an SQS subscription's copy of a message with so many attributes: its own, or its dead-letter queue.
+pub(crate) fn queue_of(
+    host: &Host,
+    topic: &Topic,
+    row: &Subscription,
+    attributes: usize,
+) -> Option<Arc<Queue>> {
+    let recipient = Recipient::of(topic, row);
+    let own = match &recipient.target {
+        Some(Target::Queue(key)) if recipient.fits(attributes) => host.broker().known_queue(key),
+        _ => None,
+    };
+    own.filter(|queue| {
+        recipient
+            .queue_policy
+            .may_send(&host.access, topic, queue, host.now_ms())
+    })
+    .or_else(|| dead_letters(host, topic, &recipient))
 }
 
 /// The subscription's dead-letter queue, if it takes the message. A FIFO queue takes only messages of FIFO topics, as

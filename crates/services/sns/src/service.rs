@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join};
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, Ports};
@@ -46,6 +46,7 @@ impl Sns {
             has_peers: options.has_peers,
             state: State {
                 signer: options.signer,
+                fan_out: options.fan_out,
                 deliveries: Deliveries::new(options.exit, options.senders),
                 denied_by_queues: AtomicU64::new(0),
             },
@@ -158,7 +159,19 @@ impl Service for Sns {
     }
 
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
-        Box::pin(self.state.deliveries.run(host, &self.endpoint_signer))
+        let deliveries = &self.state.deliveries;
+        Box::pin(async {
+            join(
+                deliveries.run(host, &self.endpoint_signer),
+                deliveries.fan_out(
+                    host,
+                    &self.state.denied_by_queues,
+                    self.state.fan_out.page_subscriptions_max,
+                ),
+            )
+            .await
+            .0
+        })
     }
 
     fn on_ready<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, ()> {
@@ -188,6 +201,8 @@ pub struct SnsOptions {
     pub has_peers: bool,
     /// Which messages are stored in the outbox.
     pub exit: ExitSettings,
+    /// How large publishes are divided.
+    pub fan_out: crate::FanOutLimits,
     /// The configured protocols.
     pub senders: crate::transport::Senders,
 }

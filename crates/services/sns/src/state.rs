@@ -6,11 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use levada_host::prometheus::Page;
 
 use crate::deliver::Deliveries;
+use crate::limits::FanOutLimits;
 use crate::signer::MessageSigner;
 
 pub(crate) struct State {
     pub(crate) signer: Arc<dyn MessageSigner>,
     pub(crate) deliveries: Deliveries,
+    pub(crate) fan_out: FanOutLimits,
     /// Messages that the policies of queues denied.
     pub(crate) denied_by_queues: AtomicU64,
 }

@@ -60,17 +60,24 @@ impl State {
         })
     }
 
-    /// Messages of a queue became claimable in a part that this node leads.
-    pub(crate) fn note_ready(&self, catalog: &CatalogCopy, queue: QueueId, partition: PartitionId) {
+    /// Messages of a queue became claimable in a part that this node leads. Returns whether the queue is known.
+    pub(crate) fn note_ready(
+        &self,
+        catalog: &CatalogCopy,
+        queue: QueueId,
+        partition: PartitionId,
+    ) -> bool {
         // A queue that this node's catalog does not have yet may be a delivery queue: the worker catches up with the
         // catalog.
-        let is_pushed = match self.numbered(catalog, queue) {
+        let known = self.numbered(catalog, queue);
+        let is_pushed = match &known {
             Some(queue) => queue.subscription.is_some(),
             None => catalog.is_unheard_of(queue),
         };
         if is_pushed {
             self.ready.note(queue, partition);
         }
+        known.is_some()
     }
 
     /// This node has begun to lead the partition: notes what is claimable there already.

@@ -86,6 +86,11 @@ impl Broker {
         self.router.led_by_watch(partition).is_some()
     }
 
+    /// Whether a partition has a live majority with free space.
+    pub fn accepts_messages(&self, partition: PartitionId) -> bool {
+        self.router.accepts_messages(partition)
+    }
+
     /// Resolves when this node leads a partition.
     #[boxed]
     pub async fn until_leading(&self, partition: PartitionId) {

@@ -72,6 +72,16 @@ pub struct Audience {
 }
 
 impl Audience {
+    /// An audience that is not cached.
+    pub(super) fn of(topic: Arc<Topic>, rows: Vec<Arc<Row>>) -> Self {
+        Self {
+            topic,
+            subscriptions: renewed(None, rows),
+            attribute_weight: 0,
+            kept: Arc::default(),
+        }
+    }
+
     /// Its share of [`CACHED_MAX`]. A topic without subscriptions counts too.
     fn weight(&self) -> usize {
         (self.subscriptions.len() + self.attribute_weight + 1).min(WEIGHT_MAX)

@@ -7,6 +7,7 @@
 mod archive;
 mod audience;
 mod change;
+mod fan_out;
 mod keeper;
 mod publish;
 
@@ -23,6 +24,7 @@ use crate::cached::{Cached, OwnedName};
 pub use archive::ReplayWatch;
 pub use audience::{Audience, Subscription};
 pub use change::Subscribed;
+pub use fan_out::{FanOutPage, PendingFanOut};
 pub use keeper::keep_topics;
 pub use publish::{Destination, Outgoing, PublishError};
 
@@ -31,6 +33,7 @@ pub use publish::{Destination, Outgoing, PublishError};
 pub(crate) struct State {
     by_name: Cached<OwnedName, Topic>,
     audiences: audience::Audiences,
+    pub(crate) fan_out_added: tokio::sync::Notify,
 }
 
 /// One version of one topic; replaced as a whole when the catalog changes.

@@ -1,6 +1,7 @@
 //! Publishes messages to a topic's part. Answered when they, and everything needed to deliver them, are on the disks of
 //! a majority.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use levada_engine::proto::{
 };
 use levada_engine::{EncodedCommand, topic_config_of};
 use levada_router::{REQUEST_TIMEOUT, RouteError};
-use levada_types::{NodeId, PartitionId, boxed};
+use levada_types::{PartitionId, boxed};
 use thiserror::Error;
 use tokio::time::Instant;
 
@@ -21,6 +22,7 @@ use crate::{Broker, Queue};
 /// Attempts at one publish, between which its part is configured with the topic's version.
 const ATTEMPTS_MAX: usize = 3;
 /// A publish to a standard topic with more destinations is split into commands of this many, of under 500 bytes each.
+/// From format 6 on, SNS stores a fan-out instead.
 const CHUNK_DESTINATIONS_MAX: usize = 16_384;
 /// The largest command. A log entry that exceeds one peer message could never be replicated.
 const COMMAND_BYTES_MAX: usize = levada_rpc::limits::BODY_BYTES_MAX / 8 * 7;
@@ -95,7 +97,7 @@ impl Broker {
         if needs_chunks(topic, messages) {
             return Box::pin(self.publish_in_chunks(topic, part, messages)).await;
         }
-        self.publish_atomically(topic, part, messages).await
+        self.publish_atomically(topic, part, messages, 0).await
     }
 
     /// Commits one command for each chunk of a message's destinations. The first command validates the topic's version.
@@ -120,7 +122,7 @@ impl Broker {
                     ..*message
                 }];
                 let published = if results.is_empty() {
-                    self.publish_atomically(topic, part, &chunk).await?
+                    self.publish_atomically(topic, part, &chunk, 0).await?
                 } else {
                     self.publish_later_chunk(topic.row.topic, part, &chunk)
                         .await?
@@ -143,7 +145,7 @@ impl Broker {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
             let latest = self.topic(topic).ok_or(RouteError::NoSuchTopic)?;
-            match self.publish_atomically(&latest, part, chunk).await {
+            match self.publish_atomically(&latest, part, chunk, 0).await {
                 Err(PublishError::Stale) => {}
                 Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_PAUSE).await,
                 result => return result,
@@ -152,13 +154,14 @@ impl Broker {
         Err(RouteError::Unavailable.into())
     }
 
-    async fn publish_atomically(
+    pub(super) async fn publish_atomically(
         &self,
         topic: &Topic,
         part: PartitionId,
         messages: &[Outgoing],
+        fan_out_through: u64,
     ) -> Result<Vec<Published>, PublishError> {
-        let publish = self.publish_command(topic, part, messages);
+        let publish = self.publish_command(topic, part, messages, fan_out_through);
         let command = EncodedCommand::from(command::Kind::Publish(publish));
         if command.size() > COMMAND_BYTES_MAX {
             return Err(PublishError::TooLarge);
@@ -187,6 +190,20 @@ impl Broker {
             // Only a single command can be deduplicated.
             return self.publish(topic, messages).await;
         }
+        match self.try_once(topic, message, 0).await? {
+            Some(published) => Ok(published),
+            None => self.publish(topic, messages).await,
+        }
+    }
+
+    /// `None` if the topic has rejected every attempt.
+    pub(super) async fn try_once(
+        &self,
+        topic: &Topic,
+        message: &Outgoing,
+        fan_out_through: u64,
+    ) -> Result<Option<Vec<Published>>, RouteError> {
+        let messages = std::slice::from_ref(message);
         // The part that remembers it must be the same for every node.
         let part = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
         self.router.check_capacity(part)?;
@@ -194,11 +211,16 @@ impl Broker {
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
         // A refusal is remembered as a success is, so each attempt has a number of its own.
         for attempt in 1..=ATTEMPTS_MAX as u64 {
-            let kind = command::Kind::Publish(self.publish_command(topic, part, messages));
+            let kind = command::Kind::Publish(self.publish_command(
+                topic,
+                part,
+                messages,
+                fan_out_through,
+            ));
             let written = route.write_once((origin, attempt), vec![kind], REQUEST_TIMEOUT);
             match written.await?.kind {
                 Some(outcome::Kind::Publish(done)) if done.status() == PublishStatus::Done => {
-                    return Ok(done.published);
+                    return Ok(Some(done.published));
                 }
                 Some(outcome::Kind::Misconfigured(_)) => {
                     self.bring_up_topic(topic.row.topic, part).await?
@@ -206,12 +228,34 @@ impl Broker {
                 _ => {}
             }
         }
-        self.publish(topic, messages).await
+        Ok(None)
     }
 
-    fn publish_command(&self, topic: &Topic, part: PartitionId, messages: &[Outgoing]) -> Publish {
-        let leader = self.router.route(part).and_then(|route| route.leader());
-        let messages = messages.iter().map(|message| PublishedMessage {
+    fn publish_command(
+        &self,
+        topic: &Topic,
+        part: PartitionId,
+        messages: &[Outgoing],
+        fan_out_through: u64,
+    ) -> Publish {
+        Publish {
+            topic: topic.row.topic,
+            version: topic.row.version,
+            messages: messages
+                .iter()
+                .map(|message| self.published_message(part, message))
+                .collect(),
+            fan_out_through,
+        }
+    }
+
+    pub(super) fn published_message(
+        &self,
+        part: PartitionId,
+        message: &Outgoing,
+    ) -> PublishedMessage {
+        let mut distance = self.distance_from(part);
+        PublishedMessage {
             message_id: Bytes::copy_from_slice(&message.message_id),
             group: message.group.clone(),
             deduplication: message
@@ -221,17 +265,12 @@ impl Broker {
             destinations: message
                 .destinations
                 .iter()
-                .filter_map(|to| self.resolve(to, leader, &message.group))
+                .filter_map(|to| resolve(to, &message.group, &mut distance))
                 .collect(),
-        });
-        Publish {
-            topic: topic.row.topic,
-            version: topic.row.version,
-            messages: messages.collect(),
         }
     }
 
-    async fn publish_at(
+    pub(super) async fn publish_at(
         &self,
         topic: u64,
         part: PartitionId,
@@ -273,43 +312,50 @@ impl Broker {
         to: &Destination,
         group: &str,
     ) -> Option<proto::Destination> {
-        let route = topic
-            .partitions()
-            .first()
-            .and_then(|part| self.router.route(*part));
-        self.resolve(to, route.and_then(|route| route.leader()), group)
+        resolve(
+            to,
+            group,
+            &mut self.distance_from(*topic.partitions().first()?),
+        )
     }
 
-    /// Chooses the part of the queue that gets the copy. Of a FIFO queue it is the group's, so that each group stays in
-    /// order; of a standard queue one with the same leader as the publishing part, else one with a live leader.
-    fn resolve(
-        &self,
-        to: &Destination,
-        leader: Option<NodeId>,
-        group: &str,
-    ) -> Option<proto::Destination> {
-        let parts = &to.queue.partitions;
-        let partition = if to.queue.settings.fifo {
-            to.queue.partition_for(group, 0)
-        } else if let [only] = parts[..] {
-            Some(only)
-        } else {
-            let parts = parts.iter().copied();
-            parts.min_by_key(|part| match self.router.route(*part) {
-                Some(route) if route.is_healthy() => u8::from(route.leader() != leader),
-                _ => 2,
+    /// Ranks partitions as destinations of `source`: itself, those with the same leader, other available ones, and the rest.
+    fn distance_from(&self, source: PartitionId) -> impl FnMut(PartitionId) -> u8 {
+        let leader_of = |part| self.router.route(part).and_then(|route| route.leader());
+        let mut known = BTreeMap::from([(source, 0)]);
+        move |part| {
+            *known.entry(part).or_insert_with(|| {
+                if self.router.accepts_messages(part) {
+                    1 + u8::from(leader_of(part) != leader_of(source))
+                } else {
+                    3
+                }
             })
-        };
-        Some(proto::Destination {
-            queue: to.queue.id.0,
-            partition: partition?.0,
-            variant: to.variant,
-            suffix: to.suffix.clone(),
-            subscription: to.subscription,
-            numbered: to.numbered,
-            replay: to.replay,
-        })
+        }
     }
+}
+
+/// Chooses the part of the queue that gets the copy. Of a FIFO queue it is the group's, so that each group stays in
+/// order; of a standard queue it is the nearest.
+fn resolve(
+    to: &Destination,
+    group: &str,
+    distance: &mut impl FnMut(PartitionId) -> u8,
+) -> Option<proto::Destination> {
+    let partition = match to.queue.partitions[..] {
+        _ if to.queue.settings.fifo => to.queue.partition_for(group, 0),
+        [only] => Some(only),
+        ref parts => parts.iter().copied().min_by_key(|part| distance(*part)),
+    };
+    Some(proto::Destination {
+        queue: to.queue.id.0,
+        partition: partition?.0,
+        variant: to.variant,
+        suffix: to.suffix.clone(),
+        subscription: to.subscription,
+        numbered: to.numbered,
+        replay: to.replay,
+    })
 }
 
 /// A FIFO topic deduplicates, orders and archives whole commands, so its publishes are never split.

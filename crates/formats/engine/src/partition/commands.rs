@@ -48,6 +48,7 @@ impl Partition {
             command::Kind::RestoreRecords(c) => self.restore_records(&c, fx),
             command::Kind::ConfigureTopic(c) => self.configure_topic(c.config, fx),
             command::Kind::Publish(c) => self.publish(c, fx),
+            command::Kind::ContinueFanOut(c) => self.continue_fan_out(c, fx),
             command::Kind::Replay(c) => self.replay(c, fx),
             command::Kind::RaiseFormat(c) => Ok(self.raise_format(c.format)),
             command::Kind::StartUpload(c) => self.start_upload(&c),

@@ -114,6 +114,11 @@ impl Partition {
             return 0;
         };
         self.transfers.drop_records(id, &positions);
+        if let Some(topic) = self.topics.get_mut(&id) {
+            topic
+                .fan_outs
+                .retain(|position, _| !positions.contains(position));
+        }
         if let Some(queue) = self.queues.get_mut(&id) {
             queue.discard(self.at, &mut Effects::default(), &positions);
         }

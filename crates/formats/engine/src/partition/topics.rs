@@ -7,9 +7,10 @@ use levada_types::QueueId;
 use super::Partition;
 use crate::effects::Effects;
 use crate::proto::{
-    Done, Misconfigured, Publish, PublishOutcome, PublishStatus, Replay, ReplayOutcome,
-    TopicConfig, outcome,
+    ContinueFanOut, Done, Misconfigured, Publish, PublishOutcome, PublishStatus, Replay,
+    ReplayOutcome, TopicConfig, outcome,
 };
+use crate::topic::fan_out::{FAN_OUTS_MAX, FanOut};
 use crate::topic::{Out, Topic, WAITING_ITEMS_MAX};
 
 impl Partition {
@@ -52,6 +53,18 @@ impl Partition {
         let Some(topic) = self.topics.get_mut(&id) else {
             return Err(self.misconfigured(c.topic));
         };
+        if c.fan_out_through != 0 {
+            if topic.fan_outs.len() >= FAN_OUTS_MAX {
+                return Ok(answer(PublishStatus::Full, Vec::new()));
+            }
+            let stored = c
+                .messages
+                .into_iter()
+                .map(|message| topic.start_fan_out(at, message, c.fan_out_through, fx))
+                .collect();
+            self.reschedule(id);
+            return Ok(answer(PublishStatus::Done, stored));
+        }
         if c.version > topic.config.version {
             return Err(Misconfigured {
                 queue: c.topic,
@@ -74,6 +87,41 @@ impl Partition {
         let published = published.collect();
         self.reschedule(id);
         Ok(answer(PublishStatus::Done, published))
+    }
+
+    pub(super) fn continue_fan_out(
+        &mut self,
+        c: ContinueFanOut,
+        fx: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
+        let id = QueueId(c.topic);
+        let Some(topic) = self.topics.get_mut(&id) else {
+            return Err(self.misconfigured(c.topic));
+        };
+        let status = if self.transfers.waiting() >= WAITING_ITEMS_MAX {
+            PublishStatus::Full
+        } else {
+            topic.continue_fan_out(
+                self.at,
+                c,
+                &mut Out {
+                    transfers: &mut self.transfers,
+                    effects: fx,
+                },
+            )
+        };
+        self.reschedule(id);
+        Ok(outcome::Kind::Publish(PublishOutcome {
+            status: status.into(),
+            published: Vec::new(),
+        }))
+    }
+
+    /// For each topic with unfinished fan-outs: the oldest one, and their number.
+    pub fn fan_outs(&self) -> impl Iterator<Item = (QueueId, FanOut, usize)> + '_ {
+        self.topics.iter().filter_map(|(id, topic)| {
+            Some((*id, *topic.fan_outs.values().next()?, topic.fan_outs.len()))
+        })
     }
 
     pub(super) fn replay(

@@ -59,6 +59,7 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
     let publish = (number(), number(), prop::collection::vec(message, 0..3)).prop_map(
         |(topic, version, messages)| {
             command::Kind::Publish(proto::Publish {
+                fan_out_through: 0,
                 topic,
                 version,
                 messages,

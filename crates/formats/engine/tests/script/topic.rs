@@ -29,6 +29,7 @@ impl Script {
             destinations: destinations(words).collect(),
         };
         command::Kind::Publish(proto::Publish {
+            fan_out_through: 0,
             topic,
             version: words.number("version").unwrap_or(self.versions),
             messages: vec![message],

@@ -38,7 +38,14 @@ pub(super) async fn publish(
     };
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
         encryption::check_key(cx, &topic)?;
-        match publisher.publish(topic.row.topic, messages).await {
+        match publisher
+            .publish(
+                topic.row.topic,
+                messages,
+                cx.state.fan_out.direct_copies_max,
+            )
+            .await
+        {
             Ok(Err(rejection)) => return Err(rejection.into()),
             Ok(Ok(published)) => {
                 let number = topic.row.topic;

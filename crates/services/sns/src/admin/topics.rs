@@ -1,6 +1,6 @@
 //! Admin operations on topics, their subscriptions and delivery backlogs.
 //!
-//! Only push subscriptions have a delivery queue, and therefore a backlog. A count is null if the leader of a partition did
+//! A subscribed queue has a backlog only while its copies are held back. A count is null if the leader of a partition did
 //! not respond.
 
 use std::sync::Arc;
@@ -58,7 +58,7 @@ pub(super) async fn show(
     let rows = broker.subscriptions_of_topic(topic.row.topic, after, PAGE);
     let queues: Vec<Arc<Queue>> = rows
         .iter()
-        .filter_map(|row| broker.queue(QueueId(row.queue)))
+        .filter_map(|row| broker.queue(row.backlog_queue()))
         .collect();
     let holds = broker.look_at_queues(&queues).await;
     let last = rows.last().filter(|_| rows.len() == PAGE);
@@ -94,7 +94,8 @@ pub(super) fn subscription(
             detail: failure.message,
             delivered_since: false,
         });
-    let held = whole(QueueId(row.queue), holds);
+    let held = whole(row.backlog_queue(), holds)
+        .filter(|held| row.queue != 0 || held.counts.ready + held.counts.in_flight > 0);
     model::Subscription {
         number: row.number.to_string(),
         topic: None,
@@ -108,7 +109,7 @@ pub(super) fn subscription(
         is_pushed: row.queue != 0,
         backlog: held.map(|h| h.counts.ready + h.counts.in_flight + h.counts.delayed),
         oldest_age_ms: held.and_then(|h| h.oldest_age_ms),
-        last_error: match last_error(QueueId(row.queue), holds) {
+        last_error: match last_error(row.backlog_queue(), holds) {
             // The delivery queue also has the status code.
             Some(error)
                 if !error.delivered_since
@@ -176,15 +177,11 @@ pub(super) async fn failing(host: &Host, scope: &Scope) -> Value {
         let mut rows = Vec::new();
         for topic in &topics {
             let of_topic = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
-            let has_failures = host.deliveries.has_failures(&topic.arn());
-            let candidates = of_topic
-                .into_iter()
-                .filter(|row| row.queue != 0 || has_failures);
-            rows.extend(candidates.map(|row| (topic, row)));
+            rows.extend(of_topic.into_iter().map(|row| (topic, row)));
         }
         let queues = rows
             .iter()
-            .filter_map(|(_, row)| broker.queue(QueueId(row.queue)));
+            .filter_map(|(_, row)| broker.queue(row.backlog_queue()));
         let holds = broker.look_at_queues(&queues.collect::<Vec<_>>()).await;
         for (topic, row) in &rows {
             let mut shown = subscription(host, &topic.arn(), row, &holds);

@@ -7,7 +7,7 @@ use levada_host::admin::{Holds, ViewError};
 use levada_host::delivery::Route;
 use levada_host::regions::is_internal;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
-use levada_types::{AccountId, QueueId};
+use levada_types::AccountId;
 use serde::Deserialize;
 
 use super::topics::subscription;
@@ -54,7 +54,7 @@ async fn graph(host: &Host, account: AccountId) -> Graph {
     }
     let queues: Vec<_> = rows
         .iter()
-        .filter_map(|(_, row)| broker.queue(QueueId(row.queue)))
+        .filter_map(|(_, row)| broker.queue(row.backlog_queue()))
         .collect();
     let parts = broker.look_at_queues(&queues).await;
     for (topic, row) in rows {

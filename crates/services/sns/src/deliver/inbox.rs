@@ -95,6 +95,8 @@ impl PartInbox {
         };
         let broker = host.broker().clone();
         let known = Known::load(&broker, number).await?;
+        // The copies for a subscribed queue are moved, never pushed.
+        let known = known.filter(|known| known.row.queue != 0);
         Ok(known.map(|known| Self {
             settings: Settings::of(&known.topic, &known.row, queue.partitions.len()),
             known: Mutex::new(known),

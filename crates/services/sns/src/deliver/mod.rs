@@ -3,6 +3,7 @@
 
 mod dispatch;
 mod exit;
+mod held;
 mod inbox;
 mod limits;
 mod outbound_message;
@@ -19,6 +20,7 @@ mod worker;
 mod workers;
 
 use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -38,6 +40,7 @@ pub use self::signer::NodeSigner;
 use self::statuses::Statuses;
 use crate::certificates;
 use crate::documents::DocumentSigner;
+use crate::fan_out::FanOuts;
 use crate::replays::carry_out_replays;
 use crate::signer::MessageSigner;
 use crate::transport::Senders;
@@ -52,6 +55,9 @@ pub(crate) struct Deliveries {
     /// Created on first use, because the host is built after its services.
     exit: OnceLock<Exit>,
     statuses: Arc<Statuses>,
+    /// The delivery queues that wait for a worker.
+    waiting: Arc<AtomicUsize>,
+    pending_fan_outs: AtomicUsize,
     stop: CancellationToken,
     tasks: TaskTracker,
 }
@@ -63,6 +69,8 @@ impl Deliveries {
             senders,
             exit: OnceLock::new(),
             statuses: Arc::default(),
+            waiting: Arc::default(),
+            pending_fan_outs: AtomicUsize::new(0),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
         }
@@ -78,6 +86,7 @@ impl Deliveries {
             Arc::clone(host),
             Arc::new(transport),
             Arc::clone(&self.statuses),
+            Arc::clone(&self.waiting),
             stop.clone(),
         );
         let host = Arc::clone(host);
@@ -92,6 +101,24 @@ impl Deliveries {
             std::panic::resume_unwind(panic);
         }
         std::future::pending().await
+    }
+
+    /// Continues stored fan-outs. `refused` counts the copies that queues' policies refuse.
+    pub(crate) async fn fan_out(
+        &self,
+        host: &Host,
+        refused: &AtomicU64,
+        page_max: usize,
+    ) -> Infallible {
+        FanOuts {
+            host,
+            refused,
+            page_max,
+            waiting: &self.waiting,
+            backlog: &self.pending_fan_outs,
+        }
+        .run()
+        .await
     }
 
     /// Stops receiving, waits briefly for attempts in flight, and releases the other messages for the next leader.
@@ -109,6 +136,12 @@ impl Deliveries {
 
     pub(crate) fn write_metrics(&self, page: &mut Page) {
         statuses::write_metrics(page, &self.statuses);
+        page.single(
+            "levada_sns_pending_fan_outs",
+            "gauge",
+            "Messages of large topics that this node has yet to send to all subscriptions",
+            self.pending_fan_outs.load(Ordering::Relaxed),
+        );
     }
 
     fn exit(&self, host: &Host) -> &Exit {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use levada_broker::Queue;
 use levada_host::Host;
@@ -16,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error};
 
 use super::dispatch::Dispatcher;
+use super::held::HeldCopies;
 use super::inbox::PartInbox;
 use super::limits::{TURN, TURN_CHECK_EVERY, WORKERS_MAX};
 use super::statuses::Statuses;
@@ -29,6 +31,7 @@ pub(super) async fn run(
     host: Arc<Host>,
     transport: Arc<Dispatcher>,
     statuses: Arc<Statuses>,
+    waiting: Arc<AtomicUsize>,
     stop: CancellationToken,
 ) {
     let broker = host.broker().clone();
@@ -58,6 +61,7 @@ pub(super) async fn run(
             () = tokio::time::sleep(TURN_CHECK_EVERY), if !workers.waiting.is_empty() => workers.take_turns(),
         }
         workers.start_waiting();
+        waiting.store(workers.waiting.len(), Ordering::Relaxed);
     }
     // They stop by themselves, as their tokens are children of `stop`.
     while workers.running.exited().await.is_some() {}
@@ -159,6 +163,18 @@ async fn work(
     wake: Wakeup,
     stop: CancellationToken,
 ) {
+    if let Some(number) = queue.subscription
+        && let Ok(Some(row)) = host.broker().find_subscription(number).await
+        && row.queue == 0
+    {
+        let held = HeldCopies {
+            host: &host,
+            queue: &queue,
+            partition,
+        };
+        // Boxed, so that it does not enlarge every push worker.
+        return Box::pin(held.forward(number, &stop)).await;
+    }
     let clock = host.broker().clock();
     let inbox = PartInbox::open(host, queue, partition, wake, stop.clone()).await;
     let inbox = match inbox {

@@ -32,6 +32,8 @@ pub(super) struct Topic {
     subscriptions: BTreeSet<u64>,
     /// How many of them are not confirmed.
     pending: usize,
+    /// How many are confirmed and have no filter policy.
+    unfiltered: usize,
 }
 
 /// Topics and subscriptions, and their indexes.
@@ -105,6 +107,14 @@ impl Catalog {
             pending: topic.pending,
             deleted: topic.row.subscriptions_deleted,
         }
+    }
+
+    /// The number of a topic's subscriptions that get every message.
+    pub fn unfiltered_subscriptions(&self, topic: u64) -> usize {
+        self.topics
+            .rows
+            .get(&topic)
+            .map_or(0, |topic| topic.unfiltered)
     }
 
     /// A subscription, by its number, unless its topic was deleted.
@@ -411,6 +421,7 @@ impl Topics {
                     row,
                     subscriptions: BTreeSet::new(),
                     pending: 0,
+                    unfiltered: 0,
                 };
                 self.rows.insert(topic.row.topic, topic);
             }
@@ -424,10 +435,14 @@ impl Topics {
             topic.pending = topic
                 .pending
                 .saturating_sub(usize::from(!old.is_confirmed()));
+            topic.unfiltered = topic
+                .unfiltered
+                .saturating_sub(old.gets_everything().into());
             self.index.remove(old, &topic.row.region);
         }
         topic.subscriptions.insert(row.number);
         topic.pending += usize::from(!row.is_confirmed());
+        topic.unfiltered += usize::from(row.gets_everything());
         self.index.insert(&row, &topic.row.region);
         self.subscriptions.insert(row.number, Arc::new(row));
         Ok(())
@@ -440,6 +455,9 @@ impl Topics {
             topic.pending = topic
                 .pending
                 .saturating_sub(usize::from(!row.is_confirmed()));
+            topic.unfiltered = topic
+                .unfiltered
+                .saturating_sub(row.gets_everything().into());
             topic.row.subscriptions_deleted += 1;
             self.index.remove(&row, &topic.row.region);
         }

@@ -109,6 +109,10 @@ impl Subscription {
         self.token.is_none()
     }
 
+    pub(super) fn gets_everything(&self) -> bool {
+        self.is_confirmed() && self.attribute("FilterPolicy").is_none()
+    }
+
     pub(super) fn is_of(&self, topic: u64, protocol: &str, endpoint: &str) -> bool {
         self.topic == topic && *self.protocol == *protocol && *self.endpoint == *endpoint
     }

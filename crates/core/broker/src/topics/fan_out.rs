@@ -1,0 +1,187 @@
+//! Stores a message for a large topic in one write. The leader of its partition then sends it to one page of subscriptions
+//! after another (ADR 76).
+
+use std::sync::Arc;
+
+use levada_engine::proto::{ContinueFanOut, PublishStatus, Published, Record, command};
+use levada_engine::{FAN_OUT_FORMAT, FanOut, Subscription as Row};
+use levada_router::RouteError;
+use levada_types::{PartitionId, QueueId, boxed};
+
+use super::{Audience, Outgoing, PublishError, Topic};
+use crate::Broker;
+
+/// Fan-outs pause while a partition has this many items to ship, so that they leave room for direct publishes.
+const OUTBOX_ITEMS_MAX: usize = 16_384;
+/// The attributes, such as filter policies, of one page.
+const PAGE_ATTRIBUTE_BYTES_MAX: usize = 4 << 20;
+
+/// The oldest unfinished fan-out in one part of a topic.
+#[derive(Clone, Copy, Debug)]
+pub struct PendingFanOut {
+    /// The topic's number.
+    pub topic: u64,
+    /// The part.
+    pub partition: PartitionId,
+    /// The part's unfinished fan-outs, including this one.
+    pub backlog: usize,
+    progress: FanOut,
+}
+
+/// The next subscriptions of a fan-out.
+pub struct FanOutPage {
+    /// The confirmed ones among them.
+    pub audience: Audience,
+    through: u64,
+}
+
+impl Broker {
+    /// Whether a topic can store fan-outs and hold back copies. A FIFO topic cannot, because both change the order.
+    pub fn can_defer(&self, topic: &Topic) -> bool {
+        !topic.is_fifo() && self.format() >= FAN_OUT_FORMAT
+    }
+
+    /// The number of a topic's subscriptions that get every message.
+    pub fn unfiltered_subscriptions(&self, topic: u64) -> usize {
+        self.router
+            .catalog()
+            .read(|catalog| catalog.unfiltered_subscriptions(topic))
+    }
+
+    /// Atomically stores each message's first variant, for all subscriptions that exist now. With `is_once`, a single message
+    /// is deduplicated as in [`Self::publish_once`].
+    #[boxed]
+    pub async fn start_fan_out(
+        &self,
+        topic: &Topic,
+        messages: &[Outgoing],
+        is_once: bool,
+    ) -> Result<Vec<Published>, PublishError> {
+        // This replaces the version check, which a topic that is subscribed to continuously would never pass.
+        self.router.catch_up_catalog().await?;
+        let through = self
+            .router
+            .catalog()
+            .read(|catalog| catalog.next_queue_id().0 - 1);
+        if let (true, [message]) = (is_once, messages)
+            && let Some(published) = self.try_once(topic, message, through).await?
+        {
+            return Ok(published);
+        }
+        let part = self.router.part_for_send(topic.partitions())?;
+        self.publish_atomically(topic, part, messages, through)
+            .await
+    }
+
+    /// The fan-outs in the partitions that this node leads.
+    pub fn pending_fan_outs(&self) -> Vec<PendingFanOut> {
+        let mut pending = Vec::new();
+        for group in self
+            .router
+            .hosted()
+            .iter()
+            .filter(|group| self.leads_part(group.id()))
+        {
+            group.read(|state| {
+                pending.extend(
+                    state
+                        .fan_outs()
+                        .map(|(topic, progress, backlog)| PendingFanOut {
+                            topic: topic.0,
+                            partition: state.id(),
+                            backlog,
+                            progress,
+                        }),
+                )
+            });
+        }
+        pending
+    }
+
+    /// Resolves when [`Self::pending_fan_outs`] may have gained an entry. For one caller only.
+    pub async fn fan_out_added(&self) {
+        self.state.topics.fan_out_added.notified().await;
+    }
+
+    /// Whether the partition has room for another page. Items for unavailable partitions do not count.
+    pub fn has_room_for_page(&self, partition: PartitionId) -> bool {
+        let group = self.router.led_by_watch(partition);
+        let Some(group) = group.filter(|_| self.router.accepts_messages(partition)) else {
+            return false;
+        };
+        let mut destinations = group.read(|state| state.outbox_destinations());
+        destinations.retain(|to| self.router.accepts_messages(*to));
+        group.read(|state| {
+            destinations
+                .iter()
+                .map(|to| state.outbox_len(*to))
+                .sum::<usize>()
+        }) < OUTBOX_ITEMS_MAX
+    }
+
+    /// The stored message.
+    #[boxed]
+    pub async fn fan_out_record(&self, pending: &PendingFanOut) -> Result<Record, RouteError> {
+        let group = self
+            .router
+            .led_by_watch(pending.partition)
+            .ok_or(RouteError::Unavailable)?;
+        let record =
+            self.router
+                .records()
+                .record(&group, QueueId(pending.topic), pending.progress.position);
+        record.await.ok_or(RouteError::Unavailable)
+    }
+
+    /// Up to `max` subscriptions after the cursor.
+    #[boxed]
+    pub async fn fan_out_page(
+        &self,
+        pending: &PendingFanOut,
+        max: usize,
+    ) -> Result<FanOutPage, RouteError> {
+        self.router.catch_up_catalog().await?;
+        let FanOut { after, last, .. } = pending.progress;
+        let topic = self.topic(pending.topic).ok_or(RouteError::NoSuchTopic)?;
+        let (mut rows, mut bytes, mut through) = (Vec::<Arc<Row>>::new(), 0, last);
+        let next = self.subscriptions_of_topic(pending.topic, after, max.max(1) + 1);
+        for row in next.into_iter().take_while(|row| row.number <= last) {
+            if rows.len() == max.max(1) || bytes > PAGE_ATTRIBUTE_BYTES_MAX {
+                through = row.number - 1;
+                break;
+            }
+            bytes += row
+                .attributes()
+                .map(|(_, value)| value.len())
+                .sum::<usize>();
+            rows.push(row);
+        }
+        rows.retain(|row| row.is_confirmed());
+        Ok(FanOutPage {
+            audience: Audience::of(topic, rows),
+            through,
+        })
+    }
+
+    /// Sends `message` to its destinations and advances the cursor past the page. Returns false if that was not done, because
+    /// the cursor has moved or the outboxes are full.
+    #[boxed]
+    pub async fn continue_fan_out(
+        &self,
+        pending: &PendingFanOut,
+        page: &FanOutPage,
+        message: &Outgoing,
+    ) -> Result<bool, RouteError> {
+        let command = command::Kind::ContinueFanOut(ContinueFanOut {
+            topic: pending.topic,
+            position: pending.progress.position,
+            after: pending.progress.after,
+            through: page.through,
+            message: Some(self.published_message(pending.partition, message)),
+        });
+        let outcome = self
+            .publish_at(pending.topic, pending.partition, command.into())
+            .await?;
+        Ok(outcome.status() == PublishStatus::Done)
+    }
+}

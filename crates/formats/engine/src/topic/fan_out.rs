@@ -1,0 +1,83 @@
+//! Messages that are acknowledged first, and then sent to their subscriptions page by page (ADR 76).
+//!
+//! One command adds a page's outbox items and advances the cursor, so each subscription gets the message exactly once.
+
+use levada_types::Timestamp;
+
+use super::{Out, Topic};
+use crate::effects::Effects;
+use crate::proto::{ContinueFanOut, PublishStatus, Published, PublishedMessage, Record};
+
+/// Unfinished fan-outs in one part of a topic, from which publishers are throttled.
+pub(crate) const FAN_OUTS_MAX: usize = 10_000;
+
+/// The progress of a stored message through its topic's subscriptions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FanOut {
+    /// The message's position in the topic's log, which is held until the end.
+    pub position: u64,
+    /// The subscriptions up to this number have been served.
+    pub after: u64,
+    /// Subscriptions with higher numbers were created after the message was published.
+    pub last: u64,
+}
+
+impl Topic {
+    pub(crate) fn start_fan_out(
+        &mut self,
+        at: Timestamp,
+        message: PublishedMessage,
+        last: u64,
+        effects: &mut Effects,
+    ) -> Published {
+        let record = Record {
+            sent_at: at.as_millis(),
+            message_id: message.message_id.clone(),
+            payload: message.variants.into_iter().next().unwrap_or_default(),
+            ..Record::default()
+        };
+        let position = self.log.append(record, at, effects);
+        self.add_fan_out(FanOut {
+            position,
+            after: 0,
+            last,
+        });
+        effects.add_wake(self.log.queue(), 1);
+        Published {
+            position,
+            message_id: message.message_id,
+            duplicate: false,
+        }
+    }
+
+    pub(super) fn add_fan_out(&mut self, fan_out: FanOut) {
+        self.log.hold(fan_out.position);
+        self.fan_outs.insert(fan_out.position, fan_out);
+    }
+
+    pub(crate) fn continue_fan_out(
+        &mut self,
+        at: Timestamp,
+        command: ContinueFanOut,
+        out: &mut Out<'_>,
+    ) -> PublishStatus {
+        let fan_out = self.fan_outs.get_mut(&command.position);
+        let Some(fan_out) = fan_out
+            .filter(|fan_out| fan_out.after == command.after && command.after < command.through)
+        else {
+            return PublishStatus::Stale;
+        };
+        fan_out.after = command.through;
+        if fan_out.after >= fan_out.last {
+            self.fan_outs.remove(&command.position);
+            self.release(command.position, false, out.effects);
+        }
+        if let Some(message) = command
+            .message
+            .filter(|message| !message.destinations.is_empty())
+        {
+            self.append(at, message, out);
+        }
+        PublishStatus::Done
+    }
+}

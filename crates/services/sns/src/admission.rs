@@ -1,0 +1,118 @@
+//! Decides where the copies of published messages can be stored.
+//!
+//! If a subscribed queue is unavailable, or belongs to another account that is over its quota, a standard topic holds the copy
+//! back in the subscription's implicit queue. `deliver/held.rs` moves it on later. Other subscribers are unaffected.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use levada_broker::{Broker, Outgoing, Queue, Topic};
+use levada_host::Host;
+use levada_host::quotas::{QuotaExceeded, Reservation};
+use levada_types::{AccountId, QueueId};
+
+/// Reserves the space for the copies until it is dropped.
+#[derive(Default)]
+pub(crate) struct Admitted {
+    /// The number of copies that are held back.
+    pub(crate) held: usize,
+    reservations: Vec<Reservation>,
+}
+
+/// The bytes that messages add to one account.
+#[derive(Clone, Copy, Default)]
+struct Demand {
+    first_copies: usize,
+    further_copies: usize,
+}
+
+/// `is_from_client` is false for data that a quota has already admitted.
+pub(crate) async fn admit(
+    host: &Host,
+    topic: &Topic,
+    messages: &mut [Outgoing],
+    is_from_client: bool,
+) -> Result<Admitted, QuotaExceeded> {
+    let (broker, quotas) = (host.broker(), &host.quotas);
+    let (mut admitted, mut full) = (Admitted::default(), BTreeSet::new());
+    if quotas.is_enabled() {
+        for (owner, demand) in demands(topic, messages)
+            .into_iter()
+            .filter(|(owner, _)| *owner != topic.account)
+        {
+            let reserved = if quotas.try_deliver(owner, demand.first_copies) {
+                quotas.reserve_copies(owner, demand.further_copies)
+            } else {
+                Err(quotas.reject_write(owner))
+            };
+            match reserved {
+                Ok(reservation) => admitted.reservations.push(reservation),
+                Err(_) if broker.can_defer(topic) => {
+                    full.insert(owner);
+                }
+                Err(exceeded) => return Err(exceeded),
+            }
+        }
+    }
+    let mut available = BTreeMap::new();
+    admitted.held = hold_back(broker, topic, messages, |queue| {
+        full.contains(&queue.account)
+            || !queue.partitions.iter().any(|part| {
+                *available
+                    .entry(*part)
+                    .or_insert_with(|| broker.accepts_messages(*part))
+            })
+    });
+    if quotas.is_enabled() {
+        let demand = demands(topic, messages)
+            .remove(&topic.account)
+            .unwrap_or_default();
+        if is_from_client && !quotas.try_store(topic.account, demand.first_copies).await {
+            return Err(quotas.reject_write(topic.account));
+        }
+        admitted
+            .reservations
+            .push(quotas.reserve_copies(topic.account, demand.further_copies)?);
+    }
+    Ok(admitted)
+}
+
+fn hold_back(
+    broker: &Broker,
+    topic: &Topic,
+    messages: &mut [Outgoing],
+    mut is_blocked: impl FnMut(&Queue) -> bool,
+) -> usize {
+    let mut held = 0;
+    for to in messages
+        .iter_mut()
+        .flat_map(|message| &mut message.destinations)
+    {
+        if to.queue.subscription.is_none()
+            && is_blocked(&to.queue)
+            && broker.can_defer(topic)
+            && let Some(queue) = broker.queue(QueueId::implicit(to.subscription))
+        {
+            to.queue = queue;
+            held += 1;
+        }
+    }
+    held
+}
+
+fn demands(topic: &Topic, messages: &[Outgoing]) -> BTreeMap<AccountId, Demand> {
+    let mut demands = BTreeMap::<_, Demand>::new();
+    for message in messages {
+        let bytes = message.variants.iter().map(Bytes::len).max().unwrap_or(0);
+        let mut copies = BTreeMap::from([(topic.account, 0_usize)]);
+        for to in &message.destinations {
+            *copies.entry(to.queue.account).or_default() += 1;
+        }
+        for (owner, copies) in copies {
+            let demand = demands.entry(owner).or_default();
+            demand.first_copies += bytes;
+            demand.further_copies += bytes * copies.saturating_sub(1);
+        }
+    }
+    demands
+}

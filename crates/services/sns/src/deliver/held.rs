@@ -1,0 +1,173 @@
+//! Moves the copies that were held back for a subscribed queue (`admission.rs`), once the queue can accept them.
+//!
+//! A move goes through the partition's outbox, so the queue still gets each copy exactly once.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use levada_broker::{
+    Counted, DeliveryFailure, DropReason, Queue, ReceivedMessage, RouteError, Topic,
+};
+use levada_engine::Subscription;
+use levada_host::Host;
+use levada_types::{PartitionId, QueueArn, Timestamp};
+use levada_wire::message::StoredMessage;
+use levada_worker::{Disposition, QueueSource, Settled};
+use tokio_util::sync::CancellationToken;
+
+use crate::recipients;
+
+/// How often a blocked queue is checked.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The most that one receive returns.
+const BATCH_MESSAGES_MAX: usize = 10;
+
+/// One part of a subscription's implicit queue.
+pub(super) struct HeldCopies<'a> {
+    pub(super) host: &'a Host,
+    pub(super) queue: &'a Arc<Queue>,
+    pub(super) partition: PartitionId,
+}
+
+impl HeldCopies<'_> {
+    /// Returns when the part is empty or the destination is blocked. The pool starts another worker if messages remain.
+    pub(super) async fn forward(&self, subscription: u64, stop: &CancellationToken) {
+        let (broker, id) = (self.host.broker(), self.queue.id);
+        while !stop.is_cancelled() && broker.has_claimable(id, self.partition) {
+            let result = self.forward_batch(subscription).await;
+            let at = Timestamp::from_millis(broker.now_ms());
+            if let Err(detail) = result.unwrap_or_else(|error| Err(error.to_string())) {
+                broker.note_delivery_failure(
+                    id,
+                    self.partition,
+                    DeliveryFailure {
+                        at,
+                        status: None,
+                        detail,
+                        delivered_at: None,
+                    },
+                );
+                stop.run_until_cancelled(tokio::time::sleep(RETRY_PAUSE))
+                    .await;
+                return;
+            }
+            broker.note_delivered(id, self.partition, at);
+        }
+    }
+
+    /// The inner error says why the destination is blocked.
+    async fn forward_batch(&self, subscription: u64) -> Result<Result<(), String>, RouteError> {
+        let broker = self.host.broker();
+        let row = broker
+            .find_subscription(subscription)
+            .await?
+            .ok_or(RouteError::NoSuchQueue)?;
+        let topic = broker.topic(row.topic).ok_or(RouteError::NoSuchTopic)?;
+        // Checked before the receive, so that a blocked queue causes no writes.
+        if let Some(to) = recipients::queue_of(self.host, &topic, &row, 0)
+            && let Err(reason) = self.available_parts(&topic, &to)
+        {
+            return Ok(Err(reason));
+        }
+        broker.catch_up_catalog().await?;
+        let received = broker
+            .receive_from_part(
+                self.queue,
+                self.partition,
+                QueueSource::lease(BATCH_MESSAGES_MAX),
+            )
+            .await?;
+        let moves = received
+            .messages
+            .iter()
+            .map(|message| self.forward_one(&topic, &row, message));
+        Ok(try_join_all(moves).await?.into_iter().collect())
+    }
+
+    async fn forward_one(
+        &self,
+        topic: &Topic,
+        row: &Subscription,
+        message: &ReceivedMessage,
+    ) -> Result<Result<(), String>, RouteError> {
+        let (broker, payload) = (self.host.broker(), &message.record.payload);
+        let attributes = StoredMessage::from_payload(payload.clone())
+            .map_or(0, |stored| stored.attributes.len());
+        let Some(to) = recipients::queue_of(self.host, topic, row, attributes) else {
+            broker.count(Counted::NotNotified, row.topic, 1);
+            let dropped = Settled::dropped(broker, "sns", &topic.arn(), DropReason::Rejected, 1);
+            return levada_worker::delete(broker, self.queue, &[message.receipt], dropped)
+                .await
+                .map(Ok);
+        };
+        // A move within the topic's account does not change its usage.
+        let reserve = || {
+            (to.account != topic.account)
+                .then(|| self.host.quotas.reserve_copies(to.account, payload.len()))
+                .transpose()
+                .map_err(|exceeded| exceeded.to_string())
+        };
+        let (partitions, _reservation) = match self
+            .available_parts(topic, &to)
+            .and_then(|parts| Ok((parts, reserve()?)))
+        {
+            Ok(admitted) => admitted,
+            Err(reason) => {
+                QueueSource::finish(
+                    broker,
+                    self.queue,
+                    message.receipt,
+                    Disposition::RetryAfter(RETRY_PAUSE),
+                )
+                .await?;
+                return Ok(Err(reason));
+            }
+        };
+        let to = Queue {
+            partitions,
+            ..Queue::clone(&to)
+        };
+        let id = message.record.message_id[..].try_into().unwrap_or_default();
+        if broker
+            .move_claimed(self.queue, message.receipt, "", &to, id)
+            .await?
+        {
+            let is_subscribed = row
+                .endpoint
+                .parse::<QueueArn>()
+                .is_ok_and(|arn| arn.to_string() == *to.arn);
+            broker.count(
+                if is_subscribed {
+                    Counted::Notified
+                } else {
+                    Counted::Redriven
+                },
+                row.topic,
+                1,
+            );
+            self.host
+                .deliveries
+                .count("sns", "sqs", None, is_subscribed.into());
+        }
+        Ok(Ok(()))
+    }
+
+    fn available_parts(&self, topic: &Topic, to: &Queue) -> Result<Vec<PartitionId>, String> {
+        if to.account != topic.account && !self.host.quotas.try_deliver(to.account, 1) {
+            return Err(format!(
+                "Account {} is over its storage quota. Its messages are held until it has space.",
+                to.account
+            ));
+        }
+        let mut parts = to.partitions.clone();
+        parts.retain(|part| self.host.broker().accepts_messages(*part));
+        if parts.is_empty() {
+            return Err(format!(
+                "{} is unavailable. Its messages are held until it recovers; run `levada doctor`.",
+                to.arn
+            ));
+        }
+        Ok(parts)
+    }
+}

@@ -1,0 +1,110 @@
+//! Continues the stored fan-outs of the partitions that this node leads. Topics take turns, one page at a time.
+//!
+//! The worker has no state that a successor would need, so it can be cancelled at any point.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures::{StreamExt as _, stream};
+use levada_broker::{PendingFanOut, RouteError};
+use levada_host::Host;
+use tokio::time::{Instant, timeout_at};
+use tracing::warn;
+
+use crate::publisher::stored::send_page;
+
+/// The total size of one page's copies.
+const PAGE_BYTES_MAX: usize = 32 << 20;
+const CONCURRENT_PAGES_MAX: usize = 8;
+/// While this many queues wait for a push worker, fan-outs slow down, because each such queue takes memory.
+const WAITING_QUEUES_MAX: usize = 8_192;
+/// The pause between pages while push workers are behind. It is not indefinite, because other topics may be the cause.
+const SLOW_PAUSE: Duration = Duration::from_secs(2);
+/// The pause while outboxes drain.
+const SHORT_PAUSE: Duration = Duration::from_millis(20);
+/// The pause after an error, or while the topic's owner is over its quota.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+pub(crate) struct FanOuts<'a> {
+    pub(crate) host: &'a Host,
+    /// The subscriptions of one page.
+    pub(crate) page_max: usize,
+    /// Counts copies that queues' policies have refused.
+    pub(crate) refused: &'a AtomicU64,
+    /// The delivery queues that wait for a worker.
+    pub(crate) waiting: &'a AtomicUsize,
+    /// Set to the number of unfinished fan-outs.
+    pub(crate) backlog: &'a AtomicUsize,
+}
+
+impl FanOuts<'_> {
+    pub(crate) async fn run(&self) -> Infallible {
+        let broker = self.host.broker();
+        let key = |pending: &PendingFanOut| (pending.topic, pending.partition);
+        let mut paused = BTreeMap::new();
+        loop {
+            let mut pending = broker.pending_fan_outs();
+            self.backlog.store(
+                pending.iter().map(|one| one.backlog).sum(),
+                Ordering::Relaxed,
+            );
+            paused.retain(|_, until| *until > Instant::now());
+            pending.retain(|one| !paused.contains_key(&key(one)));
+            if pending.is_empty() {
+                match paused.values().min() {
+                    Some(until) => timeout_at(*until, broker.fan_out_added())
+                        .await
+                        .unwrap_or_default(),
+                    None => broker.fan_out_added().await,
+                }
+            }
+            let pages = stream::iter(pending).map(|one| async move {
+                let pause = self.step(&one).await.unwrap_or_else(|error| {
+                    warn!(topic = one.topic, %error, "failed to send a published message to its next subscriptions; will retry");
+                    RETRY_PAUSE
+                });
+                (key(&one), Instant::now() + pause)
+            });
+            paused.extend(
+                pages
+                    .buffer_unordered(CONCURRENT_PAGES_MAX)
+                    .collect::<Vec<_>>()
+                    .await,
+            );
+        }
+    }
+
+    /// Sends one page, and returns the pause before the next.
+    async fn step(&self, pending: &PendingFanOut) -> Result<Duration, RouteError> {
+        let broker = self.host.broker();
+        if !broker.has_room_for_page(pending.partition) {
+            return Ok(SHORT_PAUSE);
+        }
+        let record = broker.fan_out_record(pending).await?;
+        let mut size = self
+            .page_max
+            .min(PAGE_BYTES_MAX / record.payload.len().max(1));
+        loop {
+            let page = broker.fan_out_page(pending, size).await?;
+            let has_pushes = page
+                .audience
+                .subscriptions
+                .iter()
+                .any(|one| one.row.queue != 0);
+            match send_page(self.host, self.refused, pending, &page, &record).await? {
+                Ok(true)
+                    if has_pushes && self.waiting.load(Ordering::Relaxed) > WAITING_QUEUES_MAX =>
+                {
+                    return Ok(SLOW_PAUSE);
+                }
+                Ok(true) => return Ok(Duration::ZERO),
+                Ok(false) => return Ok(RETRY_PAUSE),
+                // Fewer copies may fit. A single copy needs no reservation, so it would always pass.
+                Err(_) if size > 2 => size = (size / 8).max(2),
+                Err(_) => return Ok(RETRY_PAUSE),
+            }
+        }
+    }
+}

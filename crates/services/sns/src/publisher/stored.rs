@@ -1,0 +1,162 @@
+//! A message as it is stored for a fan-out, and the step that sends it to one page of subscriptions.
+
+use std::sync::atomic::AtomicU64;
+
+use bytes::Bytes;
+use levada_broker::{FanOutPage, Outgoing, PendingFanOut, PublishError, RouteError, Topic};
+use levada_engine::proto::{Published, Record};
+use levada_host::Host;
+use levada_host::quotas::QuotaExceeded;
+use levada_types::boxed;
+use levada_wire::AwsError;
+use levada_wire::message::{StoredAttribute, StoredMessage, Uuid};
+use prost::Message as _;
+
+use super::{Message, Publisher, Tally};
+use crate::admission::admit;
+use crate::topic::attributes_for_publishing;
+use crate::{codec, filters};
+
+/// Everything in a request that affects a subscriber's copy.
+#[derive(prost::Message)]
+struct StoredRequest {
+    #[prost(string, tag = "1")]
+    message: String,
+    #[prost(string, optional, tag = "2")]
+    subject: Option<String>,
+    #[prost(string, optional, tag = "3")]
+    structure: Option<String>,
+    #[prost(message, repeated, tag = "4")]
+    attributes: Vec<StoredAttribute>,
+    #[prost(string, optional, tag = "5")]
+    group_id: Option<String>,
+    #[prost(uint64, tag = "6")]
+    time_ms: u64,
+    #[prost(string, tag = "7")]
+    base_url: String,
+    #[prost(bytes = "bytes", tag = "8")]
+    trace: Bytes,
+}
+
+impl Publisher<'_> {
+    /// Stores messages in one write, whatever the number of subscriptions.
+    #[boxed]
+    pub(super) async fn store(
+        &self,
+        topic: &Topic,
+        messages: &[Message<'_>],
+    ) -> Result<Result<Vec<Published>, AwsError>, PublishError> {
+        let mut stored: Vec<_> = messages
+            .iter()
+            .map(|message| self.stored_request(message))
+            .collect();
+        if let Err(exceeded) = admit(self.host, topic, &mut stored, self.is_from_client).await {
+            return Ok(Err(exceeded.error("sns", "Publish")));
+        }
+        let is_once = messages.iter().all(|message| message.is_once);
+        let published = self.broker.start_fan_out(topic, &stored, is_once).await?;
+        self.count(topic, messages, &Tally::default());
+        Ok(Ok(published))
+    }
+
+    fn stored_request(&self, message: &Message<'_>) -> Outgoing {
+        let sent = &message.outgoing;
+        let request = StoredRequest {
+            message: sent.message.to_owned(),
+            subject: sent.subject.map(str::to_owned),
+            structure: sent.structure.map(str::to_owned),
+            attributes: sent
+                .attributes
+                .clone()
+                .into_iter()
+                .map(StoredAttribute::from_sent)
+                .collect(),
+            group_id: sent.group_id.map(str::to_owned),
+            time_ms: message.time_ms,
+            base_url: self.base_url.to_owned(),
+            trace: Bytes::copy_from_slice(self.trace),
+        };
+        Outgoing {
+            message_id: message.id.0,
+            group: String::new(),
+            deduplication: None,
+            variants: vec![request.encode_to_vec().into()],
+            destinations: Vec::new(),
+        }
+    }
+}
+
+/// Sends a stored message to a page of subscriptions. Returns whether the cursor advanced.
+pub(crate) async fn send_page(
+    host: &Host,
+    refused: &AtomicU64,
+    pending: &PendingFanOut,
+    page: &FanOutPage,
+    record: &Record,
+) -> Result<Result<bool, QuotaExceeded>, RouteError> {
+    let unreadable = || RouteError::Unreadable("failed to decode a published message".to_owned());
+    let request = StoredRequest::decode(record.payload.clone()).map_err(|_| unreadable())?;
+    let attributes = StoredMessage {
+        attributes: request.attributes,
+        ..StoredMessage::default()
+    }
+    .attribute_map();
+    let outgoing = codec::Outgoing {
+        message: &request.message,
+        subject: request.subject.as_deref(),
+        structure: request.structure.as_deref(),
+        attributes: &attributes,
+        deduplication_id: None,
+        group_id: request.group_id.as_deref(),
+        needs_default: false,
+    };
+    let message = Message {
+        texts: outgoing.messages().map_err(|_| unreadable())?,
+        outgoing,
+        id: Uuid(record.message_id[..].try_into().map_err(|_| unreadable())?),
+        is_once: false,
+        deduplication_id: None,
+        time_ms: request.time_ms,
+    };
+    let publisher = Publisher {
+        broker: host.broker(),
+        host,
+        base_url: &request.base_url,
+        trace: &request.trace,
+        refused,
+        is_from_client: false,
+    };
+    let topic = &page.audience.topic;
+    let wanted = filters::narrowed_page(
+        &host.expressions,
+        &page.audience,
+        &attributes,
+        &message.texts,
+    )
+    .await;
+    let mut tally = Tally {
+        filtered_out: page.audience.subscriptions.len() - wanted.subscriptions.len(),
+        ..Tally::default()
+    };
+    let mut copies = [publisher
+        .addressed(
+            &wanted,
+            &attributes_for_publishing(&topic.row),
+            &message,
+            &mut tally,
+        )
+        .await?];
+    let admitted = match admit(host, topic, &mut copies, false).await {
+        Ok(admitted) => admitted,
+        Err(exceeded) => return Ok(Err(exceeded)),
+    };
+    tally.delivered = tally.delivered.saturating_sub(admitted.held);
+    let has_advanced = host
+        .broker()
+        .continue_fan_out(pending, page, &copies[0])
+        .await?;
+    if has_advanced {
+        publisher.count(topic, &[], &tally);
+    }
+    Ok(Ok(has_advanced))
+}

@@ -2,8 +2,10 @@
 //!
 //! The disk writes what has gathered in the log when the simulator's time says so; until then a power cut takes it.
 
+mod files;
+
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -31,6 +33,8 @@ use crate::trace::{self, Trace, event};
 const WALL_BEGIN_MS: u64 = 1_767_225_600_000;
 /// Small stores, so that files end, are purged and are read again.
 const LOG_FILE_BYTES: u64 = 256 << 10;
+/// Large enough for several linked blocks.
+const BULK_LOG_FILE_BYTES: u64 = 1 << 20;
 const LOG_PURGE_BYTES: u64 = 1 << 20;
 const LOG_CACHE_BYTES: usize = 64 << 10;
 const BLOCK_UNWRITTEN_BYTES: usize = 256 << 10;
@@ -406,32 +410,14 @@ impl Machine {
         self.log_file_bytes = DISK_BYTES;
     }
 
+    /// Uses larger log files and no compaction, so that blocks stay linked to the log.
+    pub(crate) fn keep_blocks_linked(&mut self) {
+        self.log_file_bytes = BULK_LOG_FILE_BYTES;
+    }
+
     /// Every sync is what it says again.
     pub(crate) fn heed_syncs(&self) {
         self.disk.heed_syncs();
-    }
-
-    /// Flips one bit of what a process that has ended left on the disk. Not in the log's last append file:
-    /// a flipped bit near its end can't be told from a torn one.
-    pub(crate) fn flip_bit(&self, random: &mut Random) -> io::Result<()> {
-        let mut files = regular_files(&self.dir.join("blocks"), "")?;
-        let mut log = regular_files(&self.dir.join("log"), "raftlog")?;
-        log.pop();
-        files.append(&mut log);
-        for (path, _) in regular_files(&self.dir.join("log"), "rewrite")? {
-            // Most of the file is preallocated.
-            let written = std::fs::read(&path)?.iter().rposition(|byte| *byte != 0);
-            files.push((path, written.map_or(0, |last| last as u64 + 1)));
-        }
-        files.retain(|(_, bytes)| *bytes > 0);
-        if files.is_empty() {
-            return Ok(());
-        }
-        let (path, bytes) = &files[random.index(files.len())];
-        let bit = random.within(0..=bytes * 8 - 1);
-        let name = path.strip_prefix(&self.dir).unwrap_or(path).display();
-        event!(self.trace, "machine {}: bit {bit} of {name} flips", self.id);
-        levada_storage::fault::flip_bit(path, bit)
     }
 
     /// Empties the disk of a machine whose process has ended.
@@ -522,22 +508,6 @@ impl Machine {
     }
 }
 
-/// The files of a directory whose names end so, by name, and how long they are.
-fn regular_files(dir: &Path, end: &str) -> io::Result<Vec<(PathBuf, u64)>> {
-    let mut files = Vec::new();
-    if dir.is_dir() {
-        for entry in std::fs::read_dir(dir)? {
-            let entry = entry?;
-            let found = entry.metadata()?;
-            if found.is_file() && entry.file_name().to_string_lossy().ends_with(end) {
-                files.push((entry.path(), found.len()));
-            }
-        }
-    }
-    files.sort();
-    Ok(files)
-}
-
 fn open_stores(
     paths: &StorePaths,
     log_file_bytes: u64,
@@ -570,7 +540,11 @@ fn open_stores(
         cache_bytes: BLOCK_CACHE_BYTES,
         segment_bytes: SEGMENT_BYTES,
         // It is measured by the machine's clock, which no seed replays.
-        copy_delay: std::time::Duration::ZERO,
+        copy_delay: if log_file_bytes == BULK_LOG_FILE_BYTES {
+            std::time::Duration::MAX
+        } else {
+            std::time::Duration::ZERO
+        },
         fatal,
         disk: disk.clone(),
         work: Work::OnCall,

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::changes::Changes;
 use crate::nemesis::{Canary, Kind, Nemesis};
 use crate::services::scenario::Scenario;
-use crate::services::stacks;
+use crate::services::{scale, stacks};
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
@@ -34,13 +34,15 @@ pub(crate) enum Workload {
     Repair,
     /// Stack operations whose node is killed or paused at a random step.
     Stacks,
+    /// A bulk stream, a busy queue and a large topic on four nodes.
+    Scale,
     /// No clients: faults interrupt the creation of the cluster.
     Creation,
 }
 
 impl Workload {
     pub(crate) fn has_services(self) -> bool {
-        matches!(self, Self::Services | Self::Stacks)
+        matches!(self, Self::Services | Self::Stacks | Self::Scale)
     }
 }
 
@@ -93,14 +95,22 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         }));
     }
     let repairs = options.workload == Workload::Repair;
-    let members = if repairs {
-        repair::MEMBERS
-    } else {
-        FIRST_MEMBERS
+    let members = match options.workload {
+        Workload::Repair => repair::MEMBERS,
+        Workload::Scale => scale::MEMBERS,
+        _ => FIRST_MEMBERS,
     };
     let mut world = World::new(options.seed, dir, options.prints, has_services, members)?;
     if repairs {
         repair::set_delay(&mut world, repair::DELAY_SECS);
+    }
+    let scales = options.workload == Workload::Scale;
+    if scales {
+        world
+            .machines
+            .iter_mut()
+            .skip(1)
+            .for_each(|machine| machine.keep_blocks_linked());
     }
     let mut nemesis = match options.canary {
         Some(canary) if options.faults.is_empty() => Nemesis::of_canary(options.seed, canary),
@@ -129,7 +139,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         tiering::scenario::enable(&mut world, options.canary);
     }
     let mut changes = Changes::new(options.seed);
-    if options.canary.is_some() || repairs || has_stacks {
+    if options.canary.is_some() || repairs || has_stacks || scales {
         changes.end();
     }
     let ran = live(&mut world, &mut nemesis, &mut changes, options);
@@ -169,6 +179,9 @@ fn live(
     event!(world.trace, "the cluster is ready");
     if options.workload == Workload::Stacks {
         return stacks::run(world, nemesis, fault_ms);
+    }
+    if options.workload == Workload::Scale {
+        return scale::run(world, nemesis, fault_ms);
     }
     let destinations = world.destinations.clone();
     let scenario = destinations.map(|destinations| Scenario::start(world, destinations, fault_ms));

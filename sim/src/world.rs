@@ -143,7 +143,9 @@ impl World {
         // Half of the clusters without services speak TLS and encrypt their disks.
         let tls = !has_services && Random::of(seed, "security").per_mille(500);
         let tls = tls.then(tls::certificate).transpose()?;
-        let partitions = if has_services {
+        let partitions = if has_services && first_members > FIRST_MEMBERS {
+            first_members as u32
+        } else if has_services {
             SERVICE_PARTITIONS
         } else {
             PARTITIONS

@@ -8,5 +8,6 @@ mod logs;
 pub(crate) mod node;
 mod notifications;
 mod resources;
+pub(crate) mod scale;
 pub(crate) mod scenario;
 pub(crate) mod stacks;

@@ -14,7 +14,7 @@ pub(super) const FUNCTIONS: &str = "/2015-03-31/functions";
 pub(super) const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
 const ROLE: &str = "arn:aws:iam::000000000000:role/worker";
 
-fn arn(service: &str, resource: &str) -> String {
+pub(super) fn arn(service: &str, resource: &str) -> String {
     format!(
         "arn:aws:{service}:us-east-1:{}:{resource}",
         AccountId::DEFAULT
@@ -277,7 +277,7 @@ impl Client {
             .filter(|_| summary["StreamStatus"] == "ACTIVE")
     }
 
-    async fn create_queue(&mut self, name: &str) {
+    pub(super) async fn create_queue(&mut self, name: &str) {
         let mut input = json!({ "QueueName": name, "Attributes": { "VisibilityTimeout": "3" } });
         if name.ends_with(".fifo") {
             input["Attributes"]["FifoQueue"] = json!("true");

@@ -111,7 +111,11 @@ fn template(stack: &str, version: u32, fails: bool) -> String {
     json!({"Resources": resources, "Outputs": {"Kept": {"Value": {"Ref": "Kept"}, "Export": {"Name": "kept"}}}}).to_string()
 }
 
-fn ensure(holds: bool, promise: &'static str, seen: impl std::fmt::Debug) -> Result<(), Failure> {
+pub(super) fn ensure(
+    holds: bool,
+    promise: &'static str,
+    seen: impl std::fmt::Debug,
+) -> Result<(), Failure> {
     if holds {
         Ok(())
     } else {

@@ -17,7 +17,7 @@ fn number() -> BoxedStrategy<u64> {
     prop_oneof![
         6 => 0..5_u64,
         2 => 0..2_000_u64,
-        1 => prop_oneof![Just(u64::MAX), Just(u64::MAX - 1), Just(1 << 63), Just(u64::from(u32::MAX))],
+        1 => prop_oneof![Just(u64::MAX), Just(u64::MAX - 1), Just(1 << 63), Just((1 << 62) + 2), Just(u64::from(u32::MAX))],
         1 => any::<u64>(),
     ]
     .boxed()

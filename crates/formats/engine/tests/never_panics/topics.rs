@@ -56,16 +56,38 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
             destinations,
         },
     );
-    let publish = (number(), number(), prop::collection::vec(message, 0..3)).prop_map(
-        |(topic, version, messages)| {
+    let message = message.boxed();
+    let page = (
+        number(),
+        number(),
+        number(),
+        number(),
+        prop::option::of(message.clone()),
+    )
+        .prop_map(|(topic, position, after, through, message)| {
+            command::Kind::ContinueFanOut(proto::ContinueFanOut {
+                topic,
+                position,
+                after,
+                through,
+                message,
+            })
+        });
+    let fan_out_through = prop_oneof![Just(0), number()];
+    let publish = (
+        number(),
+        number(),
+        prop::collection::vec(message, 0..3),
+        fan_out_through,
+    )
+        .prop_map(|(topic, version, messages, fan_out_through)| {
             command::Kind::Publish(proto::Publish {
-                fan_out_through: 0,
                 topic,
                 version,
                 messages,
+                fan_out_through,
             })
-        },
-    );
+        });
     let replayed =
         (number(), prop::option::of(destination())).prop_map(|(position, destination)| {
             proto::ReplayedMessage {
@@ -96,7 +118,7 @@ pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
         );
     let configure = (number(), number(), number())
         .prop_map(|(topic, version, retention_ms)| configure(topic, version, retention_ms));
-    prop_oneof![5 => publish, 2 => replay, 1 => configure].boxed()
+    prop_oneof![5 => publish, 3 => page, 2 => replay, 1 => configure].boxed()
 }
 
 pub(super) fn topics_of_catalog() -> BoxedStrategy<catalog::Kind> {
@@ -137,7 +159,7 @@ pub(super) fn topics_of_catalog() -> BoxedStrategy<catalog::Kind> {
                     ..Default::default()
                 };
                 let delivery = proto::DeliveryQueue {
-                    is_implicit: false,
+                    is_implicit: subscription.is_multiple_of(2),
                     partitions: vec![1],
                     ..Default::default()
                 };
@@ -157,5 +179,14 @@ pub(super) fn topics_of_catalog() -> BoxedStrategy<catalog::Kind> {
             if_version,
         })
     });
-    prop_oneof![3 => topic, 4 => subscription, 1 => drop_topic, 1 => drop_subscription].boxed()
+    let add_parts = (number(), prop::collection::vec(small(), 0..3), small()).prop_map(
+        |(id, partitions, if_parts)| {
+            catalog::Kind::AddParts(proto::AddParts {
+                id,
+                partitions,
+                if_parts,
+            })
+        },
+    );
+    prop_oneof![3 => topic, 1 => add_parts, 4 => subscription, 1 => drop_topic, 1 => drop_subscription].boxed()
 }

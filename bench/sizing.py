@@ -11,10 +11,11 @@ import argparse
 import json
 import re
 import socket
+import statistics
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import islice
@@ -31,9 +32,10 @@ IDLE_S = 5
 # A node that uses less than this share of a core has finished its background work.
 SETTLED_CORES = 0.06
 SHARDS_PER_STREAM = 100
-AWS_SUBSCRIPTIONS_MAX = 12_500_000
 # Deliveries cost much more than the other steps, so they are measured only up to this topic size.
-DELIVERIES_MAX = 10_000
+DELIVERIES_MAX = 1_000_000
+# Long enough for a busy queue to gain its partitions.
+GROWTH_S = 20
 
 Column = dict[str, float]
 
@@ -121,10 +123,10 @@ def sns(action: str, **parameters: str) -> str:
     return urlencode({"Action": action, "Version": "2010-03-31", **parameters})
 
 
-def create_topic(node: Node, subscriptions: int) -> str:
+def create_topic(node: Node, subscriptions: int, name: str = "sizing") -> str:
     """Creates a topic with SMS subscriptions. No gateway is configured, so their messages stay in the node's outbox."""
     subprocess.run([binary(), "quotas", "set", "default", "--metadata-bytes=unlimited", "--endpoint", node.endpoint], check=True, stdout=subprocess.DEVNULL)
-    topic: str = re.findall("<TopicArn>(.*)</TopicArn>", post(node, [sns("CreateTopic", Name="sizing")]))[0]
+    topic: str = re.findall("<TopicArn>(.*)</TopicArn>", post(node, [sns("CreateTopic", Name=name)]))[0]
     prefix = sns("Subscribe", TopicArn=topic, Protocol="sms", Endpoint="+1555")
     for start in range(0, subscriptions, 100_000):
         progress(f"created {start:,} of {subscriptions:,} subscriptions")
@@ -161,6 +163,23 @@ def measure_cluster(nodes: int, generator: Path, messages: int) -> Column:
     return column
 
 
+def measure_queue(nodes: int, generator: Path) -> Column:
+    """Sends, receives and deletes batches on one queue, with the same number of connections at each node."""
+    progress(f"one queue on {nodes} nodes")
+    with Cluster(nodes) as cluster:
+        subprocess.run([binary(), "cluster", "wait", "--endpoint", cluster.endpoints[0]], check=True, capture_output=True)
+        command = [str(generator), "load", "steady", "--create", "--batch=10", "--warmup-s=0", f"--seconds={GROWTH_S}"]
+        command += [f"--connections={8 * nodes}", f"--receivers={16 * nodes}", f"--window={800 * nodes}"]
+        command += [f"--endpoint={endpoint.removeprefix('http://')}" for endpoint in cluster.endpoints]
+        subprocess.check_output(command)
+        before = [node.cpu_s() for node in cluster.nodes]
+        report = json.loads(subprocess.check_output(command, text=True).splitlines()[-1])
+        if report["errors"]:
+            sys.exit(f"sizing: the load failed: {report['first_error']}")
+        used = [(node.cpu_s() - start) * 1e6 / report["messages"] for node, start in zip(cluster.nodes, before, strict=True)]
+    return {"CPU µs per message, busiest node": max(used), "CPU µs per message, all nodes": sum(used)}
+
+
 def measure_backlog(generator: Path, messages: int) -> Column:
     progress("a backlog")
     with Cluster(1) as cluster:
@@ -192,54 +211,44 @@ def measure_shards(generator: Path, streams: int, messages: int) -> Column:
         }
 
 
+def publish_ms(node: Node, topic: str) -> float:
+    started = time.monotonic()
+    post(node, [sns("Publish", TopicArn=topic, Message="x" * 100)])
+    return (time.monotonic() - started) * 1000
+
+
 def measure_topic(subscriptions: int) -> Column:
     column: Column = {}
-    cluster = Cluster(1)
-    node = cluster.nodes[0]
-    node.environment["LEVADA_PAUSE_WORKERS"] = "true"
-    with cluster:
+    with Cluster(1) as cluster:
+        node = cluster.nodes[0]
+        small = create_topic(node, 10, "small")
         empty = settled(cluster)
         topic = create_topic(node, subscriptions)
         subscribed = settled(cluster)
         column["subscribe: CPU s"] = subscribed.cpu_s - empty.cpu_s
-        column["added memory, MiB"] = (subscribed.memory_bytes - empty.memory_bytes) / MIB
         column["subscribe: MiB written"] = (subscribed.written_bytes - empty.written_bytes) / MIB
+        column["memory per subscription, bytes"] = (subscribed.memory_bytes - empty.memory_bytes) / subscriptions
+        column["peak memory, MiB"] = process_counter(node, "status", "VmHWM") / KIB
 
-        progress("restarting")
+        progress(f"{column}; restarting")
         node.kill()
         node.start(TIMEOUT_S)
-        restarted = settled(cluster)
-        column["restart after `kill -9`: CPU s"] = restarted.cpu_s
-
-        progress("publishing")
-        started = time.monotonic()
-        post(node, [sns("Publish", TopicArn=topic, Message="x" * 100)])
-        column["one Publish: response time, s"] = time.monotonic() - started
-        column["one Publish, stored for every subscriber: CPU s"] = settled(cluster).cpu_s - restarted.cpu_s
-        peak_bytes = process_counter(node, "status", "VmHWM") * KIB
-        column["added peak memory during restart and Publish, MiB"] = (peak_bytes - empty.memory_bytes) / MIB
+        column["restart after `kill -9`: CPU s"] = settled(cluster).cpu_s
 
         if subscriptions <= DELIVERIES_MAX:
             progress("delivering")
-            node.kill()
-            del node.environment["LEVADA_PAUSE_WORKERS"]
-            node.start(TIMEOUT_S)
             before, started = cpu_s(cluster), time.monotonic()
+            publish_ms(node, topic)
             done = f'levada_deliveries_total{{protocol="sms",result="delivered"}} {subscriptions}\n'
             wait_until(lambda: done in (node.text("/metrics") or ""), "the deliveries")
-            column["delivery to the outbox: CPU s"] = cpu_s(cluster) - before
-            column["delivery to the outbox: elapsed time, s"] = time.monotonic() - started
+            column["one message to every subscriber: CPU s"] = cpu_s(cluster) - before
+            column["one message to every subscriber: elapsed time, s"] = time.monotonic() - started
+
+        progress("publishing")
+        large_ms, small_ms = zip(*((publish_ms(node, topic), publish_ms(node, small)) for _ in range(51)), strict=True)
+        column["Publish during a fan-out: median, ms"] = statistics.median(large_ms)
+        column["the same, to a topic with ten subscriptions"] = statistics.median(small_ms)
     return column
-
-
-def measure_topics(sizes: Sequence[int]) -> dict[str, Column]:
-    """Measures each size, and extrapolates each row linearly from its largest measurement."""
-    columns: dict[str, Column] = {}
-    extrapolated: Column = {}
-    for size in sorted(sizes):
-        columns[f"{size:,}"] = column = measure_topic(size)
-        extrapolated |= {name: value * AWS_SUBSCRIPTIONS_MAX / size for name, value in column.items()}
-    return columns | {"12.5 million (extrapolated)": extrapolated}
 
 
 def print_table(title: str, columns: dict[str, Column]) -> None:
@@ -253,7 +262,7 @@ def print_table(title: str, columns: dict[str, Column]) -> None:
 
 
 def main() -> None:
-    tables = ["cluster", "storage", "topic"]
+    tables = ["cluster", "queue", "storage", "topic"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--tables", nargs="+", choices=tables, default=tables, help="tables to measure (default: all)")
     parser.add_argument("--nodes", nargs="+", type=int, default=[1, 3, 15], help="cluster sizes")
@@ -264,11 +273,13 @@ def main() -> None:
     generator, messages = options.generator or binary().with_name("levada-bench"), options.messages
     if "cluster" in options.tables:
         print_table("nodes", {str(nodes): measure_cluster(nodes, generator, messages) for nodes in options.nodes})
+    if "queue" in options.tables:
+        print_table("nodes", {str(nodes): measure_queue(nodes, generator) for nodes in (3, 9)})
     if "storage" in options.tables:
         costs = measure_backlog(generator, 25 * messages) | measure_shards(generator, 50, messages)
         print_table("one replica", {"cost": costs})
     if "topic" in options.tables:
-        print_table("subscriptions", measure_topics(options.subscriptions))
+        print_table("subscriptions", {f"{size:,}": measure_topic(size) for size in sorted(options.subscriptions)})
 
 
 if __name__ == "__main__":

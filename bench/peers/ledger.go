@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"crypto/rand"
-	"encoding/base64"
 	"fmt"
 	"math"
 	"slices"
@@ -16,7 +15,7 @@ import (
 
 const (
 	messageBytes = 1024
-	// Bodies are slices of this much random text, so that no broker gains from compression.
+	// Bodies are slices of this much text, which exceeds any compression window.
 	fillerBytes = 4 << 20
 	// A broker is overloaded if it delivers a smaller share of the offered messages before the end.
 	sustainedShare = 0.95
@@ -62,12 +61,10 @@ type ledger struct {
 }
 
 func newLedger(o options) *ledger {
-	random := make([]byte, fillerBytes)
-	rand.Read(random)
 	return &ledger{
 		options: o,
 		prefix:  []byte(rand.Text()),
-		filler:  base64.URLEncoding.AppendEncode(nil, random),
+		filler:  filler(o.json),
 		window:  make(chan struct{}, o.window()),
 	}
 }
@@ -87,16 +84,16 @@ func (l *ledger) add(due time.Duration) int {
 	return len(l.messages) - 1
 }
 
-// appendBody writes a message's body to an empty buffer. The body needs no escaping in JSON.
+// appendBody writes a message's body to an empty buffer.
 func (l *ledger) appendBody(body []byte, id int) []byte {
 	body = append(strconv.AppendInt(append(body, l.prefix...), int64(id), 10), ' ')
 	return append(body, l.filler[id*messageBytes%fillerBytes:][:messageBytes-len(body)]...)
 }
 
-func (l *ledger) confirm() {
+func (l *ledger) confirm(count int) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	l.confirmed++
+	l.confirmed += count
 }
 
 // receive records a delivery. It ignores a body that this run did not send, so a corrupt message

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
@@ -19,21 +20,24 @@ func measure(client broker, o options) (result, error) {
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer fail(nil)
 	ledger := newLedger(o)
-	ids := make(chan int)
+	ids := make(chan []int)
 	defer close(ids)
-	for index := range o.inFlight {
-		send, err := client.producer(index)
+	for index := range o.inFlight / o.batch {
+		send, err := producer(client, o, index)
 		if err != nil {
 			return result{}, fmt.Errorf("failed to start a producer: %w", err)
 		}
 		go func() {
-			body := make([]byte, 0, messageBytes)
-			for id := range ids {
-				if err := send(ledger.appendBody(body, id)); err != nil {
+			bodies := make([][]byte, o.batch)
+			for batch := range ids {
+				for n, id := range batch {
+					bodies[n] = ledger.appendBody(bodies[n][:0], id)
+				}
+				if err := send(bodies[:len(batch)]); err != nil {
 					fail(fmt.Errorf("failed to send: %w", err))
 					return
 				}
-				ledger.confirm()
+				ledger.confirm(len(batch))
 			}
 		}()
 	}
@@ -60,9 +64,36 @@ func measure(client broker, o options) (result, error) {
 	return ledger.result(), context.Cause(ctx)
 }
 
+func producer(client broker, o options, index int) (func([][]byte) error, error) {
+	if o.batch == 1 {
+		send, err := client.producer(index)
+		return func(bodies [][]byte) error { return send(bodies[0]) }, err
+	}
+	if batcher, ok := client.(batcher); ok {
+		return batcher.batchProducer(index)
+	}
+	return nil, errors.New("this protocol pipelines single messages; omit -batch")
+}
+
+// single adapts a batch producer to one message per call.
+func single(send func([][]byte) error, err error) (func([]byte) error, error) {
+	return func(body []byte) error { return send([][]byte{body}) }, err
+}
+
 // schedule passes message IDs to the producers. In an open loop, a message's due time depends only
 // on its position, so time spent waiting for a free producer counts as latency.
-func schedule(ctx context.Context, o options, ledger *ledger, ids chan<- int) {
+func schedule(ctx context.Context, o options, ledger *ledger, ids chan<- []int) {
+	var batch []int
+	flush := func() {
+		if len(batch) > 0 {
+			select {
+			case ids <- batch:
+			case <-ctx.Done():
+			}
+			batch = nil
+		}
+	}
+	defer flush()
 	start, end := ledger.startClock(), o.warmup+o.duration
 	for position := 0; time.Since(start) < end+catchUpTime; position++ {
 		var due time.Duration
@@ -77,13 +108,11 @@ func schedule(ctx context.Context, o options, ledger *ledger, ids chan<- int) {
 			}
 			due = time.Since(start)
 		}
-		if due >= end {
+		if due >= end || ctx.Err() != nil {
 			return
 		}
-		select {
-		case ids <- ledger.add(due):
-		case <-ctx.Done():
-			return
+		if batch = append(batch, ledger.add(due)); len(batch) == o.batch {
+			flush()
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (b *fakeBroker) depth() (int, error) { return 0, nil }
 
 func simulate(t *testing.T, rate int, handle func(int, []byte, func()) error) (r result, err error) {
 	synctest.Test(t, func(*testing.T) {
-		o := options{inFlight: 1, rate: rate, warmup: time.Second, duration: 10 * time.Second, drainTimeout: time.Minute}
+		o := options{inFlight: 1, batch: 1, rate: rate, warmup: time.Second, duration: 10 * time.Second, drainTimeout: time.Minute}
 		r, err = measure(&fakeBroker{handle: handle}, o)
 	})
 	return r, err

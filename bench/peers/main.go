@@ -1,6 +1,6 @@
 // The load driver of the `peers` scenario. It sends, receives and acknowledges messages on one
-// queue of Levada, NATS or RabbitMQ, and prints the result as JSON. All brokers share the code that
-// schedules, times and counts messages. A failed request or a lost message fails the run.
+// queue or stream of Levada, NATS, RabbitMQ or Kafka, and prints the result as JSON. All brokers share the code
+// that schedules, times and counts messages. A failed request or a lost message fails the run.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -32,9 +33,20 @@ type broker interface {
 	depth() (int, error)
 }
 
+// A batcher can send several messages in one call.
+type batcher interface {
+	batchProducer(index int) (func(bodies [][]byte) error, error)
+}
+
 type options struct {
 	endpoints []string
 	inFlight  int
+	// Messages per call.
+	batch int
+	// Whether bodies are JSON events instead of random text.
+	json bool
+	// If set, Levada's requests use TLS with this CA certificate, and are signed.
+	caFile string
 	// Offered messages per second, or 0 for a closed loop.
 	rate     int
 	warmup   time.Duration
@@ -47,9 +59,12 @@ type options struct {
 func (o options) window() int { return 4 * o.inFlight }
 
 var protocols = map[string]func(options) (broker, error){
-	"sqs":  connectSQS,
-	"nats": connectNATS,
-	"amqp": connectAMQP,
+	"sqs":          connectSQS,
+	"nats":         connectNATS,
+	"amqp":         connectAMQP,
+	"kinesis":      connectKinesis,
+	"kafka":        connectKafka(false),
+	"kafka-synced": connectKafka(true),
 }
 
 func main() {
@@ -64,19 +79,25 @@ func main() {
 func run() error {
 	// Longer than the 30 seconds after which Levada and NATS redeliver a message.
 	o := options{drainTimeout: 45 * time.Second}
-	protocol := flag.String("protocol", "", "sqs, nats or amqp")
+	protocol := flag.String("protocol", "", "sqs, nats, amqp, kinesis, kafka or kafka-synced")
 	endpoints := flag.String("endpoints", "", "comma-separated HOST:PORT of every node")
 	flag.IntVar(&o.inFlight, "in-flight", 256, "maximum number of unconfirmed sends")
 	flag.IntVar(&o.rate, "rate", 0, "offered messages per second; 0 measures the maximum rate")
 	flag.DurationVar(&o.warmup, "warmup", time.Second, "time excluded from the latencies")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "measurement time")
+	flag.IntVar(&o.batch, "batch", 1, "messages per call, for sqs, kinesis and kafka")
+	flag.BoolVar(&o.json, "json", false, "send JSON events instead of random text")
+	flag.StringVar(&o.caFile, "ca-file", "", "use TLS, and sign with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	flag.Parse()
 	connect, found := protocols[*protocol]
 	if !found || *endpoints == "" {
-		return errors.New("specify -protocol (sqs, nats or amqp) and -endpoints")
+		return errors.New("specify -protocol and -endpoints")
 	}
 	if o.inFlight < 1 || o.duration <= 0 || o.rate < 0 || o.warmup < 0 {
 		return errors.New("-in-flight and -duration must be positive; -rate and -warmup must not be negative")
+	}
+	if o.batch < 1 || o.batch > o.inFlight {
+		return errors.New("-batch must be between 1 and -in-flight")
 	}
 	o.endpoints = strings.Split(*endpoints, ",")
 
@@ -91,6 +112,9 @@ func run() error {
 		return fmt.Errorf("failed to open the queue: %w", err)
 	}
 	result, err := measure(client, o)
+	if stream, ok := client.(io.Closer); ok {
+		err = errors.Join(err, stream.Close())
+	}
 	if err != nil {
 		return err
 	}

@@ -1,14 +1,11 @@
-// Levada through the SQS JSON protocol: single sends, long polls and batch deletes, spread over all
-// nodes. Requests are not signed. An AWS SDK would take CPU time from the nodes that share its cores.
+// Levada through the SQS JSON protocol: single or batched sends, long polls and batch deletes, spread over all nodes.
 
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
-	"net"
-	"net/http"
+	"iter"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -17,11 +14,9 @@ import (
 const (
 	// A consumer needs two requests for ten messages, so it matches the rate of five producers.
 	sqsProducersPerConsumer = 5
-	sqsRequestHead          = "POST / HTTP/1.1\r\nHost: %s\r\nX-Amz-Target: AmazonSQS.%s\r\nContent-Length: %d\r\n" +
-		"Content-Type: application/x-amz-json-1.0\r\nX-Amz-Date: 20260101T000000Z\r\n" +
-		"Authorization: AWS4-HMAC-SHA256 Credential=test/20260101/us-east-1/sqs/aws4_request, " +
-		"SignedHeaders=host;x-amz-date, Signature=0000\r\n\r\n"
 )
+
+var sqsAPI = api{"sqs", "AmazonSQS", "application/x-amz-json-1.0"}
 
 type sqsBroker struct {
 	options  options
@@ -36,16 +31,34 @@ func connectSQS(o options) (broker, error) {
 }
 
 func (b *sqsBroker) producer(index int) (func([]byte) error, error) {
-	connection, err := b.dial(index)
+	connection, err := sqsAPI.dial(b.options, index)
+	var escaped []byte
 	return func(body []byte) error {
-		_, err := connection.call("SendMessage", `{"QueueUrl":"%s","MessageBody":"%s"}`, b.queueURL, body)
+		escaped = appendEscaped(escaped[:0], body)
+		_, err := connection.call("SendMessage", `{"QueueUrl":"%s","MessageBody":"%s"}`, b.queueURL, escaped)
+		return err
+	}, err
+}
+
+func (b *sqsBroker) batchProducer(index int) (func([][]byte) error, error) {
+	connection, err := sqsAPI.dial(b.options, index)
+	var request []byte
+	return func(bodies [][]byte) error {
+		request = fmt.Appendf(request[:0], `{"QueueUrl":"%s","Entries":[`, b.queueURL)
+		for id, body := range bodies {
+			request = append(appendEscaped(fmt.Appendf(request, `{"Id":"%d","MessageBody":"`, id), body), `"},`...)
+		}
+		response, err := connection.post("SendMessageBatch", append(request[:len(request)-1], "]}"...))
+		if failed := gjson.GetBytes(response, "Failed.0"); failed.Exists() {
+			return fmt.Errorf("a message was rejected: %s", failed.Raw)
+		}
 		return err
 	}, err
 }
 
 func (b *sqsBroker) consume(ledger *ledger, fail func(error)) error {
 	for index := range max(1, b.options.inFlight/sqsProducersPerConsumer) {
-		connection, err := b.dial(index)
+		connection, err := sqsAPI.dial(b.options, index)
 		if err != nil {
 			return err
 		}
@@ -54,22 +67,27 @@ func (b *sqsBroker) consume(ledger *ledger, fail func(error)) error {
 	return nil
 }
 
-func (b *sqsBroker) receive(connection *sqsConnection, ledger *ledger) error {
-	var entries []byte
+func (b *sqsBroker) receive(connection *awsConnection, ledger *ledger) error {
+	var entries, body []byte
 	for {
 		response, err := connection.call("ReceiveMessage",
 			`{"QueueUrl":"%s","MaxNumberOfMessages":10,"WaitTimeSeconds":20}`, b.queueURL)
 		if err != nil {
 			return err
 		}
-		messages := gjson.GetBytes(response, "Messages").Array()
-		if len(messages) == 0 {
-			continue
-		}
 		entries = entries[:0]
-		for index, message := range messages {
-			ledger.receive([]byte(message.Get("Body").Str))
-			entries = fmt.Appendf(entries, `,{"Id":"%d","ReceiptHandle":%s}`, index, message.Get("ReceiptHandle").Raw)
+		for value := range stringValues(response, `"Body":"`) {
+			body = body[:0]
+			for piece := range bytes.SplitSeq(value, []byte{'\\'}) {
+				body = append(body, piece...)
+			}
+			ledger.receive(body)
+		}
+		for handle := range stringValues(response, `"ReceiptHandle":"`) {
+			entries = fmt.Appendf(entries, `,{"Id":"%d","ReceiptHandle":"%s"}`, len(entries), handle)
+		}
+		if len(entries) == 0 {
+			continue
 		}
 		response, err = connection.call("DeleteMessageBatch", `{"QueueUrl":"%s","Entries":[%s]}`, b.queueURL, entries[1:])
 		if err != nil {
@@ -90,7 +108,7 @@ func (b *sqsBroker) depth() (int, error) {
 }
 
 func (b *sqsBroker) callOnce(action, format string, arguments ...any) ([]byte, error) {
-	connection, err := b.dial(0)
+	connection, err := sqsAPI.dial(b.options, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -101,39 +119,35 @@ func (b *sqsBroker) callOnce(action, format string, arguments ...any) ([]byte, e
 	return connection.call(action, format, arguments...)
 }
 
-func (b *sqsBroker) dial(index int) (*sqsConnection, error) {
-	host := b.options.endpoints[index%len(b.options.endpoints)]
-	socket, err := net.Dial("tcp", host)
-	return &sqsConnection{host: host, socket: socket, reader: bufio.NewReader(socket)}, err
+// appendEscaped appends a body as the content of a JSON string. Only its quotation marks need escaping.
+func appendEscaped(out, body []byte) []byte {
+	for {
+		before, after, found := bytes.Cut(body, []byte{'"'})
+		if out = append(out, before...); !found {
+			return out
+		}
+		out, body = append(out, '\\', '"'), after
+	}
 }
 
-// An sqsConnection is a keep-alive connection with one request in flight.
-type sqsConnection struct {
-	host          string
-	socket        net.Conn
-	reader        *bufio.Reader
-	body, request []byte
-	response      bytes.Buffer
-}
-
-// call sends a request with a formatted body. The response is valid until the next call.
-func (c *sqsConnection) call(action, format string, arguments ...any) ([]byte, error) {
-	c.body = fmt.Appendf(c.body[:0], format, arguments...)
-	c.request = append(fmt.Appendf(c.request[:0], sqsRequestHead, c.host, action, len(c.body)), c.body...)
-	if _, err := c.socket.Write(c.request); err != nil {
-		return nil, err
+// stringValues yields the escaped text of each JSON string that follows prefix. A JSON parser would take a seventh of all
+// CPU time.
+func stringValues(document []byte, prefix string) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for {
+			_, rest, found := bytes.Cut(document, []byte(prefix))
+			end := bytes.IndexByte(rest, '"')
+			for end > 0 && rest[end-1] == '\\' {
+				next := bytes.IndexByte(rest[end+1:], '"')
+				if next < 0 {
+					return
+				}
+				end += 1 + next
+			}
+			if !found || end < 0 || !yield(rest[:end]) {
+				return
+			}
+			document = rest[end:]
+		}
 	}
-	response, err := http.ReadResponse(c.reader, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	c.response.Reset()
-	if _, err := c.response.ReadFrom(response.Body); err != nil {
-		return nil, err
-	}
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s returned %s: %s", action, response.Status, &c.response)
-	}
-	return c.response.Bytes(), nil
 }

@@ -44,9 +44,20 @@ pub(crate) fn resident_max_mib(pid: u32) -> f64 {
 /// Bytes that had to come from the disk for what the process has read since it began: what was in the page cache does not
 /// count.
 pub(crate) fn disk_read_bytes(pid: u32) -> u64 {
+    io_counter(pid, "read_bytes: ")
+}
+
+/// Bytes that the processes have written to files.
+pub(crate) fn disk_written_bytes(pids: &[u32]) -> u64 {
+    pids.iter()
+        .map(|pid| io_counter(*pid, "write_bytes: "))
+        .sum()
+}
+
+fn io_counter(pid: u32, prefix: &str) -> u64 {
     let io = read(pid, "io").unwrap_or_default();
     io.lines()
-        .find_map(|line| line.strip_prefix("read_bytes: ")?.parse().ok())
+        .find_map(|line| line.strip_prefix(prefix)?.parse().ok())
         .unwrap_or(0)
 }
 

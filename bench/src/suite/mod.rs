@@ -54,11 +54,12 @@ const CONNECTIONS: usize = 64;
 /// The message of all figures.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only by their names: four need other programs, one an hour, one gigabytes of /dev/shm.
-const BY_NAME: [&str; 6] = [
+/// These run only by their names: five need other programs, one an hour, one gigabytes of /dev/shm.
+const BY_NAME: [&str; 7] = [
     "tiering",
     "builds",
     "peers",
+    "peers-bulk",
     "elasticmq",
     "delivery-outage",
     "floor",
@@ -204,7 +205,11 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "peers",
-        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ (scripts/bench --peers)",
+        "three nodes: rate and latency from producer to consumer, against NATS and RabbitMQ, and then peers-bulk (scripts/bench --peers)",
+    ),
+    (
+        "peers-bulk",
+        "three nodes: batches and streams, plain and with production security, against NATS and Kafka (scripts/bench --peers)",
     ),
     (
         "elasticmq",
@@ -479,6 +484,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "console" => console::console(bench).await,
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,
+        "peers-bulk" => peers::bulk::bulk(bench).await,
         "elasticmq" => peers::elasticmq::elasticmq(bench).await,
         "receipt" => receipt::receipt(bench).await,
         "fifo" => fifo::fifo(bench).await,

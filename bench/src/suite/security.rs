@@ -24,7 +24,7 @@ const ROUND: Duration = Duration::from_millis(800);
 const WARMUP: Duration = Duration::from_millis(200);
 
 /// The master key of disks that are deleted within the hour.
-const MASTER_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
+pub(super) const MASTER_KEY: &str = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
 
 const ROOT_KEY: &str = "AKIABENCHBENCHBENCH0";
 const ROOT_SECRET: &str = "a-secret-of-a-node-that-is-there-for-a-minute";

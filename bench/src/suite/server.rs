@@ -33,6 +33,9 @@ const READY_PATH: &str = "/health/ready";
 /// How many lines of its log a server that failed is quoted with.
 const LOG_LINES_QUOTED: usize = 15;
 
+/// As the value of a cluster's setting, gives each node its own free address.
+pub(super) const FREE_ADDRESS: &str = "FREE_ADDRESS";
+
 /// One process.
 pub(crate) struct Server {
     /// `host:port` of its HTTP.
@@ -154,11 +157,18 @@ impl Server {
                 config.display().to_string(),
             ];
             let program = binary.to_path_buf();
+            let mut settings = owned(settings);
+            for (_, value) in settings
+                .iter_mut()
+                .filter(|(_, value)| value == FREE_ADDRESS)
+            {
+                *value = free_address()?;
+            }
             nodes.push(Self::spawn(
                 http,
                 program,
                 arguments,
-                owned(settings),
+                settings,
                 home.join("log"),
             )?);
         }
@@ -184,6 +194,13 @@ impl Server {
             child,
             started,
         })
+    }
+
+    /// The value of a variable in its environment.
+    pub(super) fn setting(&self, name: &str) -> Option<&str> {
+        self.environment
+            .iter()
+            .find_map(|(key, value)| (key == name).then_some(&**value))
     }
 
     /// The process id.

@@ -1,4 +1,4 @@
-//! Starts three-node clusters of Levada, NATS and RabbitMQ on the loopback interface.
+//! Starts three-node clusters of Levada, NATS, RabbitMQ and Kafka on the loopback interface.
 
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::suite::Bench;
-use crate::suite::server::{Server, free_address, stdout_of};
+use crate::suite::security::{MASTER_KEY, ROOT_SETTINGS};
+use crate::suite::server::{FREE_ADDRESS, Server, free_address, stdout_of};
 
 const NODES: usize = 3;
 /// The startup timeout of another broker.
@@ -26,13 +27,107 @@ pub(super) struct Cluster {
     _registry: Option<Server>,
 }
 
-pub(super) async fn levada(bench: &Bench) -> Result<Cluster, String> {
+pub(super) async fn levada(bench: &Bench, home: &str) -> Result<Cluster, String> {
     let version = version(Command::new(&bench.binary).arg("--version"))?;
     Ok(Cluster {
         name: format!("Levada {version}"),
         protocol: "sqs",
         is_synced: true,
-        nodes: bench.cluster("peers/levada").await?,
+        nodes: bench.cluster(home).await?,
+        _registry: None,
+    })
+}
+
+/// Levada with signatures, TLS for clients and peers, and encryption at rest.
+pub(super) async fn production(bench: &Bench, home: &str) -> Result<Cluster, String> {
+    let certificate = written(&bench.home(home).join("certificate.pem"), "")?;
+    let key = certificate.replace("certificate.pem", "key.pem");
+    let options = "req -x509 -newkey rsa:2048 -nodes -days 1 -subj /CN=levada -addext basicConstraints=CA:FALSE -addext subjectAltName=IP:127.0.0.1,DNS:levada-peers";
+    stdout_of(Command::new("openssl").args(options.split(' ')).args([
+        "-out",
+        &certificate,
+        "-keyout",
+        &key,
+    ]))?;
+    let settings = [
+        ("LEVADA_ENCRYPTION_KEY", MASTER_KEY),
+        ("LEVADA_HTTP_TLS_LISTEN", FREE_ADDRESS),
+        ("LEVADA_HTTP_TLS_CERTIFICATE", &certificate),
+        ("LEVADA_HTTP_TLS_KEY", &key),
+        ("LEVADA_PEERS_TLS_CA", &certificate),
+        ("LEVADA_PEERS_TLS_CERTIFICATE", &certificate),
+        ("LEVADA_PEERS_TLS_KEY", &key),
+    ];
+    Ok(Cluster {
+        name: "Levada, production".to_owned(),
+        protocol: "sqs",
+        is_synced: true,
+        nodes: bench
+            .cluster_with(home, &[&settings[..], &ROOT_SETTINGS].concat())
+            .await?,
+        _registry: None,
+    })
+}
+
+/// Three combined brokers and controllers, with the JVM options of Kafka's start script. Syncing is a setting of each topic.
+pub(super) fn kafka(home: &Path) -> Result<Cluster, String> {
+    let jars = format!("{}/*", program("KAFKA_JARS")?.display());
+    let java =
+        |arguments: &[&str]| stdout_of(Command::new("java").args(["-cp", &jars]).args(arguments));
+    let (clients, controllers) = (addresses()?, addresses()?);
+    let voters: Vec<_> = controllers
+        .iter()
+        .enumerate()
+        .map(|(id, address)| format!("{id}@{address}"))
+        .collect();
+    let mut nodes = Vec::new();
+    for (id, (client, controller)) in clients.iter().zip(&controllers).enumerate() {
+        let directory = home.join(id.to_string());
+        let text = format!(
+            "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={}\ncontroller.listener.names=CONTROLLER\n\
+             listeners=PLAINTEXT://{client},CONTROLLER://{controller}\nlog.dirs={}/data\n\
+             log.segment.delete.delay.ms=100\nlog.initial.task.delay.ms=100\n",
+            voters.join(","),
+            directory.display()
+        );
+        let config = written(&directory.join("server.properties"), &text)?;
+        java(&[
+            "kafka.tools.StorageTool",
+            "format",
+            "-t",
+            "bGV2YWRhLWJlbmNobWFyaw",
+            "-c",
+            &config,
+        ])?;
+        let options = "-Xms1G -Xmx1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -cp";
+        let arguments = options
+            .split(' ')
+            .chain([&jars, "kafka.Kafka", &config])
+            .map(str::to_owned)
+            .collect();
+        nodes.push(Server::foreign(
+            client,
+            Path::new("java"),
+            arguments,
+            &[],
+            &directory,
+        )?);
+    }
+    wait_for_ports(&nodes)?;
+    let files = std::fs::read_dir(program("KAFKA_JARS")?).map_err(|error| error.to_string())?;
+    let version = files.flatten().find_map(|file| {
+        Some(
+            file.file_name()
+                .to_str()?
+                .strip_prefix("kafka_2.13-")?
+                .replace(".jar", ""),
+        )
+    });
+    Ok(Cluster {
+        name: format!("Kafka {}", version.unwrap_or_default()),
+        protocol: "kafka",
+        is_synced: false,
+        nodes,
         _registry: None,
     })
 }
@@ -179,7 +274,10 @@ fn wait_for_ports(nodes: &[Server]) -> Result<(), String> {
     for node in nodes {
         while let Err(error) = TcpStream::connect(&node.http) {
             if started.elapsed() > READY_MAX {
-                return Err(format!("RabbitMQ did not start: {error}\n{}", node.quote()));
+                return Err(format!(
+                    "the broker did not start: {error}\n{}",
+                    node.quote()
+                ));
             }
             std::thread::sleep(Duration::from_millis(200));
         }

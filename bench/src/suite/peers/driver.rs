@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::clusters::{Cluster, program};
 use crate::load::{Latency, Report};
-use crate::suite::Bench;
 use crate::suite::server::{Server, stdout_of};
+use crate::suite::{Bench, MESSAGE_BYTES, security};
 use crate::usage;
 
 /// The environment variable with the driver's path.
@@ -32,6 +32,9 @@ pub(super) struct Round {
     pub(super) overloaded: bool,
     #[serde(default)]
     server_cpu_s: f64,
+    /// Bytes that each node wrote per byte of payload.
+    #[serde(default)]
+    pub(super) write_amplification: f64,
 }
 
 impl Round {
@@ -49,7 +52,21 @@ impl Round {
 }
 
 pub(super) async fn run(bench: &Bench, cluster: &Cluster, load: Load) -> Result<Round, String> {
-    let endpoints: Vec<&str> = cluster.nodes.iter().map(|node| &*node.http).collect();
+    run_with(bench, cluster, load, &[]).await
+}
+
+/// `options` override the driver's other arguments.
+pub(super) async fn run_with(
+    bench: &Bench,
+    cluster: &Cluster,
+    load: Load,
+    options: &[String],
+) -> Result<Round, String> {
+    let endpoints: Vec<&str> = cluster
+        .nodes
+        .iter()
+        .map(|node| node.setting("LEVADA_HTTP_TLS_LISTEN").unwrap_or(&node.http))
+        .collect();
     let pids: Vec<u32> = cluster.nodes.iter().map(Server::pid).collect();
     let mut command = Command::new(program(VARIABLE)?);
     command.args([
@@ -60,14 +77,26 @@ pub(super) async fn run(bench: &Bench, cluster: &Cluster, load: Load) -> Result<
         format!("-duration={}s", bench.seconds(3, 1).as_secs()),
         "-warmup=700ms".to_owned(),
     ]);
+    command.args(options);
+    if let Some(certificate) = cluster.nodes[0].setting("LEVADA_HTTP_TLS_CERTIFICATE") {
+        let key = security::root();
+        command
+            .args(["-ca-file", certificate])
+            .env("AWS_ACCESS_KEY_ID", key.access_key)
+            .env("AWS_SECRET_ACCESS_KEY", key.secret_key);
+    }
     // Otherwise, the kernel would write the previous broker's unsynced data during this run.
     rustix::fs::sync();
+    let written_before = usage::disk_written_bytes(&pids);
     let cpu_before_s = usage::cpu_s(&pids);
     let output = tokio::task::spawn_blocking(move || stdout_of(&mut command)).await;
     let output = output.map_err(|error| error.to_string())??;
     let round: Round = serde_json::from_str(&output)
         .map_err(|error| format!("invalid output from the driver: {error}"))?;
+    let payload_bytes = round.messages.max(1) * (MESSAGE_BYTES * pids.len()) as u64;
     Ok(Round {
+        write_amplification: usage::disk_written_bytes(&pids).saturating_sub(written_before) as f64
+            / payload_bytes as f64,
         server_cpu_s: usage::cpu_s(&pids) - cpu_before_s,
         ..round
     })

@@ -3,6 +3,7 @@
 //! It measures each broker's maximum rate, and then its latency at fixed rates. The brokers take turns
 //! within each round. Every round is stored in `peers.json`, which `bench/plot.py` reads.
 
+pub(super) mod bulk;
 mod clusters;
 mod driver;
 pub(super) mod elasticmq;
@@ -41,6 +42,11 @@ struct Results {
 }
 
 pub(super) async fn peers(bench: &mut Bench) -> Result<(), String> {
+    single_messages(bench).await?;
+    bulk::bulk(bench).await
+}
+
+async fn single_messages(bench: &mut Bench) -> Result<(), String> {
     program(driver::VARIABLE)?;
     let clusters = start(bench).await?;
     let levada = &clusters[0];
@@ -109,7 +115,7 @@ async fn start(bench: &mut Bench) -> Result<Vec<Cluster>, String> {
         clusters::nats(&bench.home("peers/nats"), false),
         clusters::rabbitmq(&bench.home("peers/rabbitmq")),
     ];
-    let mut started = vec![clusters::levada(bench).await?];
+    let mut started = vec![clusters::levada(bench, "peers/levada").await?];
     for peer in peers {
         match peer {
             Ok(cluster) => started.push(cluster),

@@ -1,0 +1,167 @@
+//! The `peers-bulk` scenario: the maximum rate from producer to consumer with batches. Queues are compared with NATS, and
+//! streams with Kafka.
+
+use super::clusters::{self, Cluster};
+use super::driver::{self, Load, Round};
+use crate::suite::Bench;
+use crate::suite::table::Figure;
+
+const NATS_TARGET: f64 = 2.0;
+const KAFKA_TARGET: f64 = 1.5;
+const PRODUCTION_TARGET: f64 = 0.8;
+const WRITE_AMPLIFICATION_TARGET: f64 = 1.2;
+/// The long round consists of runs of this length. Each deletes its stream, so that the data fits on a small disk.
+const LONG_RUN_SECS: u64 = 20;
+const LONG_ROUND_SECS: u64 = 300;
+
+/// One way to use a cluster.
+struct Case<'a> {
+    cluster: &'a Cluster,
+    protocol: &'static str,
+    batch: usize,
+    in_flight: usize,
+}
+
+impl Case<'_> {
+    fn name(&self, workload: &str) -> String {
+        format!("{}, {}, {workload}", self.cluster.name, self.protocol)
+    }
+
+    async fn run(&self, bench: &Bench, is_json: bool, seconds: u64) -> Result<Round, String> {
+        let options = [
+            format!("-protocol={}", self.protocol),
+            format!("-batch={}", self.batch),
+            format!("-json={is_json}"),
+            format!("-duration={seconds}s"),
+        ];
+        let load = Load {
+            in_flight: self.in_flight,
+            offered_per_s: None,
+        };
+        let round = driver::run_with(bench, self.cluster, load, &options).await?;
+        eprintln!(
+            "   {}: {:.0} messages/s, {:.2} bytes written per byte",
+            self.name(payload(is_json)),
+            round.messages_per_s,
+            round.write_amplification
+        );
+        Ok(round)
+    }
+}
+
+const fn payload(is_json: bool) -> &'static str {
+    if is_json { "JSON" } else { "random" }
+}
+
+pub(in crate::suite) async fn bulk(bench: &mut Bench) -> Result<(), String> {
+    let plain = clusters::levada(bench, "peers-bulk/levada").await?;
+    let production = clusters::production(bench, "peers-bulk/production").await?;
+    {
+        let nats = clusters::nats(&bench.home("peers-bulk/nats"), false)?;
+        let synced = clusters::nats(&bench.home("peers-bulk/nats-synced"), true)?;
+        let cases = [(&plain, 10), (&production, 10), (&nats, 1), (&synced, 1)];
+        let cases = cases.map(|(cluster, batch)| Case {
+            cluster,
+            protocol: cluster.protocol,
+            batch,
+            in_flight: 1_024,
+        });
+        compare(bench, &cases, NATS_TARGET).await?;
+    }
+    let kafka = clusters::kafka(&bench.home("peers-bulk/kafka"))?;
+    let cases = [
+        (&plain, "kinesis"),
+        (&production, "kinesis"),
+        (&kafka, "kafka-synced"),
+        (&kafka, "kafka"),
+    ];
+    let cases = cases.map(|(cluster, protocol)| Case {
+        cluster,
+        protocol,
+        batch: 500,
+        in_flight: 6_000,
+    });
+    eprintln!("   warming up the JVMs");
+    for is_json in [false, true] {
+        cases[2]
+            .run(bench, is_json, bench.seconds(LONG_RUN_SECS, 10).as_secs())
+            .await?;
+    }
+    // First, so that the short rounds find the JVMs fully warm.
+    if !bench.quick {
+        let (theirs, ours) = (
+            long_round(bench, &cases[2]).await?,
+            long_round(bench, &cases[0]).await?,
+        );
+        bench.rate_ratio(
+            &ours.report(cases[0].name("five minutes")),
+            (&cases[2].name("five minutes"), theirs.messages_per_s),
+            KAFKA_TARGET,
+        );
+    }
+    let amplification = compare(bench, &cases, KAFKA_TARGET)
+        .await?
+        .write_amplification;
+    bench.table.figure(Figure {
+        name: "bytes written per byte of random stream payload, per replica".to_owned(),
+        measured: format!("{amplification:.2}"),
+        target: format!("at most {WRITE_AMPLIFICATION_TARGET}"),
+        met: Some(amplification <= WRITE_AMPLIFICATION_TARGET),
+        ratio: None,
+    });
+    Ok(())
+}
+
+/// The cases are Levada, Levada in production, the peer that `target` refers to, and another. They take turns. Returns
+/// Levada's median round with random payloads.
+async fn compare(bench: &mut Bench, cases: &[Case<'_>; 4], target: f64) -> Result<Round, String> {
+    compare_with(bench, cases, target, true).await?;
+    compare_with(bench, cases, target, false).await
+}
+
+async fn compare_with(
+    bench: &mut Bench,
+    cases: &[Case<'_>; 4],
+    target: f64,
+    is_json: bool,
+) -> Result<Round, String> {
+    let (mut rounds, mut order) = ([const { Vec::new() }; 4], [0, 1, 2, 3]);
+    for _ in 0..bench.rounds() {
+        for index in order {
+            rounds[index].push(
+                cases[index]
+                    .run(bench, is_json, bench.seconds(5, 3).as_secs())
+                    .await?,
+            );
+        }
+        order.reverse();
+    }
+    let medians = rounds.map(|mut rounds: Vec<Round>| {
+        rounds.sort_by(|a, b| a.messages_per_s.total_cmp(&b.messages_per_s));
+        rounds[rounds.len() / 2]
+    });
+    let reports: [_; 4] =
+        std::array::from_fn(|index| medians[index].report(cases[index].name(payload(is_json))));
+    let [plain, production, peer, _] = &reports;
+    bench.rate_ratio(plain, (&peer.name, peer.messages_per_s), target);
+    bench.rate_ratio(
+        production,
+        (&plain.name, plain.messages_per_s),
+        PRODUCTION_TARGET,
+    );
+    reports
+        .into_iter()
+        .for_each(|report| bench.table.load(report));
+    Ok(medians[0])
+}
+
+/// Loads one cluster for long enough that its checkpoints and write-back count. Only the result's rate covers all runs.
+async fn long_round(bench: &Bench, case: &Case<'_>) -> Result<Round, String> {
+    let runs = LONG_ROUND_SECS / LONG_RUN_SECS;
+    let mut round = case.run(bench, false, LONG_RUN_SECS).await?;
+    for _ in 1..runs {
+        round.messages_per_s += case.run(bench, false, LONG_RUN_SECS).await?.messages_per_s;
+    }
+    round.messages_per_s /= runs as f64;
+    Ok(round)
+}

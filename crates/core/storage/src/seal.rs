@@ -7,7 +7,7 @@
 //! The cipher is AES-256-GCM-SIV (RFC 8452). A record is sealed for its place, such as an entry's number in its log: moved elsewhere
 //! it does not open.
 
-use aes_gcm_siv::aead::{Aead as _, Payload};
+use aes_gcm_siv::aead::{Aead as _, AeadInOut as _, Payload};
 use aes_gcm_siv::{Aes256GcmSiv, KeyInit as _, Nonce};
 use bytes::Bytes;
 
@@ -59,8 +59,16 @@ impl Seal {
         place: &[u8],
         record: &[u8],
     ) -> Bytes {
-        let sealed = self.encrypt(nonce, place, record);
-        [&nonce[..], &sealed].concat().into()
+        let mut sealed = Vec::with_capacity(record.len() + Self::OVERHEAD_BYTES);
+        sealed.extend_from_slice(&nonce);
+        sealed.extend_from_slice(record);
+        let tag = self.0.encrypt_inout_detached(
+            &Nonce::from(nonce),
+            place,
+            (&mut sealed[NONCE_BYTES..]).into(),
+        );
+        sealed.extend_from_slice(&tag.expect("a record is smaller than the cipher's 64 GiB limit"));
+        sealed.into()
     }
 
     /// Decrypts what [`Self::seal`] gave for the same place.

@@ -344,8 +344,8 @@ def test_the_doctor_does_not_find_a_missing_directory_well(tmp_path):
 def test_the_doctor_notes_that_disks_are_in_clear_and_finds_nothing_wrong_with_it(node):
     document = json.loads(levada("doctor", "--endpoint", node.endpoint, "--json", check=False).stdout)
     said = {finding["text"]: finding["severity"] for finding in document["findings"]}
-    (noted,) = (text for text, severity in said.items() if severity == "note")
-    assert "not encrypted" in noted
+    # The resources of other tests on this node can add notes.
+    assert [severity for text, severity in said.items() if "not encrypted" in text] == ["note"]
     # A machine may have little room left; that is another matter.
     worse = set(said.values()) - {"ok", "note"}
     assert document["severity"] == "ok" or worse

@@ -59,10 +59,13 @@ impl HeldCopies<'_> {
     /// The inner error says why the destination is blocked.
     async fn forward_batch(&self, subscription: u64) -> Result<Result<(), String>, RouteError> {
         let broker = self.host.broker();
-        let row = broker
-            .find_subscription(subscription)
-            .await?
-            .ok_or(RouteError::NoSuchQueue)?;
+        let find = async || {
+            broker
+                .find_subscription(subscription)
+                .await?
+                .ok_or(RouteError::NoSuchQueue)
+        };
+        let row = find().await?;
         let topic = broker.topic(row.topic).ok_or(RouteError::NoSuchTopic)?;
         // Checked before the receive, so that a blocked queue causes no writes.
         if let Some(to) = recipients::queue_of(self.host, &topic, &row, 0)
@@ -70,7 +73,9 @@ impl HeldCopies<'_> {
         {
             return Ok(Err(reason));
         }
+        // A copy must not be dropped because this node has yet to learn of a queue or a redrive policy.
         broker.catch_up_catalog().await?;
+        let row = find().await?;
         let received = broker
             .receive_from_part(
                 self.queue,

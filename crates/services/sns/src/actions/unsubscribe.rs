@@ -6,10 +6,10 @@
 //! subscription, and its token confirms that one. Unless confirmed, it expires like any unconfirmed subscription.
 
 use levada_broker::Topic;
+use levada_engine::Catalog;
 use levada_engine::Subscription;
 use levada_engine::proto::{CatalogRefusal, Replay, SubscriptionRow};
 use levada_host::{Failure, random};
-use levada_worker::InternalQueue;
 use tracing::debug;
 
 use super::context::Context;
@@ -87,7 +87,7 @@ async fn notify(
         token: random::uuid().0.to_vec().into(),
         ..ended.to_row()
     };
-    let delivery = Some(InternalQueue::attributes());
+    let delivery = Some(Catalog::implicit_attributes());
     let subscribed = cx.broker.subscribe(again, delivery).await;
     let subscribed = subscribed
         .map_err(refusal::of_route)?

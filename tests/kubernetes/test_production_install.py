@@ -63,7 +63,10 @@ def certificate_names(release):
 def run_backup_job(name):
     kubectl("create", "job", "--from=cronjob/levada-backup", name)
     kubectl("wait", "--for=condition=complete", "--timeout=5m", f"job/{name}")
-    assert BACKUP_TOKEN not in kubectl("logs", f"job/{name}").stdout
+    logs = kubectl("logs", f"--selector=job-name={name}", "--tail=-1").stdout
+    # Shows the errors of failed attempts if the test fails.
+    print(logs)
+    assert "is complete" in logs and BACKUP_TOKEN not in logs
 
 
 def assert_restores(source, store, directory):

@@ -99,6 +99,14 @@ class Forgetful(Balancer):
             writer.close()
 
 
+class WithoutKeepAlive(Balancer):
+    """Asks the client to close each connection after one response, so that consecutive requests reach different nodes."""
+
+    async def _answer(self, there_reader, writer):
+        writer.write(await there_reader.readline() + b"connection: close\r\n")
+        await _copy(there_reader, writer)
+
+
 async def _copy(reader, writer):
     try:
         while chunk := await reader.read(CHUNK_BYTES):

@@ -209,9 +209,9 @@ fn completeness(gaps: u64) -> String {
     }
 }
 
-/// A client that sends the backup token, if one is set.
+/// A client for one backup, whose state is on one node. It sends the backup token, if one is set.
 async fn connect(node: &NodeArgs) -> Result<Client, Error> {
-    let client = node.client().await?;
+    let client = node.client().await?.with_node_affinity();
     match variable(TOKEN) {
         Some(token) => Ok(client.with_admin_token(BACKUP_TOKEN, &token)?),
         None => Ok(client),

@@ -1,10 +1,10 @@
 //! The client: adds credentials and retries to the transport, and has one method for each protocol.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, Method};
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use levada_types::boxed;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,13 +12,16 @@ use serde_json::Value;
 
 use crate::endpoint::Endpoint;
 use crate::error::Error;
-use crate::limits::{RETRIES_MAX, RETRY_DELAY};
+use crate::limits::{MISDIRECTED_RETRIES_MAX, RETRIES_MAX, RETRY_DELAY};
 use crate::message::{ADMIN, JsonService, QueryService, Request, Response, header_value};
 use crate::provider::Provider;
 use crate::settings::Settings;
 use crate::sign::Credentials;
 use crate::transport::Transport;
 use crate::xml::Element;
+
+/// Identifies the node that sent an admin response, or that a request is for.
+const NODE: HeaderName = HeaderName::from_static("x-levada-node");
 
 /// A client of one endpoint. Clones share connections and credentials.
 #[derive(Clone, Debug)]
@@ -28,6 +31,8 @@ pub struct Client {
     access_key: Option<String>,
     admin_tokens: HeaderMap,
     retries: u32,
+    /// With node affinity, the node that sent the first admin response.
+    node: Option<Arc<OnceLock<HeaderValue>>>,
 }
 
 /// The member that distinguishes a node's status from other servers' JSON.
@@ -52,6 +57,7 @@ impl Client {
             access_key: None,
             admin_tokens: HeaderMap::new(),
             retries: 0,
+            node: None,
         })
     }
 
@@ -60,6 +66,7 @@ impl Client {
         let mut client = self.clone();
         client.transport.endpoint = endpoint;
         client.admin_tokens.clear();
+        client.node = None;
         client
     }
 
@@ -84,6 +91,12 @@ impl Client {
     /// Retries throttled requests with exponential backoff.
     pub const fn with_retries(mut self) -> Self {
         self.retries = RETRIES_MAX;
+        self
+    }
+
+    /// Sends all admin requests to the same node, even through a load balancer.
+    pub fn with_node_affinity(mut self) -> Self {
+        self.node = Some(Arc::default());
         self
     }
 
@@ -167,7 +180,25 @@ impl Client {
         let body = serde_json::to_vec(input).map_err(|error| Error::Invalid(error.to_string()))?;
         let mut request = Request::rest(ADMIN, &format!("/_levada/{name}"), body);
         request.headers.extend(self.admin_tokens.clone());
-        self.send(&request).await
+        let Some(node) = &self.node else {
+            return self.send(&request).await;
+        };
+        request
+            .headers
+            .extend(node.get().map(|id| (NODE, id.clone())));
+        let mut retries = 0;
+        let response = loop {
+            match self.send(&request).await {
+                Err(Error::Admin { status: 421, .. }) if retries < MISDIRECTED_RETRIES_MAX => {
+                    retries += 1
+                }
+                result => break result?,
+            }
+        };
+        if let Some(id) = response.headers.get(NODE) {
+            node.get_or_init(|| id.clone());
+        }
+        Ok(response)
     }
 
     /// The cluster's status, as this node sees it.

@@ -26,3 +26,5 @@ pub(crate) const PROCESS_TIMEOUT: Duration = Duration::from_secs(120);
 pub(crate) const REFRESH_MARGIN: Duration = Duration::from_secs(300);
 /// How soon a failed refresh or a rejected request may cause another call to STS or a credential process.
 pub(crate) const RELOAD_INTERVAL_MIN: Duration = Duration::from_secs(10);
+/// Retries of a request that reached the wrong node. A random choice among 20 nodes fails this often once in 10^11 requests.
+pub(crate) const MISDIRECTED_RETRIES_MAX: u32 = 500;

@@ -75,6 +75,11 @@ impl Broker {
         self.router.members().cluster()
     }
 
+    /// This node's ID.
+    pub fn node(&self) -> levada_types::NodeId {
+        self.router.node()
+    }
+
     /// Restarts this node's background tasks.
     pub fn supervisor(&self) -> &Supervisor {
         self.router.supervisor()

@@ -14,7 +14,7 @@ use levada_wire::{BODY_BYTES_MAX, s3};
 use crate::api_call::{self, Client};
 use crate::connection::Connection;
 use crate::front::Gateway;
-use crate::{admin_access, browsers, console, endpoints, streams};
+use crate::{admin_access, affinity, browsers, console, endpoints, streams};
 
 /// Handles one request.
 pub(crate) async fn handle(
@@ -134,6 +134,9 @@ async fn operate(
             response::json_error(StatusCode::BAD_REQUEST, "failed to read the request body");
         return response::closing(refusal);
     };
+    if let Some(response) = affinity::reject_misdirected(gateway, &head.headers) {
+        return response;
+    }
     let operator = admin_access::operator(gateway, source, head, &body.bytes, name).await;
     if let Some(audit) = &gateway.audit {
         let request = (head, &*body.bytes);
@@ -162,7 +165,7 @@ async fn operate(
                 Box::pin(audit.operated(name, operation, (head, &body), source.0.ip(), denied))
                     .await;
             }
-            admin_access::answered(response)
+            affinity::with_node_id(gateway, admin_access::answered(response))
         }
     }
 }

@@ -7,6 +7,7 @@
 mod admin;
 mod admin_access;
 mod admin_scope;
+mod affinity;
 mod api_call;
 mod audit;
 mod authentication;

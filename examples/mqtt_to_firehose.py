@@ -7,7 +7,6 @@ import threading
 from typing import Any
 
 import paho.mqtt.client as mqtt  # type: ignore
-import paho.mqtt.publish as publish  # type: ignore
 from local_node import ROLE, client, print_objects, unique
 
 HOST, PORT = "127.0.0.1", int(os.environ.get("MQTT_PORT", "1883"))
@@ -45,8 +44,13 @@ bridge.loop_start()
 subscribed.wait()
 
 readings = {"cellar": 12.5, "kitchen": 21.0, "roof": -3.5}
+sensors = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, client_id="sensors")
+sensors.connect(HOST, PORT)
+sensors.loop_start()
 for device, celsius in readings.items():
-    publish.single(f"sensors/{device}/temperature", celsius, qos=1, hostname=HOST, port=PORT, client_id=device)
+    sensors.publish(f"sensors/{device}/temperature", celsius, qos=1).wait_for_publish()
+sensors.disconnect()
+sensors.loop_stop()
 
 print_objects(name, line_count=len(readings))
 bridge.disconnect()

@@ -24,7 +24,12 @@ pub fn patterns(data: &[u8]) -> bool {
             .is_ok_and(|pattern| pattern.matches(value, budget))
     }) | accepts(&|budget| {
         Pattern::parse(text)
-            .map(|pattern| pattern.matches(&event, budget))
+            .map(|pattern| {
+                (
+                    pattern.matches(&event, budget),
+                    pattern.mismatch(value, budget),
+                )
+            })
             .is_ok()
     }) | accepts(&|budget| filter(text, value, FilterScope::MessageAttributes, budget))
         | accepts(&|budget| filter(text, value, FilterScope::MessageBody, budget))
@@ -43,6 +48,11 @@ fn filter(policy: &str, value: &str, scope: FilterScope, budget: &Budget) -> boo
             }
         });
     let matches = policy.matches_message(&attributes, value, budget);
+    let is_explained = policy.mismatch(&attributes, value, budget).is_some();
+    assert!(
+        budget.is_exhausted() || matches != is_explained,
+        "the explanation disagrees with its policy"
+    );
     let mut index = FilterIndex::new();
     index.insert(0, policy);
     let found = index.matching_message(&attributes, value, budget).len();

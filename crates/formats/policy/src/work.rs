@@ -6,6 +6,8 @@ use thiserror::Error;
 
 /// The work of one evaluation.
 pub const WORK_MAX: u64 = 500_000_000;
+/// The work of compiling one byte of a filter policy or pattern.
+const PARSED_BYTE_COST: usize = 32;
 
 /// An evaluation was abandoned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -52,6 +54,11 @@ impl Budget {
     pub fn spend(&self, units: usize) -> bool {
         self.spent.set(self.spent().saturating_add(units as u64));
         !self.is_exhausted()
+    }
+
+    /// Like [`Self::spend`], for compiling a filter policy or pattern.
+    pub fn spend_on_parsing(&self, text: &str) -> bool {
+        self.spend(text.len() * PARSED_BYTE_COST)
     }
 
     /// The units that have been charged.

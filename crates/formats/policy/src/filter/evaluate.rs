@@ -77,7 +77,7 @@ fn matches_together(terms: &[&Key], message: &Message<'_>) -> bool {
     together(holding, full, message.tree(), budget)
 }
 
-fn holds(term: &Key, message: &Message<'_>) -> bool {
+pub(super) fn holds(term: &Key, message: &Message<'_>) -> bool {
     let budget = message.budget;
     budget.spend(LOOKUP_COST + term.path.len())
         && match message.get(&term.path) {

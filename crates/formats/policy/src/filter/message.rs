@@ -83,7 +83,7 @@ impl<'a> Message<'a> {
     }
 
     /// The same for the JSON text of an event.
-    pub(super) fn of_event_text(
+    pub(crate) fn of_event_text(
         event: &'a str,
         known: &Known<'_>,
         budget: &'a Budget,
@@ -138,6 +138,10 @@ impl<'a> Message<'a> {
     /// Every path that has values, in order.
     pub(super) fn entries(&self) -> impl Iterator<Item = (&Arc<str>, &[Found<'a>])> {
         self.entries.iter().map(|(path, found)| (path, &**found))
+    }
+
+    pub(crate) fn has(&self, path: &str) -> bool {
+        self.get(path).is_some()
     }
 
     pub(super) fn is_flat(&self) -> bool {

@@ -14,6 +14,7 @@ pub(crate) mod evaluate;
 mod index;
 mod language;
 pub(crate) mod message;
+mod mismatch;
 pub(crate) mod parse;
 mod scalar;
 pub(crate) mod tree;
@@ -28,6 +29,7 @@ pub use attribute::FilterAttribute;
 pub use error::{FilterError, FilterScopeError};
 pub use index::FilterIndex;
 use message::Message;
+pub use mismatch::Mismatch;
 use tree::{Node, each_key};
 
 use crate::work::Budget;
@@ -124,6 +126,44 @@ impl FilterPolicy {
             FilterScope::MessageAttributes => self.matches_attributes(attributes, budget),
             FilterScope::MessageBody => self.matches_body(body, budget),
         }
+    }
+
+    /// Why a message does not pass, or `None` if it does.
+    pub fn mismatch(
+        &self,
+        attributes: &[FilterAttribute<'_>],
+        body: &str,
+        budget: &Budget,
+    ) -> Option<Mismatch> {
+        if self.is_unfiltered() {
+            return None;
+        }
+        let known = self.known();
+        let read = |scope| match scope {
+            FilterScope::MessageAttributes => {
+                Some(Message::of_attributes(attributes, &known, budget))
+            }
+            FilterScope::MessageBody => Message::of_body(body, &known, budget),
+        };
+        let (noun, other, location) = match self.scope {
+            FilterScope::MessageAttributes => {
+                ("Message attribute", FilterScope::MessageBody, "body")
+            }
+            FilterScope::MessageBody => {
+                ("Body field", FilterScope::MessageAttributes, "attributes")
+            }
+        };
+        let Some(message) = read(self.scope) else {
+            return Some(Mismatch::not_json());
+        };
+        let mut mismatch = Mismatch::find(&self.nodes, &message, noun)?;
+        if mismatch.is_missing && read(other).is_some_and(|message| message.has(&mismatch.field)) {
+            mismatch.add_hint(&format!(
+                "It exists in the {location}: set FilterPolicyScope to {}.",
+                other.as_str()
+            ));
+        }
+        Some(mismatch)
     }
 
     fn matches(&self, message: &Message<'_>) -> bool {

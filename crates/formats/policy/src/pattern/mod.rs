@@ -7,6 +7,7 @@
 
 mod error;
 
+use std::cell::OnceCell;
 use std::sync::Arc;
 
 use levada_types::limits::{PATTERN_CHARS_MAX, PATTERN_PATHS_BYTES_MAX};
@@ -16,7 +17,7 @@ pub use error::PatternError;
 
 use crate::filter::message::Message;
 use crate::filter::tree::{Node, each_key, is_satisfied};
-use crate::filter::{FilterIndex, evaluate, parse};
+use crate::filter::{FilterIndex, Mismatch, evaluate, parse};
 use crate::work::Budget;
 
 /// An event pattern. A clone shares what was parsed.
@@ -99,12 +100,59 @@ impl Pattern {
 
     /// Whether an event matches. What is no object matches no pattern.
     pub fn matches(&self, event: &Value, budget: &Budget) -> bool {
-        let Parsed { nodes, paths } = &*self.0;
-        let known = |path: &str| {
-            let index = paths.binary_search_by(|known| (**known).cmp(path)).ok()?;
-            paths.get(index).map(Arc::clone)
-        };
-        Message::of_event(event, &known, budget)
-            .is_some_and(|event| evaluate::matches(nodes, &event))
+        Message::of_event(event, &|path| self.shared_path(path), budget)
+            .is_some_and(|event| evaluate::matches(&self.0.nodes, &event))
     }
+
+    /// Why the JSON text of an event does not match, or `None` if it does.
+    pub fn mismatch(&self, event: &str, budget: &Budget) -> Option<Mismatch> {
+        let Some(message) = Message::of_event_text(event, &|path| self.shared_path(path), budget)
+        else {
+            return Some(Mismatch::not_json());
+        };
+        let mut mismatch = Mismatch::find(&self.0.nodes, &message, "Field")?;
+        if mismatch.is_missing {
+            let hint = OnceCell::new();
+            let visit = |path: &str| {
+                if let Some(text) = hint_for(&mismatch.field, path) {
+                    hint.get_or_init(|| text);
+                }
+                None
+            };
+            Message::of_event_text(event, &visit, budget);
+            if let Some(hint) = hint.get() {
+                mismatch.add_hint(hint);
+            }
+        }
+        Some(mismatch)
+    }
+
+    fn shared_path(&self, path: &str) -> Option<Arc<str>> {
+        let paths = &self.0.paths;
+        paths
+            .get(paths.binary_search_by(|known| (**known).cmp(path)).ok()?)
+            .map(Arc::clone)
+    }
+}
+
+/// Recognizes common mistakes by a path that the event has in place of the `missing` one.
+fn hint_for(missing: &str, path: &str) -> Option<String> {
+    Some(match path.split_once('.') {
+        Some((parent @ ("body" | "data" | "detail"), rest)) if rest == missing => {
+            format!("It exists under \"{parent}\": nest the pattern in that key.")
+        }
+        Some(("body", "TopicArn")) if missing.starts_with("body.") => {
+            "The body is an SNS envelope: enable RawMessageDelivery on the subscription.".to_owned()
+        }
+        _ if path.eq_ignore_ascii_case(missing) => {
+            "It exists in another letter case, and names are case-sensitive.".to_owned()
+        }
+        _ if missing
+            .strip_prefix(path)
+            .is_some_and(|rest| rest.starts_with('.')) =>
+        {
+            "Its parent is not a JSON object.".to_owned()
+        }
+        _ => return None,
+    })
 }

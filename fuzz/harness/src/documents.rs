@@ -8,6 +8,7 @@ use levada_cloudwatch::Point;
 use levada_cloudwatch::query::{self, DataQuery};
 use levada_host::delivery::lineage;
 use levada_host::search::Matcher;
+use levada_host::trace::header;
 use levada_kinesis::codec as kinesis;
 use levada_policy::iam;
 use levada_sns::codec as sns;
@@ -92,6 +93,11 @@ fn identifier(text: &str) -> bool {
         | sns::paging::decode_token(Some(text)).is_ok()
         | sqs::paging::decode_token(text).is_ok()
         | sqs::receipt::decode(text, sqs::receipt::Proof::Either(&|_| [0; 8])).is_ok()
+        | sqs::traced_receipt::split(text).1.is_some()
+        | header::traceparent(text).is_some()
+        | header::xray(text).is_some()
+        | header::trace_id(text).is_some()
+        | header::invocation(text).is_some()
         | sqs::queue_url::parse(text).is_ok()
         | levada_cloudwatch::Rule::parse(text, "arn:").is_ok()
         | (lineage::hops(&lineage::add_hop(text, "function", 0), "function") > 1)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use levada_broker::{Broker, HomeKind};
 use levada_firehose::{Firehose, Stores};
 use levada_host::ports::Ports;
+use levada_host::trace::Rate;
 use levada_host::{
     Caller, ConditionKey, Context, Failure, Host, Options, Pending, Process, Service,
 };
@@ -86,6 +87,7 @@ impl Services {
         let identity = Identity::new(broker.clone(), mode, None, AccountId::DEFAULT);
         let options = Options {
             public_url: Some(URL.to_owned()),
+            trace_rate: Rate::from_percent(50.0),
             ..Options::default()
         };
         let host = Host::new(

@@ -144,6 +144,7 @@ impl Clients {
                             .await
                             .ok()??;
                         let record = StreamRecord {
+                            span: None,
                             hash: 0,
                             partition_key: number.to_string(),
                             data: payload(number),

@@ -123,6 +123,7 @@ pub(crate) fn message(
     let mut payload = number.to_be_bytes().to_vec();
     payload.resize(bytes, number as u8);
     NewMessage {
+        trace: Default::default(),
         message_id: Bytes::copy_from_slice(&id),
         payload: payload.into(),
         group: group.map(|group| group.to_string()).unwrap_or_default(),

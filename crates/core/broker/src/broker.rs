@@ -1,8 +1,9 @@
 //! The handle on queues, streams, tables and topics that the gateway uses.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
+use levada_engine::Arrival;
 use levada_replica::Group;
 use levada_router::{DropReason, Dropped, RouteError, Router, Supervisor, Watcher};
 use levada_types::clock::Clock;
@@ -35,9 +36,24 @@ pub struct State {
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) listeners: Listeners,
     pub(crate) counts: Counts,
+    pub(crate) trace_history: OnceLock<Weak<dyn TraceHistory>>,
     pub(crate) metadata: MetadataState,
     shutdown: Shutdown,
     pub(crate) usage: Arc<LocalUsage>,
+}
+
+/// The history of traced messages on one node.
+pub trait TraceHistory: Send + Sync {
+    /// Records arrivals in a partition that this node leads.
+    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]);
+    /// Executes an encoded query. `None` if it is malformed.
+    fn search(&self, query: Bytes) -> Option<Bytes>;
+}
+
+impl State {
+    pub(crate) fn trace_history(&self) -> Option<Arc<dyn TraceHistory>> {
+        self.trace_history.get()?.upgrade()
+    }
 }
 
 impl Watcher for State {
@@ -52,6 +68,12 @@ impl Watcher for State {
 
     fn expired(&self, router: &Router, queue: QueueId, count: u64) {
         dropped::count_expired(router, queue, count);
+    }
+
+    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]) {
+        if let Some(history) = self.trace_history() {
+            history.arrived(partition, arrivals);
+        }
     }
 
     fn taken_over(&self, router: &Router, group: &Group) {

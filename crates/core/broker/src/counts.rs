@@ -17,6 +17,10 @@ pub enum Counted {
     EmptyReceive,
     /// The bytes of a message that was sent to a queue.
     SentBytes,
+    /// Messages that a FIFO queue discarded as duplicates.
+    Deduplicated,
+    /// Messages that a FIFO topic discarded as duplicates.
+    DeduplicatedByTopic,
     /// Messages that were published to a topic at once.
     Published,
     /// The bytes of a message that was published to a topic.

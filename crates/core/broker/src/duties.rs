@@ -6,7 +6,7 @@ use levada_router::Duties;
 
 use crate::broker::State;
 use crate::usage::local;
-use crate::{Broker, growth, homes, queues, streams, tables, tiering};
+use crate::{Broker, growth, homes, queues, streams, tables, tiering, traces};
 
 impl State {
     /// What every node runs for queues, streams, tables and topics.
@@ -17,6 +17,7 @@ impl State {
         tables::add_duties(&mut duties, self);
         tiering::add_duties(&mut duties, self);
         homes::add_duties(&mut duties, &self.homes);
+        traces::add_duties(&mut duties, self);
         self.listeners.add_duties(&mut duties);
         local::add_duties(&mut duties, &self.usage);
         let state = self.clone();

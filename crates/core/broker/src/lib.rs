@@ -27,24 +27,26 @@ mod streams;
 mod tables;
 mod tiering;
 mod topics;
+mod traces;
 mod usage;
 mod values;
 
 pub use broadcast::{Channel, Listener};
-pub use broker::{Broker, State};
+pub use broker::{Broker, State, TraceHistory};
 pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
 pub use documents::{Document, DocumentError, decode_row};
 pub use dropped::{
     EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
 };
 pub use homes::{HomeAnswer, HomeKind};
+pub use levada_engine::Selection;
 pub use levada_router::{Change, DropReason, Dropped, RouteError, tier, with_write_expiry};
 pub use metadata::MetadataStatus;
 pub use metadata::state::Admission;
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
-    DeadLetters, DeliveryFailure, PEEKED_MAX, PartHolds, Peek, PeekedMessage, Queue, QueueCounts,
-    QueuePart, QueueSettings, ReceiveOptions, Received, ReceivedMessage,
+    DeadLetters, DeliveryFailure, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage, Queue,
+    QueueCounts, QueuePart, QueueSettings, ReceiveOptions, Received, ReceivedMessage,
 };
 pub use resource_policies::PolicyEdit;
 pub use shutdown::{Shutdown, WorkGuard};
@@ -61,4 +63,5 @@ pub use topics::{
     Audience, Destination, FanOutPage, Outgoing, PendingFanOut, PublishError, ReplayWatch,
     Subscribed, Subscription, Topic, keep_topics,
 };
+
 pub use usage::StoredBytes;

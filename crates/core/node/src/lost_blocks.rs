@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use levada_broker::{PEEKED_MAX, Queue};
+use levada_engine::Selection;
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_types::AccountId;
 
@@ -42,10 +43,16 @@ async fn what_was_in_a_lost_block_is_told_as_lost_and_the_rest_is_shown() {
     let blocks = node.storage.blocks.ids(queue.partitions[0]);
     assert_eq!(blocks.len(), 1, "{blocks:?}");
     let none = BTreeMap::new();
-    let whole = broker.peek(&queue, &none, PEEKED_MAX).await.unwrap();
+    let whole = broker
+        .peek(&queue, Selection::Available, &none, PEEKED_MAX)
+        .await
+        .unwrap();
     assert!(whole.messages.iter().all(|m| m.record.is_some()));
     node.storage.blocks.drop_block(blocks[0]);
-    let peek = broker.peek(&queue, &none, PEEKED_MAX).await.unwrap();
+    let peek = broker
+        .peek(&queue, Selection::Available, &none, PEEKED_MAX)
+        .await
+        .unwrap();
     let positions: Vec<u64> = peek.messages.iter().map(|m| m.position).collect();
     assert_eq!(positions, (1..=30).collect::<Vec<_>>());
     let lost = peek.messages.iter().take_while(|m| m.record.is_none());

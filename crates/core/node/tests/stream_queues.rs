@@ -9,7 +9,6 @@ use levada_broker::{
     Broker, Change, Letters, Put, ReceiveOptions, Resharding, Stream, StreamQueue, StreamReceipt,
     StreamRecord,
 };
-
 use levada_engine::proto::{CatalogRefusal, DeleteResult, StreamQueueRow, StreamRow, StreamStatus};
 use levada_node::{Node, NodeOptions};
 use levada_types::{AccountId, Region};
@@ -76,6 +75,7 @@ async fn change<C: Future<Output = Change<Arc<Stream>>>>(
 async fn put_all_over(broker: &Broker, first: u32) {
     let stream = current(broker).await;
     let records = (0..16).map(|n: u32| StreamRecord {
+        span: None,
         hash: u128::from(n) << 124,
         partition_key: "k".into(),
         data: (first + n).to_string().into_bytes().into(),

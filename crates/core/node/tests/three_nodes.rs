@@ -114,6 +114,7 @@ fn message(n: u64, group: &str) -> NewMessage {
         group: group.into(),
         deduplication: Bytes::copy_from_slice(&id),
         delay_ms: None,
+        trace: Default::default(),
     }
 }
 
@@ -381,6 +382,7 @@ async fn a_copy_that_is_behind_hides_no_record_from_who_must_miss_nothing() {
     let shard = stream.shards().next().expect("a shard");
     for (position, node) in (1..=300).zip(nodes.iter().cycle()) {
         let record = StreamRecord {
+            span: None,
             hash: 0,
             partition_key: "k".into(),
             data: Bytes::from_static(b"r"),

@@ -107,6 +107,7 @@ async fn fan_out_to_ten_queues() {
                             replay: 0,
                         })
                         .collect(),
+                    span: None,
                 };
                 let message = [message];
                 while let Err(error) = broker.publish(&topic, &message).await {

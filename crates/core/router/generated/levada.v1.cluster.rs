@@ -496,6 +496,8 @@ pub struct PeekRequest {
     pub messages_max: u32,
     #[prost(uint64, tag = "4")]
     pub bytes_max: u64,
+    #[prost(int32, tag = "5")]
+    pub selection: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PeekReply {
@@ -518,6 +520,15 @@ pub struct Peeked {
     /// an encoded levada.v1.Record; absent: it can be read nowhere now
     #[prost(bytes = "bytes", optional, tag = "4")]
     pub record: ::core::option::Option<::prost::bytes::Bytes>,
+    /// in flight, or delayed if receive_count is 0
+    #[prost(uint64, optional, tag = "5")]
+    pub visible_at: ::core::option::Option<u64>,
+    /// FIFO: the messages of its group that wait for it
+    #[prost(uint64, tag = "6")]
+    pub blocked_messages: u64,
+    /// FIFO: the position of the in-flight message that it waits for
+    #[prost(uint64, optional, tag = "7")]
+    pub blocked_by: ::core::option::Option<u64>,
 }
 /// From a paused replica to its leader.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_engine::Arrival;
 use levada_replica::Group;
 use levada_rpc::RemoteError;
 use levada_types::{NodeId, PartitionId, QueueId};
@@ -42,6 +43,9 @@ pub trait Watcher: Send + Sync {
 
     /// Messages of a queue reached the end of their retention period in a partition that this node leads.
     fn expired(&self, _router: &Router, _queue: QueueId, _count: u64) {}
+
+    /// Traced messages entered queues in a partition that this node leads.
+    fn arrived(&self, _partition: PartitionId, _arrivals: &[Arrival]) {}
 
     /// This node has begun to lead a partition.
     fn taken_over(&self, _router: &Router, _group: &Group) {}

@@ -67,6 +67,8 @@ pub const STORED_BYTES: u32 = 110;
 pub const TRAFFIC: u32 = 111;
 /// Reports the routes on which deliveries fail or have recovered.
 pub const DELIVERY_STATUS: u32 = 112;
+/// Searches the steps of traced messages that a member has recorded.
+pub const SEARCH_TRACES: u32 = 113;
 /// A replica over its limit of local bytes asks the leader to upload blocks.
 pub const TIER_LIMIT: u32 = 120;
 /// The state of tiered storage on a node.

@@ -18,11 +18,15 @@ const TICK_PAUSE: Duration = Duration::from_millis(10);
 /// The longest sleep before the partition's time is read again: it jumps when a suspended machine resumes.
 const SLEEP_MAX: Duration = Duration::from_secs(5);
 
+/// A former leader still reports arrivals for this long, because its last entries can be applied while no node leads.
+const ARRIVALS_OVERLAP: Duration = Duration::from_secs(5);
+
 /// Runs as long as the node has its copy of the partition.
 pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
     let partition = group.id();
     let mut known = Lead::default();
     let mut ticked = Instant::now();
+    let mut overlap_ends = Instant::now();
     // Runs beside the handling of other events: a tick takes as long as a commit, and without a leader a second.
     let mut ticking = pin!(Fuse::terminated());
     // Kept from turn to turn, of which there is one for each entry.
@@ -52,6 +56,13 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
                         watcher.expired(&router, *queue, *count);
                     }
                 }
+                if !pending.arrivals.is_empty()
+                    && (group.is_leader() || known.leader == Some(router.node()) || Instant::now() < overlap_ends)
+                {
+                    for watcher in router.watchers() {
+                        watcher.arrived(partition, &pending.arrivals);
+                    }
+                }
                 if !pending.outbox.is_empty() {
                     route.ship.notify_one();
                 }
@@ -75,6 +86,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
             lead = &mut lead_changed => {
                 if [known.leader, lead.leader].contains(&Some(router.node())) {
                     router.shared.led.send_modify(|led| *led = led.wrapping_add(1));
+                    overlap_ends = Instant::now() + ARRIVALS_OVERLAP;
                 }
                 known = lead;
                 lead_changed = group.lead_changed(known);

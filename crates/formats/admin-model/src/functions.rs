@@ -23,6 +23,9 @@ pub struct Function {
     pub memory_mb: u64,
     pub idle: Option<u64>,
     pub busy: Option<u64>,
+    /// Running processes. A host has fewer than `idle` and `busy` workers, because it starts them on demand.
+    #[serde(rename = "processes")]
+    pub process_count: Option<u64>,
     pub invocations: Option<u64>,
     pub errors: Option<u64>,
     pub average_ms: Option<u64>,
@@ -36,8 +39,13 @@ pub struct Function {
 }
 
 impl Function {
-    /// The number of runner processes.
+    /// The number of running processes.
     pub fn processes(&self) -> Option<u64> {
+        self.process_count.or(self.workers())
+    }
+
+    /// The number of invocations that can run at once.
+    pub fn workers(&self) -> Option<u64> {
         Some(self.idle? + self.busy?)
     }
 
@@ -60,6 +68,8 @@ pub struct EventSource {
     #[serde(rename = "behind_ms")]
     pub lag_ms: Option<u64>,
     pub result: Option<String>,
+    /// The patterns of its `FilterCriteria`.
+    pub filters: Vec<String>,
 }
 
 impl EventSource {

@@ -70,6 +70,46 @@ pub struct QueueDetails {
     #[serde(rename = "dead_letters_of")]
     pub dead_letter_sources: Vec<String>,
     pub partitions: Vec<QueuePartition>,
+    /// The first few, oldest first.
+    pub blocked_groups: Vec<BlockedGroup>,
+}
+
+/// A FIFO group whose messages wait for the in-flight message `message_id`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BlockedGroup {
+    pub group: String,
+    pub message_id: String,
+    pub first_received_at_ms: u64,
+    pub visible_at_ms: u64,
+    pub blocked_messages: u64,
+}
+
+/// The state of a message that is not available.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    InFlight,
+    Delayed,
+    /// An earlier message of its FIFO group is in flight.
+    Blocked,
+}
+
+impl State {
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::InFlight => "in flight",
+            Self::Delayed => "delayed",
+            Self::Blocked => "blocked",
+        }
+    }
+}
+
+/// `queues/release-messages`: the IDs of the messages that became available.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Released {
+    pub released: Vec<String>,
 }
 
 /// The part of a queue in one partition.
@@ -104,7 +144,7 @@ pub struct Peek {
     pub unavailable_partitions: Vec<u32>,
 }
 
-/// A waiting message. One that cannot be read has an `error` instead of a body.
+/// A stored message. One that cannot be read has an `error` instead of a body.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Message {
@@ -112,6 +152,10 @@ pub struct Message {
     pub position: u64,
     pub receive_count: u64,
     pub first_received_at_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<State>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub visible_at_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_id: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -95,6 +95,7 @@ pub struct Failing {
 #[serde(default)]
 pub struct FilterTest {
     pub passes: Option<bool>,
+    pub reason: Option<String>,
     pub subscriptions: Vec<FilterResult>,
 }
 
@@ -104,4 +105,6 @@ pub struct FilterTest {
 pub struct FilterResult {
     pub number: String,
     pub passes: bool,
+    /// Why it would not.
+    pub reason: Option<String>,
 }

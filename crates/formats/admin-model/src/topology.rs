@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::queues::BlockedGroup;
+
 /// Resources and their connections.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -75,6 +77,12 @@ pub struct Node {
     pub error: Option<String>,
     /// Whether it is a function without a running process.
     pub is_stopped: bool,
+    /// The FIFO group of a queue that has been blocked for the longest time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocked_group: Option<Box<BlockedGroup>>,
+    /// The ARN of the resource whose metric a firing alarm watches.
+    #[serde(skip)]
+    pub watches: Option<String>,
 
     // Services leave the remaining fields unset.
     /// Accepted messages per second.
@@ -83,6 +91,8 @@ pub struct Node {
     pub growth: Option<f64>,
     /// The highest severity of its findings.
     pub severity: Option<Severity>,
+    /// The names of the firing alarms on its metrics.
+    pub alarms: Vec<String>,
     pub is_dead_letter_queue: bool,
     /// Whether only its ID is known: it is external, missing, or not visible to the caller.
     pub is_placeholder: bool,
@@ -98,6 +108,32 @@ impl Node {
             .into_iter()
             .flatten()
             .sum()
+    }
+
+    /// A node with only the information that its ARN or address contains.
+    pub fn placeholder(id: &str) -> Self {
+        let (kind, region, name) = match id.splitn(6, ':').collect::<Vec<_>>()[..] {
+            ["arn", _, service, region, _, resource] => {
+                let (kind, name) = match (service, resource.split_once([':', '/'])) {
+                    ("sqs", None) => (Kind::Queue, resource),
+                    ("sns", None) => (Kind::Topic, resource),
+                    ("s3", None) => (Kind::Bucket, resource),
+                    ("kinesis", Some(("stream", name))) => (Kind::Stream, name),
+                    ("lambda", Some(("function", name))) => (Kind::Function, name),
+                    ("firehose", Some(("deliverystream", name))) => (Kind::DeliveryStream, name),
+                    ("logs", Some(("log-group", name))) => (Kind::LogGroup, name),
+                    ("events", Some(("event-bus", name))) => (Kind::EventBus, name),
+                    ("events", Some(("rule", name))) => (Kind::Rule, name),
+                    _ => (Kind::External, resource),
+                };
+                (kind, region, name)
+            }
+            _ => (Kind::External, "", id),
+        };
+        Self {
+            is_placeholder: true,
+            ..Self::new(kind, id.to_owned(), region, name)
+        }
     }
 
     /// A healthy resource without counts.

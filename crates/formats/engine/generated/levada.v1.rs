@@ -994,6 +994,9 @@ pub struct PublishedMessage {
     pub variants: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(message, repeated, tag = "5")]
     pub destinations: ::prost::alloc::vec::Vec<Destination>,
+    /// a SpanContext, if the message is traced
+    #[prost(bytes = "bytes", tag = "6")]
+    pub trace: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Destination {
@@ -1380,6 +1383,9 @@ pub struct NewMessage {
     /// instead of the queue's; standard queues only
     #[prost(uint64, optional, tag = "5")]
     pub delay_ms: ::core::option::Option<u64>,
+    /// a SpanContext, if the message is traced
+    #[prost(bytes = "bytes", tag = "6")]
+    pub trace: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SendOutcome {
@@ -1696,6 +1702,9 @@ pub struct Record {
     /// of a dead letter: in the queue that it came from; 0 = not said
     #[prost(uint64, tag = "10")]
     pub first_received_at: u64,
+    /// a SpanContext. A shard stores it in message_id, so that the payload comes last.
+    #[prost(bytes = "bytes", tag = "11")]
+    pub trace: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReceiptRef {
@@ -1808,6 +1817,8 @@ pub struct NewRecord {
     pub partition_key: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub data: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub trace: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutRecordsOutcome {
@@ -1862,6 +1873,9 @@ pub struct TransferItem {
     /// follows the shared record's payload
     #[prost(bytes = "bytes", tag = "5")]
     pub suffix: ::prost::bytes::Bytes,
+    /// the queue that a traced record was moved from
+    #[prost(uint64, tag = "6")]
+    pub source: u64,
 }
 /// At the source: `destination` has applied everything up to `through`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

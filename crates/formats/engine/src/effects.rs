@@ -5,6 +5,8 @@
 use bytes::Bytes;
 use levada_types::{PartitionId, QueueId};
 
+use crate::trace::Arrival;
+
 /// One sealed block: the run of a queue's log that begins at `first`. Unique within a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockRef {
@@ -31,6 +33,8 @@ pub struct Effects {
     pub wake: Vec<(QueueId, u32)>,
     /// Queues, and how many of their messages reached the end of their retention period.
     pub expired: Vec<(QueueId, u64)>,
+    /// Traced messages that entered a queue through an outbox.
+    pub arrivals: Vec<Arrival>,
     /// Blocks that left memory. Every replica keeps them until they are dropped. One may be in
     /// `dropped` as well: sealed first, then dropped.
     pub sealed: Vec<SealedBlock>,

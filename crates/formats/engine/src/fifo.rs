@@ -17,6 +17,7 @@ pub(crate) mod dedup;
 mod delay;
 mod fences;
 mod groups;
+mod hidden;
 mod removal;
 mod rows;
 mod send;
@@ -517,6 +518,7 @@ impl FifoQueue {
                 position,
                 receive_count: before.map_or(0, |r| r.receive_count),
                 first_received_at: before.map_or(Timestamp::ZERO, |r| r.first_received_at),
+                ..Waiting::default()
             }
         });
         waiting.collect()

@@ -21,6 +21,9 @@ pub const GROWTH_FORMAT: u32 = 6;
 /// The first format with implicit queues and stored fan-outs.
 pub const FAN_OUT_FORMAT: u32 = 6;
 
+/// The first format whose records can have a trace context, and whose leaders list hidden messages.
+pub const TRACE_FORMAT: u32 = 6;
+
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Format(u32);

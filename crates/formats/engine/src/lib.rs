@@ -27,6 +27,7 @@ mod standard;
 mod table;
 mod tier;
 mod topic;
+mod trace;
 mod transfer;
 mod view;
 mod wanted;
@@ -42,15 +43,17 @@ pub use config::{
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
 pub use format::{
-    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, VALUES_FORMAT,
+    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, TRACE_FORMAT,
+    VALUES_FORMAT,
 };
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};
 pub use snapshot::RestoreError;
 pub use tier::{ObjectKey, TierUsage};
 pub use topic::fan_out::FanOut;
+pub use trace::{Arrival, ArrivalCause};
 pub use transfer::{OutboxItem, OutboxKind, Shipment, partition_of_group};
-pub use view::{Counts, Location, LogSlice, QueueView, ShardView, Waiting};
+pub use view::{Counts, Location, LogSlice, QueueView, Selection, ShardView, Waiting};
 
 pub mod proto {
     //! The commands of the log, compiled from `command.proto` and its imports in

@@ -142,6 +142,7 @@ impl Shard {
                 .push((self.log.queue(), self.log.next_position(), new.data.clone()));
             let record = Record {
                 sent_at: at.as_millis(),
+                message_id: new.trace,
                 group: new.partition_key,
                 payload: new.data,
                 ..Record::default()
@@ -289,6 +290,7 @@ mod tests {
         let records = sizes.iter().map(|bytes| NewRecord {
             partition_key: "k".into(),
             data: vec![7; bytes - 1].into(),
+            trace: Default::default(),
         });
         shard.put(t(at_ms), records.collect(), fx).positions
     }

@@ -9,6 +9,7 @@
 //! that: AWS was recorded to do so.
 
 mod delayed;
+mod hidden;
 #[cfg(test)]
 mod invariants;
 mod kept;
@@ -38,6 +39,7 @@ use crate::transfer::spread_of_position;
 use crate::view::{Counts, Waiting};
 use delayed::Delayed;
 use kept::KeptTimes;
+
 pub(crate) use ready::Ranges;
 use ready::{Picked, ReceiveHistory};
 use tenants::{TenantId, TenantQueues};
@@ -81,6 +83,7 @@ impl StandardQueue {
             message_id: message.message_id.clone(),
             group: message.group,
             payload: message.payload,
+            trace: message.trace,
             ..Record::default()
         };
         let tenant = self.tenants.tenant_of(&record.group);
@@ -407,6 +410,7 @@ impl StandardQueue {
             position,
             receive_count: history.receive_count,
             first_received_at: history.first_received_at,
+            ..Waiting::default()
         });
         waiting.collect()
     }

@@ -208,6 +208,7 @@ impl Topic {
                 payload,
                 deduplication: message.deduplication.clone(),
                 variant,
+                trace: message.trace.clone(),
                 ..Record::default()
             };
             let position = self.log.append(record, at, out.effects);

@@ -127,6 +127,12 @@ impl Shipment {
             }
             OutboxKind::Move { message_id } => {
                 self.payload_bytes += payload_bytes;
+                if record
+                    .as_ref()
+                    .is_some_and(|record| !record.trace.is_empty())
+                {
+                    transfer.source = from.0;
+                }
                 transfer.record = record.map(|record| Record {
                     message_id,
                     dead_letter_source: 0,
@@ -188,6 +194,7 @@ pub(crate) fn published(record: &Record, queue: u64, suffix: &Bytes) -> Record {
         payload,
         group: record.group.clone(),
         deduplication: record.deduplication.clone(),
+        trace: record.trace.clone(),
         ..Record::default()
     }
 }

@@ -41,8 +41,24 @@ impl QueueView {
     }
 }
 
-/// A message that waits: neither claimed nor delayed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Selects a queue's messages by their state. Peers exchange these numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Selection {
+    /// Neither in flight nor delayed.
+    Available = 0,
+    /// Received, and not yet deleted or returned.
+    InFlight = 1,
+    /// Sent with a delay that has not ended.
+    Delayed = 2,
+    /// The first in-flight message of each FIFO group in which other messages wait.
+    Blocking = 3,
+    /// Every message.
+    All = 4,
+}
+
+/// A message in a queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waiting {
     /// Where it is in the queue's log.
     pub position: u64,
@@ -50,6 +66,10 @@ pub struct Waiting {
     pub receive_count: u32,
     /// When that happened first; zero if it did not.
     pub first_received_at: Timestamp,
+    /// The end of its visibility timeout, or of its delay if `receive_count` is 0.
+    pub visible_at: Option<Timestamp>,
+    /// The messages of its FIFO group that wait for it.
+    pub blocked_messages: u64,
 }
 
 /// Where a message's payload is.

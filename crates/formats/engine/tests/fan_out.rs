@@ -6,6 +6,7 @@ mod support;
 use bytes::Bytes;
 use levada_engine::proto::{self, PublishStatus, command::Kind, outcome};
 use levada_types::{QueueId, Timestamp};
+
 use support::Node;
 
 const TOPIC: u64 = 9;
@@ -161,6 +162,7 @@ fn a_stream_record_ends_with_its_reported_payload() {
     let records = [0, 1, 300_000].map(|len| proto::NewRecord {
         partition_key: "key".to_owned(),
         data: Bytes::from_iter((0..len).map(|n: u32| n as u8)),
+        trace: Default::default(),
     });
     node.one(
         NOW,

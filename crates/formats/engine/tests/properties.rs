@@ -13,8 +13,9 @@ use std::collections::VecDeque;
 
 use levada_engine::proto::{self, command, outcome};
 use levada_types::{PartitionId, QueueId, Timestamp};
-use model::{Ask, Changed, Fifo, Got, Message, Settings, Standard};
 use proptest::prelude::*;
+
+use model::{Ask, Changed, Fifo, Got, Message, Settings, Standard};
 use steps::{Op, ops, settings};
 use support::Node;
 
@@ -256,6 +257,7 @@ impl World {
                 "".into()
             },
             delay_ms,
+            trace: Default::default(),
         };
         let send = proto::Send {
             queue: 1,

@@ -101,6 +101,7 @@ impl Rig {
                     group,
                     deduplication: deduplication.to_vec().into(),
                     delay_ms: None,
+                    trace: Default::default(),
                 };
                 let send = Send {
                     queue: 1,

@@ -8,6 +8,7 @@ mod support;
 use levada_engine::proto::{self, DeleteResult, VisibilityResult, command, outcome};
 use levada_types::{QueueId, Timestamp};
 use proptest::prelude::*;
+
 use support::Node;
 
 const SHARDS: [u64; 2] = [9, 10];
@@ -169,6 +170,7 @@ impl World {
         let records = payloads.iter().map(|payload| proto::NewRecord {
             partition_key: "k".into(),
             data: payload.clone().into(),
+            trace: Default::default(),
         });
         let put = proto::PutRecords {
             log,

@@ -14,6 +14,7 @@ use levada_engine::proto::{self, command, outcome};
 use levada_types::{PartitionId, QueueId, Timestamp};
 use proptest::prelude::*;
 use prost::Message as _;
+
 use support::Node;
 
 const TOPIC: u64 = 9;
@@ -246,6 +247,7 @@ impl World {
             deduplication: vec![deduplication; 16].into(),
             variants: vec![body(number, 0, large), body(number, 1, large)],
             destinations: destinations.collect(),
+            trace: Default::default(),
         };
         let message_id = message.message_id.clone();
         let publish = proto::Publish {

@@ -13,6 +13,7 @@ pub mod memory;
 pub mod names;
 pub mod number;
 mod place;
+mod span;
 pub mod text_file;
 pub mod time;
 
@@ -24,5 +25,6 @@ pub use hex::{from_hex, hex, write_hex};
 pub use ids::{LogId, NodeId, PartitionId, QueueId, Receipt};
 pub use names::{AccountId, QueueArn, QueueName, Region, is_fifo_or_standard_name};
 pub use number::Number;
+pub use span::SpanContext;
 pub use text_file::{NotText, text_of};
 pub use time::Timestamp;

@@ -193,6 +193,10 @@ pub struct Request {
     pub field: String,
     /// The largest number of messages to examine.
     pub limit: Option<u64>,
+    /// The state of the messages to list.
+    pub state: Option<String>,
+    /// A FIFO message group.
+    pub group: Option<String>,
 }
 
 /// One question's surroundings.

@@ -23,6 +23,7 @@ use crate::ports::Ports;
 use crate::quotas::Quotas;
 use crate::random;
 use crate::service::{Context, Pending, Response, Service};
+use crate::trace::Tracer;
 use crate::web::memory::{Memory, Room, memory};
 
 /// State that the gateway and the services share, and that exists before the node has joined its cluster.
@@ -95,6 +96,8 @@ pub struct Host {
     pub outbound: Transports,
     /// The results of deliveries.
     pub deliveries: Status,
+    /// The history of traced messages.
+    pub tracer: Tracer,
     /// Memory budgets and the shutdown signal.
     pub process: Process,
     /// The audit log, if one is configured.
@@ -126,6 +129,7 @@ impl Host {
             .copied()
             .collect();
         let host = Arc::new_cyclic(|handle| Self {
+            tracer: Tracer::new(&broker, options.trace_rate),
             options,
             access: Access::new(broker.clock(), condition_keys),
             quotas: Quotas::new(&broker),
@@ -140,6 +144,7 @@ impl Host {
             services,
             handle: handle.clone(),
         });
+        host.broker.set_trace_history(host.handle());
         for service in &host.services {
             service.start(&host);
         }

@@ -28,6 +28,7 @@ mod service;
 pub mod stacks;
 pub mod tags;
 pub mod topology;
+pub mod trace;
 pub mod web;
 
 pub use auth::caller::Caller;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use levada_types::{AccountId, Region};
 
 use crate::auth::buckets::BucketRules;
+use crate::trace::Rate;
 
 /// The node's settings that services read.
 #[derive(Clone, Debug)]
@@ -32,6 +33,8 @@ pub struct Options {
     pub exposure: Option<&'static str>,
     /// How long a call waits for a node that is starting. Then it is answered 503.
     pub start_wait_max: Duration,
+    /// The sampling rate of accounts that have not set one.
+    pub trace_rate: Rate,
 }
 
 impl Default for Options {
@@ -48,6 +51,7 @@ impl Default for Options {
             has_master_key: false,
             exposure: None,
             start_wait_max: Duration::ZERO,
+            trace_rate: Rate::OFF,
         }
     }
 }

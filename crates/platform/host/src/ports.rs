@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_broker::{Queue, ReceiveOptions, RouteError, Stream};
-use levada_types::{AccountId, Receipt, Region};
+use levada_types::{AccountId, Receipt, Region, SpanContext};
 use levada_wire::kinesis::KinesisError;
 use levada_wire::message::StoredMessage;
 use levada_wire::sqs::SqsError;
@@ -79,6 +79,8 @@ pub struct Claimed {
     pub id: String,
     /// Its trace header, or empty.
     pub trace: String,
+    /// Set if it is traced.
+    pub span: Option<SpanContext>,
     /// The message as a JSON record of a function's event.
     pub record: Bytes,
 }

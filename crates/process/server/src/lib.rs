@@ -35,6 +35,7 @@ mod templates;
 mod tiering;
 mod tls;
 mod topology;
+mod trace;
 mod transports;
 
 pub use certs::{CertsError, create as create_certificates};

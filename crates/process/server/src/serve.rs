@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use levada_broker::tier::TierOptions;
 use levada_cloudformation::CloudFormation;
 use levada_cluster::master::MasterKeys;
@@ -28,6 +28,7 @@ use crate::pages::Pages;
 use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::resource_types::resource_types;
 use crate::tls::{self, TlsStartError};
+use crate::trace::otlp::Exporter;
 use crate::transports::{Transports, TransportsError};
 use crate::{auth, doctor, function_host, greeting, process, services, templates};
 
@@ -302,6 +303,11 @@ async fn run(
             .boxed()
             .shared()
     };
+    let exporter = config
+        .trace
+        .collector
+        .clone()
+        .map(|collector| Exporter::new(&host, collector));
     gateway.open(Arc::clone(&host));
     // Only now: whoever reads that this node is ready may ask it at once.
     pages.put_node(node, Arc::clone(&host));
@@ -314,6 +320,9 @@ async fn run(
         });
         may_work.clone().then(|()| worker)
     });
+    let export = exporter
+        .as_ref()
+        .map(|exporter| supervisor.run("trace-export", &host, move |host| exporter.run(host)));
     let serving = async {
         tokio::join!(
             has_time.then(|()| be_ready(pages, &host, config, http, begun)),
@@ -321,6 +330,7 @@ async fn run(
             supervisor.run("quotas", &host, |host| host.quotas.run()),
             supervisor.run("delivery-status", &host, |host| host.deliveries.run()),
             join_all(workers),
+            OptionFuture::from(export),
             ways.follow(|| pages.peer_addresses()),
         )
     };
@@ -482,6 +492,7 @@ fn gateway_options(config: &Config) -> GatewayOptions {
             has_master_key: config.encryption.is_some(),
             exposure: function_host::exposure(config),
             start_wait_max: START_WAIT_MAX,
+            trace_rate: config.trace.rate,
         },
         cors_origins: config.cors_origins.clone(),
         auth: mode_setting(config),

@@ -20,6 +20,7 @@ use tracing::error;
 use crate::config::{self, Config};
 use crate::quotas::QuotaAdmin;
 use crate::topology::TopologyAdmin;
+use crate::trace::TraceAdmin;
 
 /// What services are built from.
 pub(crate) struct Setup<'a> {
@@ -67,6 +68,7 @@ pub(crate) fn apis() -> Vec<&'static Api> {
 pub(crate) fn build(mut setup: Setup<'_>) -> Vec<Arc<dyn Service>> {
     let mut services: Vec<_> = SERVICES.iter().map(|(_, new)| new(&mut setup)).collect();
     services.push(Arc::new(QuotaAdmin));
+    services.push(Arc::new(TraceAdmin::new()));
     services.push(Arc::new(TopologyAdmin::default()));
     services
 }

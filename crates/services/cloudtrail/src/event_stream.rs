@@ -60,6 +60,7 @@ pub(crate) async fn write_events(host: &Host, name: &str, mut events: mpsc::Rece
 async fn put_events(host: &Host, name: &str, batch: &mut Vec<Bytes>) -> Result<(), String> {
     let stream = find_or_create_stream(host, name).await?;
     let record = |data: &Bytes| StreamRecord {
+        span: None,
         hash: 0,
         partition_key: "event".to_owned(),
         data: data.clone(),

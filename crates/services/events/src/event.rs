@@ -27,6 +27,9 @@ pub(crate) struct Event {
     /// Whether another bus sent the event. Such an event is not forwarded again, which prevents loops.
     #[prost(bool, tag = "6")]
     pub(crate) is_forwarded: bool,
+    /// The span context of a traced event.
+    #[prost(bytes = "vec", tag = "7")]
+    pub(crate) span: Vec<u8>,
 }
 
 impl Event {
@@ -99,6 +102,7 @@ impl NewEvent<'_> {
             ingested_ms: now_ms,
             trace_header: None,
             is_forwarded: false,
+            span: Vec::new(),
         })
     }
 }

@@ -4,6 +4,7 @@
 //! writes it to each target before the response. Only a failed delivery is stored, for the `workers` to retry. See ADR 69.
 
 mod actions;
+mod admin;
 mod delivery;
 mod event;
 mod fuzzing;

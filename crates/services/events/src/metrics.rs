@@ -1,13 +1,13 @@
-//! The `AWS/Events` metrics of rules. Counts are buffered, because recording a metric costs as much as matching an event.
+//! The `AWS/Events` metrics of rules and buses. Counts are buffered, because recording a metric costs as much as matching an event.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use levada_host::Host;
 use levada_host::ports::Metric;
 
-use crate::model::RuleKey;
+use crate::model::{BusKey, RuleKey};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Counter {
@@ -32,32 +32,72 @@ impl Counter {
     }
 }
 
-/// The counts since the last flush, by rule ARN.
+/// AWS has no metric for unmatched events.
+const BUS_METRICS: [&str; 2] = ["UnmatchedEvents", "MatchedEvents"];
+
+/// The counts since the last flush.
 #[derive(Default)]
-pub(crate) struct Counters(Mutex<BTreeMap<(Counter, Arc<str>), f64>>);
+pub(crate) struct Counters(Mutex<Counts>);
+
+#[derive(Default)]
+struct Counts {
+    /// By rule ARN.
+    rules: BTreeMap<(Counter, Arc<str>), f64>,
+    /// In the order of [`BUS_METRICS`].
+    buses: HashMap<BusKey, [f64; 2]>,
+}
 
 impl Counters {
+    fn lock(&self) -> MutexGuard<'_, Counts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn increment(&self, counter: Counter, rule_arn: &Arc<str>) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *counts.entry((counter, Arc::clone(rule_arn))).or_default() += 1.0;
+        *self
+            .lock()
+            .rules
+            .entry((counter, Arc::clone(rule_arn)))
+            .or_default() += 1.0;
+    }
+
+    pub(crate) fn count_event(&self, bus: &BusKey, is_matched: bool) {
+        self.lock().buses.entry(bus.clone()).or_default()[usize::from(is_matched)] += 1.0;
     }
 
     pub(crate) fn flush(&self, host: &Host) {
-        let counts = take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
-        for ((counter, arn), count) in counts {
-            let (Some(rule), Some(metrics)) = (RuleKey::from_arn(&arn), &host.ports.metrics) else {
-                continue;
-            };
-            for &name in counter.metric_names() {
-                let metric = Metric {
-                    account: rule.bus.account,
-                    region: &rule.bus.region,
+        let Counts { rules, buses } = take(&mut *self.lock());
+        let Some(metrics) = &host.ports.metrics else {
+            return;
+        };
+        let record = |bus: &BusKey, dimension: (&'static str, &str), name, count| {
+            metrics.record(
+                Metric {
+                    account: bus.account,
+                    region: &bus.region,
                     namespace: "AWS/Events",
                     name,
                     unit: "Count",
-                    dimension: ("RuleName", &rule.name),
-                };
-                metrics.record(metric, 1.0, count);
+                    dimension,
+                },
+                1.0,
+                count,
+            )
+        };
+        for ((counter, arn), count) in rules {
+            let Some(rule) = RuleKey::from_arn(&arn) else {
+                continue;
+            };
+            for &name in counter.metric_names() {
+                record(&rule.bus, ("RuleName", &rule.name), name, count);
+            }
+        }
+        for (bus, counts) in buses {
+            for (name, count) in BUS_METRICS
+                .into_iter()
+                .zip(counts)
+                .filter(|(_, count)| *count > 0.0)
+            {
+                record(&bus, ("EventBusName", &bus.name), name, count);
             }
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_host::admin::ViewError;
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::Ports;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
@@ -19,7 +19,7 @@ use levada_wire::{Api, ApiRequest, AwsError};
 use crate::delivery::dispatcher::Dispatcher;
 use crate::model::{BusKey, BusRow, RuleKey, RuleRow, SERVICE, row_prefix};
 use crate::shapes::{Action, Request};
-use crate::{actions, topology, workers};
+use crate::{actions, admin, topology, workers};
 
 /// How the gateway recognizes EventBridge's requests.
 pub static API: Api = Api {
@@ -91,6 +91,14 @@ impl Service for EventBridge {
             tags: rule.tags,
         });
         Box::pin(ready(Ok(bus.or(rule))))
+    }
+
+    fn admin_operations(&self) -> &'static [AdminOperation] {
+        admin::OPERATIONS
+    }
+
+    fn admin<'a>(&'a self, call: AdminCall<'a>) -> BoxFuture<'a, AdminResult> {
+        Box::pin(admin::try_event(call, &self.dispatcher))
     }
 
     fn taggable(&self) -> Option<&dyn Taggable> {

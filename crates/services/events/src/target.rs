@@ -51,7 +51,7 @@ impl Target for EventBridge {
                     ..
                 })
             );
-            let (key, event) = BusKey::from_arn(&write.target.arn)
+            let (key, mut event) = BusKey::from_arn(&write.target.arn)
                 .zip(event(write, record))
                 .ok_or_else(|| ErrorKind::Invalid.error("The record is not a valid event."))?;
             dispatcher.rules.confirm(host.broker()).await?;
@@ -66,6 +66,9 @@ impl Target for EventBridge {
                     .reserve(host, key.account, &rules, &event)
                     .await?
             };
+            dispatcher
+                .record_matches(host, write.caller, &key, &rules, &mut event)
+                .await;
             dispatcher.trigger(host, &rules, event).await?;
             Ok(None)
         })
@@ -109,6 +112,7 @@ fn event(write: Write<'_>, mut record: Record) -> Option<Event> {
             ingested_ms,
             trace_header,
             is_forwarded: true,
+            span: Vec::new(),
         },
         BusEvent::New {
             source,

@@ -6,7 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_broker::{Admission, Broker, Counted, Put, RouteError, Stream, StreamRecord};
 use levada_engine::proto::{StreamRow, StreamStatus};
-
+use levada_host::trace::StepKind;
+use levada_host::{Caller, Host};
 use levada_types::Region;
 use levada_types::limits::{MAX_RECORD_SIZE_KIB_MIN, STREAM_RETENTION_HOURS_MIN};
 use thiserror::Error;
@@ -84,10 +85,12 @@ pub(crate) struct Ingested {
 }
 
 pub(crate) async fn put(
-    broker: &Broker,
+    host: &Host,
+    caller: &Caller,
     key: &StreamKey,
     records: Vec<Bytes>,
 ) -> Result<Ingested, PutError> {
+    let broker = host.broker();
     let row = StreamHeader::look_up(broker, key)
         .await?
         .ok_or(PutError::NotFound)?;
@@ -102,8 +105,12 @@ pub(crate) async fn put(
         hash: 0,
         partition_key: String::new(),
         data,
+        span: None,
     });
-    let results = broker.put_records(&buffer, records.collect()).await?;
+    let mut records: Vec<_> = records.collect();
+    let sampler = host.tracer.sampler(caller, key.account, &|| key.arn());
+    let spans = sampler.map_or_else(Vec::new, |sampler| sampler.start_records(&mut records));
+    let results = broker.put_records(&buffer, records).await?;
     broker.count_at(Counted::Taken, key, count as u64);
     broker.count_at(Counted::TakenBytes, key, bytes as u64);
     let record_ids = results.into_iter().map(|result| match result {
@@ -114,8 +121,21 @@ pub(crate) async fn put(
         } => Some(format!("{opened_at:016x}{position:016x}")),
         Put::Throttled | Put::Failed => None,
     });
+    let (record_ids, mut arn): (Vec<_>, _) = (record_ids.collect(), None);
+    for (index, span) in spans {
+        if let Some(Some(id)) = record_ids.get(index) {
+            host.tracer
+                .finish(
+                    span,
+                    StepKind::Accepted,
+                    arn.get_or_insert_with(|| key.arn()),
+                )
+                .id(id)
+                .record();
+        }
+    }
     Ok(Ingested {
-        record_ids: record_ids.collect(),
+        record_ids,
         is_encrypted: row.encryption.is_some(),
     })
 }

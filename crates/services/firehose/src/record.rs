@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use levada_types::SpanContext;
 use levada_wire::kinesis::SequenceNumber;
 
 /// Memory for a dynamic partition key besides its text.
@@ -23,6 +24,8 @@ pub(crate) struct Record {
     pub(crate) origin: Option<Arc<KinesisOrigin>>,
     /// Whether its decompression failed.
     pub(crate) is_corrupt: bool,
+    /// Set if it is traced.
+    pub(crate) span: Option<SpanContext>,
 }
 
 /// A record's location in its source stream.

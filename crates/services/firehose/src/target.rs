@@ -29,7 +29,7 @@ impl Target for Firehose {
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
             let result = match StreamKey::from_arn(&write.target.arn) {
-                Some(key) => ingest::put(write.host.broker(), &key, vec![record.body]).await,
+                Some(key) => ingest::put(write.host, write.caller, &key, vec![record.body]).await,
                 None => Err(PutError::NotFound),
             };
             match result {

@@ -1,5 +1,6 @@
 //! The admin operations behind `levada functions` and the console.
 
+mod filter_test;
 pub(crate) mod topology;
 
 use futures::future::join_all;
@@ -25,6 +26,7 @@ pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("functions/list"),
     AdminOperation::view("functions/show"),
     AdminOperation::view("functions/logs"),
+    AdminOperation::view("functions/try").requiring(Some("functions/show")),
     AdminOperation::change("functions/pause"),
     AdminOperation::change("functions/resume"),
     AdminOperation::change("functions/rewind"),
@@ -43,6 +45,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
         Function::find(broker, &key).ok_or_else(|| scope.missing("function", &key.name))?;
     match call.name {
         "functions/logs" => return logs(broker, &key).await,
+        "functions/try" => return filter_test::run(call.host, &key, &request).await,
         "functions/show" => {}
         "functions/pause" | "functions/resume" => {
             let is_enabled = call.name == "functions/resume";
@@ -180,6 +183,7 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
             arn: mapping.source_arn.clone(),
             qualifier: mapping.scope().map(str::to_owned),
             is_enabled: mapping.is_enabled,
+            filters: mapping.filters.clone(),
             waiting,
             lag_ms: behind_ms.flatten(),
             result: results.get(&mapping.uuid).cloned(),
@@ -191,6 +195,7 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
         memory_mb: function.memory_mb(),
         idle: stats.map(|stats| stats.idle as u64),
         busy: stats.map(|stats| stats.busy as u64),
+        process_count: stats.and_then(|stats| stats.processes),
         invocations: stats.map(|stats| stats.invocations),
         errors: stats.map(|stats| stats.errors),
         average_ms: stats.and_then(|stats| stats.duration_ms.checked_div(stats.invocations)),

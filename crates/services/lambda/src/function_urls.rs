@@ -23,6 +23,7 @@ use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::policy::{INVOKE_URL_ACTION, URL_AUTH_TYPE_KEY};
 use crate::model::version::{Resolved, Routing};
 use crate::shapes::FunctionUrlAuthType;
+use crate::trace::InvocationTrace;
 
 pub(crate) const URL_PREFIX: &str = "/_function-urls/";
 
@@ -123,7 +124,16 @@ pub(crate) async fn serve(
     }
     .into_event();
     drop(body);
-    let mut response = match dispatcher.invoke(&resolved, &id, event, None, "").await {
+    let mut response = match dispatcher
+        .invoke(
+            &resolved,
+            &id,
+            event,
+            None,
+            ("", &InvocationTrace::default()),
+        )
+        .await
+    {
         Ok(outcome) if !outcome.is_error => response::from_payload(&outcome.payload),
         Ok(_) => response::error((StatusCode::BAD_GATEWAY, "Internal Server Error")),
         Err(InvokeError::Route(_)) => response::error(UNAVAILABLE),

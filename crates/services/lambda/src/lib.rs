@@ -29,6 +29,7 @@ mod service;
 mod shapes;
 mod source_policy;
 mod target;
+mod trace;
 mod workers;
 
 pub use api::API;

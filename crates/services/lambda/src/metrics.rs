@@ -14,6 +14,7 @@ impl Metric {
     pub(crate) const DESTINATION_FAILURES: Self = Self("DestinationDeliveryFailures", "Count");
     pub(crate) const DURATION: Self = Self("Duration", "Milliseconds");
     pub(crate) const ERRORS: Self = Self("Errors", "Count");
+    pub(crate) const FILTERED_OUT: Self = Self("FilteredOutEventCount", "Count");
     pub(crate) const INVOCATIONS: Self = Self("Invocations", "Count");
     pub(crate) const ITERATOR_AGE: Self = Self("IteratorAge", "Milliseconds");
     pub(crate) const RECURSIVE_DROPPED: Self = Self("RecursiveInvocationsDropped", "Count");
@@ -25,6 +26,29 @@ impl Metric {
 
     /// Records `count` equal samples that add up to `sum`.
     pub(crate) fn record_mean(self, host: &Host, function: &ResourceKey, sum: u64, count: u64) {
+        self.record_by(host, function, ("FunctionName", &function.name), sum, count);
+    }
+
+    /// Records a mapping's metric under AWS's dimension, and also for its function.
+    pub(crate) fn record_for_mapping(
+        self,
+        host: &Host,
+        function: &ResourceKey,
+        uuid: &str,
+        value: u64,
+    ) {
+        self.record(host, function, value);
+        self.record_by(host, function, ("EventSourceMappingUUID", uuid), value, 1);
+    }
+
+    fn record_by(
+        self,
+        host: &Host,
+        function: &ResourceKey,
+        dimension: (&'static str, &str),
+        sum: u64,
+        count: u64,
+    ) {
         let Self(name, unit) = self;
         let metric = levada_host::ports::Metric {
             account: function.account,
@@ -32,7 +56,7 @@ impl Metric {
             namespace: "AWS/Lambda",
             name,
             unit,
-            dimension: ("FunctionName", &function.name),
+            dimension,
         };
         if let Ok(metrics) = host.ports.metrics() {
             metrics.record(metric, sum as f64 / count as f64, count as f64);

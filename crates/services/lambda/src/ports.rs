@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-
 use levada_host::{Host, ports};
 use levada_outbound::{Invocation, NO_FUNCTION_HERE};
 
@@ -11,6 +10,7 @@ use crate::format::new_id;
 use crate::model::function::Function;
 use crate::model::name::FunctionRef;
 use crate::model::version::{Resolved, Routing};
+use crate::trace::InvocationTrace;
 
 fn local(host: &Host, arn: &str) -> Option<FunctionRef> {
     FunctionRef::from_arn(arn).filter(|target| Function::exists(host.broker(), &target.key))
@@ -44,7 +44,16 @@ impl ports::Functions for Dispatcher {
                 .await
                 .map_err(|error| error.to_string())?;
             let resolved = resolved.ok_or_else(|| format!("{arn} does not exist"))?;
-            match self.invoke(&resolved, &new_id(), event, None, "").await {
+            match self
+                .invoke(
+                    &resolved,
+                    &new_id(),
+                    event,
+                    None,
+                    ("", &InvocationTrace::default()),
+                )
+                .await
+            {
                 Ok(outcome) if outcome.is_error => Err(outcome.error_summary()),
                 Ok(outcome) => Ok(outcome.payload),
                 Err(error) => Err(error.to_string()),

@@ -42,7 +42,7 @@ impl Target for Dispatcher {
             let target = FunctionRef::from_arn(arn).ok_or_else(missing)?;
             if write.target.exists {
                 let event = StoredEvent::new(record.body, &target, write.caller, host.now_ms());
-                event.enqueue(host.broker(), &target.key).await?;
+                event.enqueue(host, write.caller, &target.key).await?;
                 return Ok(None);
             }
             let endpoint = host

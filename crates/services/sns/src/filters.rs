@@ -11,7 +11,9 @@ use levada_broker::{Audience, RouteError};
 use levada_engine::Subscription as Row;
 use levada_engine::proto::Record;
 use levada_host::expressions::{Budget, Expressions, WorkLimitExceeded};
-use levada_policy::filter::{FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope};
+use levada_policy::filter::{
+    FilterAttribute, FilterError, FilterIndex, FilterPolicy, FilterScope, Mismatch,
+};
 use levada_types::AccountId;
 use levada_wire::message::StoredMessage;
 use serde_json::Value;
@@ -228,6 +230,23 @@ pub(crate) fn passes(policy: &FilterPolicy, record: &Record, budget: &Budget) ->
         })
 }
 
+/// Why a subscription's policy rejects a message.
+pub(crate) fn mismatch(
+    row: &Row,
+    attributes: &MessageAttributeMap,
+    texts: &Messages<'_>,
+    budget: &Budget,
+) -> Option<Mismatch> {
+    budget
+        .spend_on_parsing(row.attribute("FilterPolicy")?)
+        .then(|| policy_of(row))?
+        .mismatch(
+            &filter_attributes(attributes),
+            texts.for_key(&row.protocol),
+            budget,
+        )
+}
+
 /// A message that nobody publishes: who would get it is asked.
 #[derive(Debug)]
 pub(crate) struct Sample<'a> {
@@ -251,34 +270,38 @@ impl<'a> Sample<'a> {
         }
     }
 
-    /// Whether a subscription's policy lets it pass.
-    pub(crate) fn is_for(&self, row: &Row, budget: &Budget) -> bool {
-        self.matches(&policy_of(row), budget)
+    /// Why a subscription would not receive it.
+    pub(crate) fn rejection_by(&self, row: &Row, budget: &Budget) -> Option<Mismatch> {
+        if !row.is_confirmed() {
+            return Some(Mismatch::general(
+                "The subscription is pending confirmation.",
+            ));
+        }
+        self.mismatch(&policy_of(row), budget)
     }
 
-    /// Whether this policy does. `looks_at` is a `FilterPolicyScope`; empty for the attributes.
+    /// Why a draft policy rejects it. `looks_at` is a `FilterPolicyScope`; empty for the attributes.
     ///
     /// # Errors
     /// AWS would not take the policy.
-    pub(crate) fn passes(
+    pub(crate) fn rejection_by_draft(
         &self,
         policy: &str,
         looks_at: &str,
         budget: &Budget,
-    ) -> Result<bool, FilterError> {
+    ) -> Result<Option<Mismatch>, FilterError> {
         let policy = FilterPolicy::parse(policy, looks_at.parse().unwrap_or_default())?;
-        Ok(self.matches(&policy, budget))
+        Ok(self.mismatch(&policy, budget))
     }
 
-    fn matches(&self, policy: &FilterPolicy, budget: &Budget) -> bool {
+    fn mismatch(&self, policy: &FilterPolicy, budget: &Budget) -> Option<Mismatch> {
         let attributes = self.attributes.iter();
         let attributes = attributes.map(|(name, data_type, value)| FilterAttribute {
             name,
             data_type,
             value,
         });
-        policy.is_unfiltered()
-            || policy.matches_message(&attributes.collect::<Vec<_>>(), self.text, budget)
+        policy.mismatch(&attributes.collect::<Vec<_>>(), self.text, budget)
     }
 }
 

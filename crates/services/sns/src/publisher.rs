@@ -2,8 +2,10 @@
 //! workers of other services.
 
 pub(crate) mod stored;
+mod trace;
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -11,12 +13,13 @@ use levada_broker::{
     Audience, Broker, Counted, DropReason, Outgoing, PublishError, RouteError, Topic,
 };
 use levada_engine::proto::Published;
-use levada_host::Host;
+use levada_host::{Caller, Host};
 use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 use levada_wire::message::{StoredNotification, Uuid};
 
+use self::trace::Routing;
 use crate::admission::admit;
 use crate::codec::{self, Messages, SnsError, TopicAttributes, TopicFacts};
 use crate::forms::{Form, Forms};
@@ -92,6 +95,8 @@ pub(crate) struct Publisher<'a> {
     pub(crate) base_url: &'a str,
     /// The trace header of messages that have none themselves; empty if there is none.
     pub(crate) trace: &'a [u8],
+    /// Who publishes. `None` while a stored message is fanned out.
+    pub(crate) caller: Option<&'a Caller>,
     /// Counts copies that queues' policies have refused.
     pub(crate) refused: &'a AtomicU64,
     /// Whether the messages are new data, and not a worker's delivery.
@@ -149,9 +154,19 @@ impl Publisher<'_> {
                 matches.push(wanted);
             }
             let mut outgoing = Vec::with_capacity(messages.len());
-            for (message, wanted) in messages.iter().zip(matches) {
-                let addressed = self.addressed(&wanted, &of_topic, message, &mut tally);
-                outgoing.push(addressed.await?);
+            let (spans, mut traced) = (
+                self.sample(&audience.topic, Some(&audience), messages),
+                Vec::new(),
+            );
+            for (index, (message, wanted)) in messages.iter().zip(matches).enumerate() {
+                let (mut copies, errors) = self
+                    .addressed(&wanted, &of_topic, message, &mut tally)
+                    .await?;
+                if let Some(&Some(span)) = spans.get(index) {
+                    copies.span = Some(span.context);
+                    traced.push((index, span, wanted, errors));
+                }
+                outgoing.push(copies);
             }
             let admitted = match admit(
                 self.host,
@@ -174,6 +189,27 @@ impl Publisher<'_> {
             match published {
                 Ok(published) if published.len() == messages.len() => {
                     self.count(&audience.topic, messages, &tally);
+                    let duplicates = published.iter().filter(|one| one.duplicate);
+                    self.broker.count_each(
+                        Counted::DeduplicatedByTopic,
+                        topic,
+                        duplicates.map(|_| 1),
+                    );
+                    for (index, span, matched, errors) in traced {
+                        self.trace_published(&audience.topic, span, &published[index]);
+                        if !published[index].duplicate {
+                            self.trace_routing(
+                                span.context,
+                                &messages[index],
+                                &Routing {
+                                    all: &audience,
+                                    matched: &matched,
+                                    errors: &errors,
+                                    copies: &outgoing[index],
+                                },
+                            );
+                        }
+                    }
                     return Ok(Ok(published));
                 }
                 Ok(_) => {
@@ -216,14 +252,14 @@ impl Publisher<'_> {
         }
     }
 
-    /// A message with all its destinations and the forms that they need.
+    /// A message with all its destinations and the forms that they need, and the subscriptions that get no copy.
     async fn addressed(
         &self,
         audience: &Audience,
         of_topic: &TopicAttributes,
         message: &Message<'_>,
         tally: &mut Tally,
-    ) -> Result<Outgoing, RouteError> {
+    ) -> Result<(Outgoing, BTreeMap<usize, bool>), RouteError> {
         let topic = &audience.topic;
         let archives = of_topic.archive_retention_days.is_some();
         let mut forms = Forms::new(&message.texts, archives);
@@ -235,7 +271,7 @@ impl Publisher<'_> {
         tally.failed += found.failed;
         let version = of_topic.signature_version();
         let forms = forms.all.iter();
-        Ok(Outgoing {
+        let copies = Outgoing {
             message_id: message.id.0,
             group: message.outgoing.group_id.unwrap_or_default().to_owned(),
             deduplication: message
@@ -246,7 +282,9 @@ impl Publisher<'_> {
                 .map(|form| self.stored_form(topic, message, form, version))
                 .collect(),
             destinations: found.destinations,
-        })
+            span: None,
+        };
+        Ok((copies, found.errors))
     }
 
     /// A form as it is stored, with the fields of the document around it if some subscription needs them.

@@ -143,7 +143,7 @@ async fn record_status(host: &Host, audience: &Audience, found: &Found) {
 }
 
 /// Why a subscribed queue gets no copy.
-fn failure(host: &Host, route: &Route<'_>, fits: bool) -> DeliveryError {
+pub(crate) fn failure(host: &Host, route: &Route<'_>, fits: bool) -> DeliveryError {
     let endpoint = route.target;
     match host.check_delivery(route, None) {
 Err(error) => error,
@@ -166,7 +166,7 @@ pub(crate) struct Found {
     /// Of these, how many have dead letters that do.
     pub(crate) redriven: usize,
     /// The indexes of the subscriptions whose queues get no copy, and whether the message would fit.
-    errors: BTreeMap<usize, bool>,
+    pub(crate) errors: BTreeMap<usize, bool>,
 }
 
 async fn find(host: &Host, audience: &Audience, attributes: usize, forms: &mut Forms<'_>) -> Found {

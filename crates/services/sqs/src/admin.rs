@@ -2,6 +2,7 @@
 //!
 //! A figure of which a part's leader did not answer is null.
 
+mod in_flight;
 mod removal;
 mod search;
 pub(crate) mod topology;
@@ -12,23 +13,25 @@ use std::sync::Arc;
 use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::queues as model;
 use levada_broker::{DeadLetters, PEEKED_MAX, PartHolds, Queue, QueuePart};
-use levada_types::{PartitionId, QueueId};
-use serde_json::{Value, json};
-
 use levada_host::admin::{
     AdminCall, AdminOperation, AdminResult, Holds, PAGE, Request, Scope, ViewError, whole,
 };
+use levada_types::{PartitionId, QueueId};
+use serde_json::{Value, json};
 
 /// Messages that are shown if nothing is said.
 const PEEKED_DEFAULT: usize = 10;
 /// Queues of which it is told that their dead letters go to one.
 const SOURCES_MAX: usize = 1_000;
+/// The blocked FIFO groups that `queues/show` lists.
+const BLOCKED_GROUPS_MAX: usize = 5;
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("queues/list"),
     AdminOperation::view("queues/show"),
     AdminOperation::view("queues/peek"),
     AdminOperation::view("queues/search").requiring(Some("queues/peek")),
+    AdminOperation::change("queues/release-messages").requiring(Some("queues/peek")),
     AdminOperation::change("queues/delete-messages").requiring(Some("queues/peek")),
     AdminOperation::change("queues/redrive-messages").requiring(Some("queues/peek")),
 ];
@@ -39,6 +42,10 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
         "queues/list" => Ok(list(&scope, &request).await),
         "queues/show" => show(&scope, request.name()?).await,
         "queues/peek" => peek(call.host, &scope, &request).await,
+        "queues/release-messages" => {
+            let queue = find(&scope, request.name()?).await?;
+            Ok(json!(in_flight::release(call, &queue, &request).await?))
+        }
         "queues/search" => {
             let queue = find(&scope, request.name()?).await?;
             Ok(json!(search::step(&scope.broker, &queue, &request).await?))
@@ -86,7 +93,13 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         .broker
         .dead_letter_sources(queue.id, None, SOURCES_MAX);
     let names = NodeNames::new(scope.broker.peer_addresses());
+    let blocked_groups = if may_be_blocked(&queue, whole(queue.id, &holds)) {
+        in_flight::blocked_groups(&scope.broker, &queue, BLOCKED_GROUPS_MAX).await
+    } else {
+        Vec::new()
+    };
     Ok(json!(model::QueueDetails {
+        blocked_groups,
         origin: scope.origin(),
         queue: summary(&queue, found.first().and_then(Option::as_ref), &holds),
         created_at_ms: queue.created_at.as_millis(),
@@ -95,6 +108,11 @@ async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
         dead_letter_sources: sources.iter().map(|s| s.name.to_string()).collect(),
         partitions: parts.iter().map(|p| part(p, &names)).collect()
     }))
+}
+
+fn may_be_blocked(queue: &Queue, total: Option<PartHolds>) -> bool {
+    queue.settings.fifo
+        && total.is_some_and(|total| total.counts.ready > 0 && total.counts.in_flight > 0)
 }
 
 /// Messages that wait.
@@ -123,7 +141,8 @@ async fn peek(
         // Nothing is behind the last position.
         after.extend(others.map(|other| (*other, u64::MAX)));
     }
-    let peek = scope.broker.peek(&queue, &after, count).await?;
+    let selection = in_flight::selection(&scope.broker, request.state.as_deref())?;
+    let peek = scope.broker.peek(&queue, selection, &after, count).await?;
     let mut messages = Vec::with_capacity(peek.messages.len());
     for message in peek.messages {
         messages.push(crate::actions::shown_message(host, &queue, message).await);

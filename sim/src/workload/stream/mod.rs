@@ -146,6 +146,7 @@ fn seen(record: &Record) -> Seen {
 pub(crate) async fn put_blocks(shared: Arc<Shared>) {
     for machine in 0..shared.access.machines() {
         let record = StreamRecord {
+            span: None,
             hash: hash_of_key(machine as u64),
             partition_key: machine.to_string(),
             data: vec![0; BLOCK_BYTES].into(),

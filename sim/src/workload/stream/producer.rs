@@ -73,6 +73,7 @@ fn record(number: u64, key: u64, size: Option<usize>) -> Known {
         digest: digest_of(&data),
     };
     let record = StreamRecord {
+        span: None,
         hash: hash_of_key(key),
         partition_key: key.to_string(),
         data: Bytes::from(data),

@@ -125,6 +125,7 @@ async fn publish_at(
                 to: to.iter().map(|(address, _)| *address).collect(),
             }));
             outgoing.push(Outgoing {
+                span: None,
                 message_id: *id,
                 group: message
                     .group

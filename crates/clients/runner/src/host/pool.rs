@@ -14,12 +14,14 @@ use super::error::StartError;
 use super::workspace::{TempDir, Workspace};
 use crate::child::Child;
 use crate::limits::{IDLE_CHECK_INTERVAL, INIT_MAX};
+use crate::node::exchange::CountedProcess;
 
 /// An initialized process. Dropping it kills the process.
 pub(super) struct Instance {
     pub(super) child: Child,
     /// When its last invocation ended. `None` for a new process.
     pub(super) idle_since: Option<Instant>,
+    pub(super) counted: Option<CountedProcess>,
     deployment: Arc<Deployment>,
     _home: TempDir,
     _permit: OwnedSemaphorePermit,
@@ -117,6 +119,7 @@ impl Pool {
                 return Ok(Instance {
                     child,
                     idle_since: None,
+                    counted: None,
                     deployment,
                     _home: home,
                     _permit: permit,

@@ -128,7 +128,7 @@ impl Worker {
                 break;
             };
             done = match polled {
-                Ok(Some(event)) => Some(self.invoke(event).await),
+                Ok(Some(event)) => Some(self.invoke(event, &way.exchange).await),
                 Err(error) if error.status() != Some(404) => {
                     self.deployments
                         .machine
@@ -149,7 +149,7 @@ impl Worker {
         let _ = timeout(LEAVE_MAX, way.leave(done.as_ref())).await;
     }
 
-    async fn invoke(&self, mut event: Event) -> Done {
+    async fn invoke(&self, mut event: Event, exchange: &Arc<Exchange>) -> Done {
         let start_deadline = Instant::now() + COLD_START_MAX;
         let error = loop {
             let mut instance = match timeout_at(start_deadline, self.acquire(&event)).await {
@@ -160,6 +160,9 @@ impl Worker {
                     break StartError::new("Sandbox.Timedout", message.to_owned());
                 }
             };
+            instance
+                .counted
+                .get_or_insert_with(|| exchange.count_process());
             event.deadline = Instant::now() + event.timeout;
             match instance.child.invoke(event).await {
                 Invoked::Done(done, ending) => {

@@ -50,6 +50,7 @@ struct State {
     /// The number of connections that have been closed.
     generation: u64,
     turns: BTreeMap<u32, Turn>,
+    hosted_processes: u32,
 }
 
 /// The connection, as all slots share it.
@@ -98,7 +99,27 @@ impl Body for Outgoing {
     }
 }
 
+/// Counts a hosted process until it is dropped.
+pub(crate) struct CountedProcess(Arc<Exchange>);
+
+impl Drop for CountedProcess {
+    fn drop(&mut self) {
+        let mut state = self.0.lock();
+        state.hosted_processes -= 1;
+        state.send_heartbeat();
+    }
+}
+
 impl State {
+    fn send_heartbeat(&mut self) {
+        if self.is_open {
+            self.say(&Said {
+                hosted_processes: self.hosted_processes,
+                ..Said::default()
+            });
+        }
+    }
+
     fn say(&mut self, said: &Said) {
         write(said, &mut self.out);
         if let Some(sender) = self.sender.take() {
@@ -140,6 +161,7 @@ impl Exchange {
                 is_open: false,
                 generation: 0,
                 turns: BTreeMap::new(),
+                hosted_processes: 0,
             }),
             standing: watch::Sender::new(standing),
         })
@@ -161,6 +183,14 @@ impl Exchange {
             ..said(slot, done)
         };
         self.speak(slot, &said).await.is_some()
+    }
+
+    /// Reports a new process to the node.
+    pub(crate) fn count_process(self: &Arc<Self>) -> CountedProcess {
+        let mut state = self.lock();
+        state.hosted_processes += 1;
+        state.send_heartbeat();
+        CountedProcess(Arc::clone(self))
     }
 
     /// A slot has an event by a request of its own.
@@ -279,7 +309,7 @@ impl Exchange {
                     if heard.elapsed() > SILENCE_MAX {
                         return;
                     }
-                    self.lock().say(&Said::default());
+                    self.lock().send_heartbeat();
                 }
             }
         }

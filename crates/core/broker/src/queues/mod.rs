@@ -32,7 +32,7 @@ pub(crate) use messages::{Source, by_partition, in_order};
 pub(crate) use queue::Parts;
 
 pub use failures::DeliveryFailure;
-pub use peek::{DeadLetters, PEEKED_MAX, PartHolds, Peek, PeekedMessage, QueuePart};
+pub use peek::{DeadLetters, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage, QueuePart};
 pub use queue::{Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage};
 
 /// What this node keeps of queues.

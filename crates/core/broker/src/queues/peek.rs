@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use levada_engine::Selection;
 use levada_engine::catalog::{RedrivePolicy, redrive_policy};
 use levada_engine::proto::Record;
 use levada_router::method::{self, malformed};
@@ -70,7 +71,27 @@ pub struct Peek {
     pub silent: Vec<PartitionId>,
 }
 
-/// One waiting message.
+/// Whether a stored message can be received.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MessageState {
+    /// It can.
+    Available,
+    /// It waits for the in-flight message of its FIFO group at this position.
+    BlockedBy(u64),
+    /// Its delay ends at this time.
+    Delayed(Timestamp),
+    /// It was received.
+    InFlight {
+        /// The end of its visibility timeout.
+        until: Timestamp,
+        /// The generation of its receipt.
+        generation: u32,
+        /// The messages of its FIFO group that wait for it.
+        blocked_messages: u64,
+    },
+}
+
+/// One stored message.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeekedMessage {
     /// The part that holds it.
@@ -83,6 +104,8 @@ pub struct PeekedMessage {
     pub first_received_at: Option<Timestamp>,
     /// The stored message; `None` if no replica can read it now.
     pub record: Option<Record>,
+    /// Its state.
+    pub state: MessageState,
 }
 
 impl PeekedMessage {
@@ -149,7 +172,7 @@ impl Broker {
         })
     }
 
-    /// Up to `max` waiting messages, but no more than [`PEEKED_MAX`], from where an earlier call ended. Nothing is
+    /// Up to `max` selected messages, but no more than [`PEEKED_MAX`], from where an earlier call ended. Nothing is
     /// claimed, and no receive is counted.
     ///
     /// # Errors
@@ -158,13 +181,16 @@ impl Broker {
     pub async fn peek(
         &self,
         queue: &Queue,
+        selection: Selection,
         after: &BTreeMap<PartitionId, u64>,
         max: usize,
     ) -> Result<Peek, RouteError> {
         let max = max.min(PEEKED_MAX);
         let asked = queue.partitions.iter().map(|partition| async move {
             let from = after.get(partition).copied().unwrap_or(1);
-            let page = self.read_page(queue, *partition, from, max).await;
+            let page = self
+                .read_page(queue, selection, *partition, from, max)
+                .await;
             (*partition, from, page)
         });
         let mut pages = Vec::new();
@@ -188,7 +214,7 @@ impl Broker {
         Ok(peek)
     }
 
-    /// Reads up to `max` waiting messages of one part, starting at position `from`, and returns whether more follow.
+    /// Reads up to `max` selected messages of one part, starting at position `from`, and returns whether more follow.
     ///
     /// # Errors
     /// The part's leader is unavailable.
@@ -196,17 +222,49 @@ impl Broker {
     pub async fn scan_part(
         &self,
         queue: &Queue,
+        selection: Selection,
         partition: PartitionId,
         from: u64,
         max: usize,
     ) -> Result<(Vec<PeekedMessage>, bool), RouteError> {
-        let page = self.read_page(queue, partition, from, max).await?;
+        let page = self
+            .read_page(queue, selection, partition, from, max)
+            .await?;
         Ok((page.messages.into(), page.more))
+    }
+
+    /// The message at a position, in any state.
+    ///
+    /// # Errors
+    /// The part's leader is unavailable.
+    #[boxed]
+    pub async fn message_at(
+        &self,
+        queue: &Queue,
+        partition: PartitionId,
+        position: u64,
+    ) -> Result<Option<PeekedMessage>, RouteError> {
+        if !queue.partitions.contains(&partition) {
+            return Ok(None);
+        }
+        let mut page = self
+            .read_page(queue, Selection::All, partition, position, 1)
+            .await?;
+        Ok(page
+            .messages
+            .pop_front()
+            .filter(|message| message.position == position))
+    }
+
+    /// Whether every member supports [`Selection`]. An older leader returns available messages for any selection.
+    pub fn can_select_messages(&self) -> bool {
+        self.format() >= levada_engine::TRACE_FORMAT
     }
 
     async fn read_page(
         &self,
         queue: &Queue,
+        selection: Selection,
         partition: PartitionId,
         from: u64,
         max: usize,
@@ -216,6 +274,7 @@ impl Broker {
             from,
             messages_max: max.min(SCANNED_MAX) as u32,
             bytes_max: PEEKED_BYTES_MAX as u64,
+            selection: selection.into(),
         };
         let reply = self
             .router
@@ -264,6 +323,17 @@ impl Page {
                 position: peeked.position,
                 receive_count: peeked.receive_count.saturating_add(before),
                 first_received_at: first.map(Timestamp::from_millis),
+                state: match peeked.visible_at.map(Timestamp::from_millis) {
+                    None => peeked
+                        .blocked_by
+                        .map_or(MessageState::Available, MessageState::BlockedBy),
+                    Some(until) if peeked.receive_count == 0 => MessageState::Delayed(until),
+                    Some(until) => MessageState::InFlight {
+                        until,
+                        generation: peeked.receive_count,
+                        blocked_messages: peeked.blocked_messages,
+                    },
+                },
                 record,
             })
         };
@@ -361,7 +431,8 @@ pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<B
     let queue = QueueId(request.queue);
     let max = SCANNED_MAX.min(request.messages_max as usize);
     let bytes_max = usize::try_from(request.bytes_max).unwrap_or(usize::MAX);
-    let mut waiting = group.read(|p| p.waiting(queue, request.from, max + 1));
+    let selection = Selection::try_from(request.selection).map_err(malformed)?;
+    let mut waiting = group.read(|p| p.select(queue, selection, request.from, max + 1));
     let mut reply = proto::PeekReply {
         more: waiting.len() > max,
         messages: Vec::with_capacity(max),
@@ -377,6 +448,10 @@ pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<B
             // It was deleted meanwhile.
             continue;
         }
+        let first_in_flight = record
+            .as_ref()
+            .filter(|record| !record.group.is_empty())
+            .and_then(|record| group.read(|p| p.first_in_flight(queue, &record.group)));
         let record = record.map(|record| Bytes::from(record.encode_to_vec()));
         bytes += record.as_ref().map_or(0, Bytes::len);
         if bytes > bytes_max.min(PEEKED_BYTES_MAX) && !reply.messages.is_empty() {
@@ -387,6 +462,9 @@ pub(super) async fn answer_peek(router: &Router, question: Question) -> Result<B
             position: message.position,
             receive_count: message.receive_count,
             first_received_at: message.first_received_at.as_millis(),
+            visible_at: message.visible_at.map(Timestamp::as_millis),
+            blocked_messages: message.blocked_messages,
+            blocked_by: first_in_flight.filter(|first| *first < message.position),
             record,
         });
     }
@@ -404,6 +482,7 @@ mod tests {
             position: *position,
             receive_count: 0,
             first_received_at: None,
+            state: MessageState::Available,
             record: Some(Record {
                 sent_at: *sent_at,
                 payload: vec![7; 100].into(),
@@ -472,7 +551,7 @@ mod tests {
                 position: 7,
                 receive_count: 2,
                 first_received_at: 9,
-                record: None,
+                ..proto::Peeked::default()
             }],
             more: false,
         };

@@ -33,6 +33,8 @@ pub struct Queue {
     pub created_at: Timestamp,
     /// When its attributes last changed.
     pub modified_at: Timestamp,
+    /// When it was last purged; zero if never.
+    pub purged_at: Timestamp,
     /// The attributes that a request needs, parsed.
     pub settings: QueueSettings,
     /// The subscription whose delivery queue this is. No user sees such a queue.
@@ -78,6 +80,7 @@ impl Queue {
             partitions: row.partitions.iter().copied().map(PartitionId).collect(),
             created_at: Timestamp::from_millis(row.created_at),
             modified_at: Timestamp::from_millis(row.modified_at),
+            purged_at: Timestamp::from_millis(row.purged_at),
             settings: QueueSettings::of(&row.attributes),
             subscription: Some(row.subscription).filter(|number| *number != 0),
         })

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use levada_engine::proto::{NewRecord, PutRecords, PutRecordsOutcome, ShardRow, command, outcome};
 use levada_router::{REQUEST_TIMEOUT, RouteError};
-use levada_types::{PartitionId, boxed};
+use levada_types::{PartitionId, SpanContext, boxed};
 use tokio::time::Instant;
 
 use super::Stream;
@@ -21,6 +21,8 @@ pub struct StreamRecord {
     pub partition_key: String,
     /// The data.
     pub data: Bytes,
+    /// Set if the record is traced.
+    pub span: Option<SpanContext>,
 }
 
 /// A record with its place in the request.
@@ -144,6 +146,7 @@ impl Broker {
             let records = records.iter().map(|(_, record)| NewRecord {
                 partition_key: record.partition_key.clone(),
                 data: record.data.clone(),
+                trace: SpanContext::field(record.span),
             });
             let put = PutRecords {
                 log: shard.log,

@@ -28,6 +28,18 @@ pub struct PendingFanOut {
     progress: FanOut,
 }
 
+impl PendingFanOut {
+    /// Whether no subscription has been served yet.
+    pub const fn is_at_start(&self) -> bool {
+        self.progress.after == 0
+    }
+
+    /// Whether the fan-out ends with this page.
+    pub const fn ends_with(&self, page: &FanOutPage) -> bool {
+        page.through >= self.progress.last
+    }
+}
+
 /// The next subscriptions of a fan-out.
 pub struct FanOutPage {
     /// The confirmed ones among them.

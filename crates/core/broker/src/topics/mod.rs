@@ -136,6 +136,13 @@ impl Broker {
             .read(|catalog| catalog.subscription_counts(topic))
     }
 
+    /// A subscription in the local catalog.
+    pub fn subscription(&self, number: u64) -> Option<Arc<Row>> {
+        self.router
+            .catalog()
+            .read(|catalog| catalog.subscription(number).cloned())
+    }
+
     /// The subscription of that number; asks the catalog's leader before it says that there is none.
     #[boxed]
     pub async fn find_subscription(&self, number: u64) -> Result<Option<Arc<Row>>, RouteError> {

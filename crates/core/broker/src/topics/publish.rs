@@ -12,7 +12,7 @@ use levada_engine::proto::{
 };
 use levada_engine::{EncodedCommand, topic_config_of};
 use levada_router::{REQUEST_TIMEOUT, RouteError};
-use levada_types::{PartitionId, boxed};
+use levada_types::{PartitionId, SpanContext, boxed};
 use thiserror::Error;
 use tokio::time::Instant;
 
@@ -42,6 +42,8 @@ pub struct Outgoing {
     pub variants: Vec<Bytes>,
     /// The queues that get it, and in which form.
     pub destinations: Vec<Destination>,
+    /// Set if the message is traced.
+    pub span: Option<SpanContext>,
 }
 
 /// A queue that gets a copy of a message.
@@ -261,6 +263,7 @@ impl Broker {
             deduplication: message
                 .deduplication
                 .map_or_else(Bytes::new, |id| Bytes::copy_from_slice(&id)),
+            trace: SpanContext::field(message.span),
             variants: message.variants.clone(),
             destinations: message
                 .destinations

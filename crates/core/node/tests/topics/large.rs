@@ -25,6 +25,7 @@ async fn an_oversized_publish_is_split_or_rejected() {
             deduplication: None,
             variants: vec!["message".into()],
             destinations: vec![destination.clone(); count],
+            span: None,
         });
         let result = broker.publish(&audience.topic, &messages).await;
         let delivered = if topic.is_fifo() {

@@ -68,6 +68,7 @@ async fn who_subscribes_at_one_node_gets_what_another_publishes_at_once() {
         deduplication: None,
         variants: vec![Bytes::new()],
         destinations: Vec::new(),
+        span: None,
     };
     let refused = brokers[0].publish(&audience.topic, &[message]).await;
     assert_eq!(refused, Err(PublishError::Route(RouteError::NoSuchTopic)));
@@ -187,6 +188,7 @@ async fn a_delivery_queue_is_nobodys_and_what_is_for_a_deleted_queue_holds_nothi
             deduplication: None,
             variants: vec![vec![b'0' + n].into()],
             destinations: vec![to(&gone), to(&delivery)],
+            span: None,
         };
         let published = broker.publish(&audience.topic, &[message]).await;
         assert_eq!(published.expect("a leader").len(), 1);
@@ -241,6 +243,7 @@ async fn what_every_node_publishes_once_arrives_once() {
                 deduplication: None,
                 variants: vec![format!("message {number}").into()],
                 destinations: destinations(broker, &audience).await,
+                span: None,
             };
             let published = broker.publish_once(&audience.topic, &message).await;
             assert_eq!(published.expect("a leader")[0].message_id, [number; 16][..]);

@@ -153,6 +153,7 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
             deduplication: Some(message_id).filter(|_| topic.is_fifo()),
             variants: vec![format!("message {number}").into()],
             destinations: destinations(broker, &audience).await,
+            span: None,
         };
         match broker.publish(&audience.topic, &[message]).await {
             Ok(published) => return published[0].position,

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use levada_engine::Effects;
+use levada_engine::{Arrival, Effects};
 use levada_storage::blocks::BlockId;
 use levada_types::{PartitionId, QueueId, Timestamp, boxed};
 use tokio::sync::Notify;
 
 /// Blocks that could not be read and wait to be fetched from a peer. Any others are found again at their next read.
 const UNREADABLE_MAX: usize = 64;
+/// Arrivals that wait for the listener. Further ones are missing from their traces.
+const ARRIVALS_MAX: usize = 16_384;
 
 /// What applied entries left for the leader to do, collected until the listener takes it.
 #[derive(Debug)]
@@ -29,6 +31,8 @@ pub struct Pending {
     pub wake: BTreeMap<QueueId, u32>,
     /// Queues in which messages expired, and how many.
     pub expired: BTreeMap<QueueId, u64>,
+    /// Traced messages that entered a queue through an outbox.
+    pub arrivals: Vec<Arrival>,
     /// Partitions for which the outbox holds items.
     pub outbox: BTreeSet<PartitionId>,
     /// Queues whose catalog row changed.
@@ -72,6 +76,7 @@ impl Events {
     pub(crate) fn add(&self, effects: Effects) {
         let quiet = effects.wake.is_empty()
             && effects.expired.is_empty()
+            && effects.arrivals.is_empty()
             && effects.outbox.is_empty()
             && effects.catalog_queues.is_empty()
             && effects.catalog_partitions.is_empty()
@@ -93,6 +98,10 @@ impl Events {
         for (queue, count) in effects.expired {
             *pending.expired.entry(queue).or_default() += count;
         }
+        let capacity = ARRIVALS_MAX - pending.arrivals.len();
+        pending
+            .arrivals
+            .extend(effects.arrivals.into_iter().take(capacity));
         pending.outbox.extend(effects.outbox);
         pending.catalog_queues.extend(effects.catalog_queues);
         pending

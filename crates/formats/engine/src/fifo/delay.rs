@@ -135,6 +135,11 @@ impl Delay {
         Some(run.sent_at.plus_millis(delay_ms))
     }
 
+    pub(super) fn sent_at(&self, position: u64) -> Option<Timestamp> {
+        let after = self.runs.partition_point(|run| run.first <= position);
+        Some(self.runs.get(after.checked_sub(1)?)?.sent_at)
+    }
+
     fn runs_in(&self, range: Range<u64>) -> impl Iterator<Item = &Run> {
         let skipped = self.runs.partition_point(|run| run.first < range.start);
         self.runs

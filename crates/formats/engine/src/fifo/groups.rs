@@ -97,6 +97,22 @@ impl Groups {
             .is_some_and(|number| self.get(*number).waiting.binary_search(&position).is_ok())
     }
 
+    pub(super) fn first_in_flight(&self, name: &str) -> Option<u64> {
+        self.get(*self.by_name.get(name)?)
+            .in_flight
+            .first()
+            .copied()
+    }
+
+    /// The number of waiting messages after `position`, if that is the group's first in-flight message.
+    pub(super) fn blocked_by(&self, group: GroupNumber, position: u64) -> u64 {
+        let group = self.get(group);
+        if group.end() != position {
+            return 0;
+        }
+        (group.waiting.len() - group.waiting.partition_point(|waiting| *waiting < position)) as u64
+    }
+
     /// The group that is served next.
     pub(super) fn next(&self) -> Option<GroupNumber> {
         self.order.first_key_value().map(|(_, group)| *group)

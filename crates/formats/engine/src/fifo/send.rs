@@ -42,6 +42,7 @@ impl FifoQueue {
             message_id: message.message_id.clone(),
             group: message.group,
             payload: message.payload,
+            trace: message.trace,
             deduplication: message.deduplication,
             ..Record::default()
         };

@@ -371,7 +371,9 @@ impl Partition {
                 let record = published(record, item.queue, &item.suffix);
                 self.on_queue(item.queue, 0, |q, at| q.take_published(at, fx, record))?;
             } else if let Some(record) = item.record.filter(|_| !dropped) {
-                self.on_queue(item.queue, 0, |queue, at| queue.deliver(at, fx, record))?;
+                self.on_queue(item.queue, 0, |queue, at| {
+                    queue.deliver(at, fx, record, QueueId(item.source))
+                })?;
             }
             self.transfers.set_applied(source, item.number);
         }

@@ -12,7 +12,8 @@ use crate::proto::{
     VisibilityResult,
 };
 use crate::standard::StandardQueue;
-use crate::view::{Counts, QueueView, Waiting};
+use crate::trace::ArrivalCause;
+use crate::view::{Counts, QueueView, Selection, Waiting};
 
 /// The two kinds of index; they have the same methods.
 #[expect(clippy::large_enum_variant, reason = "most queues are standard")]
@@ -80,21 +81,41 @@ impl Queue {
         with_context!(self, at, fx, send(message))
     }
 
-    pub(super) fn deliver(&mut self, at: Timestamp, fx: &mut Effects, record: Record) {
+    /// Adds a dead letter, or a message that was moved from `source`.
+    pub(super) fn deliver(
+        &mut self,
+        at: Timestamp,
+        fx: &mut Effects,
+        mut record: Record,
+        source: QueueId,
+    ) {
+        let cause = match record.dead_letter_source {
+            0 => ArrivalCause::Moved(source),
+            _ => ArrivalCause::DeadLetter,
+        };
+        fx.arrivals
+            .extend(record.arrive(self.log.queue(), self.log.next_position(), at, cause));
         with_context!(self, at, fx, deliver(record));
     }
 
     /// Adds a message that a topic published, as if it had been sent. A FIFO queue does not check it for duplicates:
     /// the topic did, within its own five minutes, and the shipment may have taken any time.
-    pub(super) fn take_published(&mut self, at: Timestamp, fx: &mut Effects, record: Record) {
+    pub(super) fn take_published(&mut self, at: Timestamp, fx: &mut Effects, mut record: Record) {
+        fx.arrivals.extend(record.arrive(
+            self.log.queue(),
+            self.log.next_position(),
+            at,
+            ArrivalCause::Published,
+        ));
         if self.config.fifo {
-            self.deliver(at, fx, record);
+            with_context!(self, at, fx, deliver(record));
             return;
         }
         let message = NewMessage {
             message_id: record.message_id,
             payload: record.payload,
             group: record.group,
+            trace: record.trace,
             ..NewMessage::default()
         };
         self.send(at, fx, message);
@@ -163,6 +184,38 @@ impl Queue {
 
     pub(super) fn waiting(&self, from: u64, max: usize) -> Vec<Waiting> {
         index!(&self.index, waiting(from, max))
+    }
+
+    pub(super) fn select(&self, selection: Selection, from: u64, max: usize) -> Vec<Waiting> {
+        match (selection, &self.index) {
+            (Selection::Available, _) => self.waiting(from, max),
+            (Selection::InFlight, Index::Standard(queue)) => {
+                queue.in_flight(from).take(max).collect()
+            }
+            (Selection::InFlight, Index::Fifo(queue)) => queue.in_flight(from).take(max).collect(),
+            (Selection::Delayed, Index::Standard(queue)) => queue.delayed(from, max),
+            (Selection::Delayed, Index::Fifo(queue)) => {
+                queue.delayed(from, max, self.config.delay_ms)
+            }
+            (Selection::Blocking, Index::Standard(_)) => Vec::new(),
+            (Selection::Blocking, Index::Fifo(queue)) => queue
+                .in_flight(from)
+                .filter(|message| message.blocked_messages > 0)
+                .take(max)
+                .collect(),
+            (Selection::All, _) => {
+                let mut all = [
+                    Selection::Available,
+                    Selection::InFlight,
+                    Selection::Delayed,
+                ]
+                .map(|selection| self.select(selection, from, max))
+                .concat();
+                all.sort_by_key(|message| message.position);
+                all.truncate(max);
+                all
+            }
+        }
     }
 
     pub(super) fn view(&self) -> QueueView {

@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use levada_types::{LogId, PartitionId, QueueId, Timestamp};
 
 use super::Partition;
+use super::queue::Index;
 use crate::catalog::Catalog;
 use crate::effects::BlockRef;
 use crate::log::Log;
 use crate::transfer::OutboxItem;
-use crate::view::{Location, LogSlice, QueueView, ShardView, Waiting};
+use crate::view::{Location, LogSlice, QueueView, Selection, ShardView, Waiting};
 
 impl Partition {
     /// Which partition this is.
@@ -141,6 +142,27 @@ impl Partition {
         self.queues
             .get(&queue)
             .map_or_else(Vec::new, |queue| queue.waiting(from, max))
+    }
+
+    /// Like [`Self::waiting`], for messages in any state.
+    pub fn select(
+        &self,
+        queue: QueueId,
+        selection: Selection,
+        from: u64,
+        max: usize,
+    ) -> Vec<Waiting> {
+        self.queues
+            .get(&queue)
+            .map_or_else(Vec::new, |queue| queue.select(selection, from, max))
+    }
+
+    /// The position of the first in-flight message of a FIFO group.
+    pub fn first_in_flight(&self, queue: QueueId, group: &str) -> Option<u64> {
+        match &self.queues.get(&queue)?.index {
+            Index::Fifo(fifo) => fifo.first_in_flight(group),
+            Index::Standard(_) => None,
+        }
     }
 
     /// Every sealed block that holds something live, in order.

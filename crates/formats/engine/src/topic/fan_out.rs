@@ -34,6 +34,7 @@ impl Topic {
             sent_at: at.as_millis(),
             message_id: message.message_id.clone(),
             payload: message.variants.into_iter().next().unwrap_or_default(),
+            trace: message.trace,
             ..Record::default()
         };
         let position = self.log.append(record, at, effects);

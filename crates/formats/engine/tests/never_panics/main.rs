@@ -3,6 +3,7 @@
 mod tables;
 mod topics;
 
+use bytes::Bytes;
 use levada_engine::proto::{self, catalog, command};
 use levada_engine::{Effects, Partition};
 use levada_types::{PartitionId, Timestamp};
@@ -98,14 +99,16 @@ fn send() -> BoxedStrategy<command::Kind> {
         text(),
         bytes(),
         prop::option::of(number()),
+        span_context(),
     )
         .prop_map(
-            |(message_id, payload, group, deduplication, delay_ms)| proto::NewMessage {
+            |(message_id, payload, group, deduplication, delay_ms, trace)| proto::NewMessage {
                 message_id,
                 payload,
                 group,
                 deduplication,
                 delay_ms,
+                trace,
             },
         );
     let messages = prop::collection::vec(message, 0..4);
@@ -131,6 +134,15 @@ fn send() -> BoxedStrategy<command::Kind> {
             }
         })
         .boxed()
+}
+
+/// Absent, malformed or valid.
+fn span_context() -> BoxedStrategy<Bytes> {
+    prop_oneof![
+        bytes(),
+        any::<[u8; 24]>().prop_map(|context| Bytes::copy_from_slice(&context))
+    ]
+    .boxed()
 }
 
 fn receipt() -> BoxedStrategy<proto::ReceiptRef> {
@@ -167,9 +179,12 @@ fn shard() -> BoxedStrategy<command::Kind> {
             })
         },
     );
-    let record = (text(), bytes()).prop_map(|(partition_key, data)| proto::NewRecord {
-        partition_key,
-        data,
+    let record = (text(), bytes(), span_context()).prop_map(|(partition_key, data, trace)| {
+        proto::NewRecord {
+            partition_key,
+            data,
+            trace,
+        }
     });
     let put = (number(), prop::collection::vec(record, 0..4))
         .prop_map(|(log, records)| command::Kind::PutRecords(proto::PutRecords { log, records }));
@@ -251,6 +266,7 @@ fn transfer() -> BoxedStrategy<command::Kind> {
                 record,
                 shared,
                 suffix,
+                source: Default::default(),
             },
         );
     let shared = prop::collection::vec(record, 0..2);

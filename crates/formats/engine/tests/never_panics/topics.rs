@@ -47,15 +47,26 @@ fn destination() -> BoxedStrategy<proto::Destination> {
 pub(super) fn on_topic() -> BoxedStrategy<command::Kind> {
     let variants = prop::collection::vec(bytes(), 0..3);
     let destinations = prop::collection::vec(destination(), 0..4);
-    let message = (bytes(), text(), bytes(), variants, destinations).prop_map(
-        |(message_id, group, deduplication, variants, destinations)| proto::PublishedMessage {
-            message_id,
-            group,
-            deduplication,
-            variants,
-            destinations,
-        },
-    );
+    let message = (
+        bytes(),
+        text(),
+        bytes(),
+        variants,
+        destinations,
+        super::span_context(),
+    )
+        .prop_map(
+            |(message_id, group, deduplication, variants, destinations, trace)| {
+                proto::PublishedMessage {
+                    message_id,
+                    group,
+                    deduplication,
+                    variants,
+                    destinations,
+                    trace,
+                }
+            },
+        );
     let message = message.boxed();
     let page = (
         number(),

@@ -258,6 +258,7 @@ impl Script {
             group: words.named.get("group").unwrap_or(&"").to_string(),
             deduplication: hash(words.named.get("dedup")),
             delay_ms: words.ms("delay"),
+            trace: Default::default(),
         };
         let send = proto::Send {
             queue,

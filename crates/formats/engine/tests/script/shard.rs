@@ -111,6 +111,7 @@ pub(super) fn putting(log: u64, words: &Words<'_>) -> command::Kind {
     let records = words.named.iter().map(|(key, data)| proto::NewRecord {
         partition_key: (*key).into(),
         data: data.to_string().into(),
+        trace: Default::default(),
     });
     command::Kind::PutRecords(proto::PutRecords {
         log,

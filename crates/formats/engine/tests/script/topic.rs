@@ -27,6 +27,7 @@ impl Script {
             deduplication: hash(words.named.get("dedup")),
             variants: vec![words.plain[3].to_owned().into()],
             destinations: destinations(words).collect(),
+            trace: Default::default(),
         };
         command::Kind::Publish(proto::Publish {
             fan_out_through: 0,

@@ -35,6 +35,9 @@ pub struct Said {
     /// The process works on what it was given by another connection.
     #[prost(bool, tag = "7")]
     pub is_at_work: bool,
+    /// In a heartbeat: the processes that a function host has started for the function.
+    #[prost(uint32, tag = "8")]
+    pub hosted_processes: u32,
 }
 
 /// What a node gives one of them to do.

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use levada_identity::Principal;
-use levada_types::{AccountId, QueueArn, QueueName, Region};
+use levada_types::{AccountId, QueueArn, QueueName, Region, SpanContext};
 use levada_wire::message::StoredMessage;
 use levada_wire::sigv4::Signature;
 
@@ -19,6 +19,8 @@ const HOST_UNSAID: &str = "localhost:4566";
 
 /// The trace that a request belongs to: Root, Parent and Sampled are some 90 bytes.
 const TRACE: HeaderName = HeaderName::from_static("x-amzn-trace-id");
+/// The same in W3C Trace Context.
+const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
 /// What is longer is no trace.
 const TRACE_BYTES_MAX: usize = 1_024;
 
@@ -40,6 +42,9 @@ pub struct Caller {
     /// The address of ours that it came to.
     local: Option<SocketAddr>,
     trace: Option<HeaderValue>,
+    traceparent: Option<HeaderValue>,
+    /// The traced delivery that this internal request is part of.
+    pub(crate) span: Option<SpanContext>,
     user_agent: Option<HeaderValue>,
     referer: Option<HeaderValue>,
     /// Overrides [`Self::base_url`] and [`Self::link_url`], in that order.
@@ -99,6 +104,8 @@ impl Caller {
             address: Some(address),
             local: None,
             trace: headers.get(TRACE).cloned(),
+            traceparent: headers.get(TRACEPARENT).cloned(),
+            span: None,
             user_agent: headers.get(header::USER_AGENT).cloned(),
             referer: headers.get(header::REFERER).cloned(),
             urls: None,
@@ -117,6 +124,8 @@ impl Caller {
             address: None,
             local: None,
             trace: None,
+            traceparent: None,
+            span: None,
             user_agent: None,
             referer: None,
             urls: None,
@@ -244,6 +253,10 @@ impl Caller {
         let trace = self.trace.as_ref();
         let text = trace.filter(|trace| trace.to_str().is_ok() && trace.len() <= TRACE_BYTES_MAX);
         text.map_or(&[], HeaderValue::as_bytes)
+    }
+
+    pub(crate) fn traceparent(&self) -> Option<&str> {
+        self.traceparent.as_ref()?.to_str().ok()
     }
 
     /// Gives a message the trace of the request that sends it, unless it names one itself.

@@ -13,6 +13,7 @@ use super::target::{Target, Write};
 use crate::auth::caller::Caller;
 use crate::auth::resource::Resource;
 use crate::host::Host;
+use crate::trace::{Span, StepKind};
 
 impl Host {
     /// Delivers a record. The caller decides about a retry.
@@ -20,14 +21,40 @@ impl Host {
     /// # Errors
     /// The target has not confirmed the record.
     #[boxed]
-    pub async fn deliver(&self, route: &Route<'_>, record: Record) -> DeliveryResult {
+    pub async fn deliver(&self, route: &Route<'_>, mut record: Record) -> DeliveryResult {
+        let parent = record
+            .span
+            .or_else(|| self.tracer.invocation_in(&record.trace, route.account));
+        let span = parent.map(|parent| self.tracer.child(parent));
+        record.span = span.map(|span| span.context);
         let (service, result) = match self.target_kind(route) {
             Some((service, kind)) => (service, self.attempt(kind, route, record).await),
             None => ("unknown", Err(invalid_target(route))),
         };
         self.deliveries
             .record(route, service, result.as_ref().err(), 1);
+        if let Some(span) = span {
+            self.trace_delivery(span, route, result.as_ref().err());
+        }
         result
+    }
+
+    /// Records an attempt to deliver a traced record. [`Self::deliver`] calls it itself.
+    pub fn trace_delivery(&self, span: Span, route: &Route<'_>, error: Option<&DeliveryError>) {
+        let kind = match error.map(|error| error.kind) {
+            None => StepKind::Delivered,
+            Some(ErrorKind::Denied) => StepKind::Denied,
+            Some(_) => StepKind::Failed,
+        };
+        let message = error.map_or("", |error| &error.message);
+        let status = error.and_then(|error| error.report.as_ref()?.status);
+        let detail = status.map(|status| format!("The response had status {status}. {message}"));
+        self.tracer
+            .finish(span, kind, route.source)
+            .account(route.account)
+            .target(route.target)
+            .detail(detail.as_deref().unwrap_or(message).trim_end())
+            .record();
     }
 
     /// Delivers records concurrently, so that they share commits, and returns a result for each. They can arrive in any order.
@@ -76,7 +103,8 @@ impl Host {
         } else {
             route.account
         };
-        let caller = Caller::internal(account, target.region.clone()).with_trace(&record.trace);
+        let mut caller = Caller::internal(account, target.region.clone()).with_trace(&record.trace);
+        caller.span = record.span;
         kind.write(
             Write {
                 host: self,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use levada_outbound::HttpPost;
+use levada_types::SpanContext;
 use levada_wire::message::MessageAttributeMap;
 
 use super::error::{DeliveryError, ErrorKind};
@@ -13,6 +14,8 @@ pub struct Record {
     pub body: Bytes,
     /// The `X-Amzn-Trace-Id` of the request that caused the record, or empty.
     pub trace: String,
+    /// The step that caused the delivery, if the record is traced.
+    pub span: Option<SpanContext>,
     /// The message group, partition key, log stream or object key.
     pub key: Option<String>,
     /// Identifies a retry to a FIFO queue. If it is set, a topic deduplicates the record by its body.

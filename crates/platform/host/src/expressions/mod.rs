@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use levada_broker::RouteError;
 use levada_policy::work::WORK_MAX;
+
 pub use levada_policy::work::{Budget, WorkLimitExceeded};
 use levada_types::AccountId;
 use tokio::task::yield_now;
@@ -146,6 +147,14 @@ fn filter_slice<R>(
         }
     }
     results
+}
+
+/// Evaluates on the calling thread, for optional work that has its own small limit.
+pub(crate) fn evaluate_within<T>(
+    limit: u64,
+    job: impl FnOnce(&Budget) -> T,
+) -> Result<T, WorkLimitExceeded> {
+    Budget::run(limit, job)
 }
 
 /// Evaluates on the calling thread, for a command that runs without a node.

@@ -46,6 +46,7 @@ pub(super) struct File {
     pub(super) encryption: Encryption,
     pub(super) s3: S3,
     pub(super) tiering: super::tiering::Table,
+    pub(super) trace: super::trace::Table,
     pub(super) flink: Flink,
     pub(super) log: Log,
     #[serde(deserialize_with = "queues")]

@@ -15,6 +15,7 @@ mod s3;
 mod tests;
 mod tiering;
 mod tls;
+mod trace;
 mod values;
 #[cfg(test)]
 mod variable_tests;
@@ -36,6 +37,7 @@ use listen::Listen;
 pub use s3::S3;
 pub use tiering::Tiering;
 pub use tls::{PEER_NAME_DEFAULT, PeerTls, Tls};
+pub use trace::{Collector, Trace};
 pub use values::member as member_address;
 
 /// Where clients are served by default: the port that local AWS tools expect.
@@ -124,6 +126,8 @@ pub struct Config {
     pub s3: S3,
     /// Tiered storage, if it is enabled.
     pub tiering: Option<Tiering>,
+    /// Message tracing.
+    pub trace: Trace,
     /// What runs applications on streams.
     pub flink: Flink,
     /// What is logged.
@@ -291,6 +295,7 @@ fn complete(
         .chain(peers.as_ref().map(|peers| peers.listen))
         .any(|address| !address.ip().is_loopback());
     Ok(Config {
+        trace: trace::complete(file.trace, peers.is_none() && !is_reachable)?,
         delivery: delivery::complete(file.sns, file.delivery, is_reachable)?,
         is_reachable,
         tls,

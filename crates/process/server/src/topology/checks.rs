@@ -10,6 +10,8 @@ use super::snapshot::{Link, Visible};
 
 /// A backlog is reported when its oldest message reaches this age.
 const BACKLOG_AGE_MS: u64 = 5 * 60_000;
+/// A FIFO group is reported when one message has blocked it for this long.
+const BLOCKED_MS: u64 = 60_000;
 /// The largest number of findings in a response. Those with the lowest priority are only counted.
 const FINDINGS_MAX: usize = 50;
 /// The largest number of notes that name their connection.
@@ -148,7 +150,7 @@ pub(super) fn findings(visible: &Visible<'_>, index: usize, node: &Node) -> Vec<
     let stored = if is_dead_letter_queue(visible, index, node) {
         dead_letters(visible, index, node)
     } else {
-        backlog(node)
+        blocked_group(node, visible.snapshot.at_ms).or_else(|| backlog(node))
     };
     let links = visible.links(index).filter(|link| link.owner == index);
     let links = links.filter_map(|link| connection(visible, node, link));
@@ -203,6 +205,25 @@ fn dead_letters(visible: &Visible<'_>, index: usize, node: &Node) -> Option<Find
         node.name
     );
     Some(Finding::new(arriving.is_some(), summary, &detail))
+}
+
+fn blocked_group(node: &Node, now_ms: u64) -> Option<Finding> {
+    let blocked = node.blocked_group.as_ref()?;
+    let blocked_ms =
+        Some(now_ms.saturating_sub(blocked.first_received_at_ms)).filter(|ms| *ms >= BLOCKED_MS)?;
+    let summary = format!(
+        "{} has {} blocked in group {} for {}",
+        label(node),
+        of(blocked.blocked_messages, "message", "messages"),
+        blocked.group,
+        age(blocked_ms)
+    );
+    let detail = format!(
+        "Message {} was received but not deleted, and returns in {}. More consumers cannot help. If its consumer has stopped, release it on the queue's page or with `levada queues release`.",
+        blocked.message_id,
+        age(blocked.visible_at_ms.saturating_sub(now_ms))
+    );
+    Some(Finding::new(false, summary, &detail))
 }
 
 fn backlog(node: &Node) -> Option<Finding> {

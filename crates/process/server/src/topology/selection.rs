@@ -31,6 +31,7 @@ pub(super) fn select(visible: &Visible<'_>, region: &str, focus: &str) -> Neighb
         let node = visible.node(index).into_owned();
         graph.nodes.push(Node {
             severity: severity(visible, index, &node),
+            alarms: visible.alarms(index),
             is_dead_letter_queue: is_dead_letter_queue(visible, index, &node),
             hidden_neighbors: neighbors(visible, index)
                 .keys()
@@ -145,6 +146,7 @@ fn severity(visible: &Visible<'_>, index: usize, node: &Node) -> Option<Severity
     findings(visible, index, node)
         .iter()
         .map(|finding| finding.severity)
+        .chain((!visible.alarms(index).is_empty()).then_some(Severity::Problem))
         .max()
 }
 

@@ -12,6 +12,8 @@ const RATE_MS_MIN: u64 = 3_000;
 const RATE_MS_MAX: u64 = 90_000;
 /// The minimum interval between the samples that rates are calculated from.
 const SAMPLE_MS: u64 = 30_000;
+/// The alarms that a resource lists.
+const ALARMS_MAX: usize = 10;
 
 /// The permission to list one service's resources in one region.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -25,6 +27,8 @@ pub(super) struct Vertex {
     /// An index into the permissions. None if the node is known only as the end of an edge.
     permission: Option<usize>,
     links: Vec<usize>,
+    /// The vertices of the firing alarms on its metrics.
+    alarms: Vec<usize>,
 }
 
 /// An edge with the indexes of its vertices.
@@ -88,6 +92,16 @@ impl Snapshot {
             }
             edges.push((first..snapshot.vertices.len(), graph.edges));
         }
+        for alarm in 0..snapshot.vertices.len() {
+            if let Some(&watched) = snapshot.vertices[alarm]
+                .node
+                .watches
+                .as_ref()
+                .and_then(|arn| snapshot.by_id.get(arn))
+            {
+                snapshot.vertices[watched].alarms.push(alarm);
+            }
+        }
         let account = account.to_string();
         for (own, edges) in edges {
             for mut edge in edges {
@@ -118,6 +132,7 @@ impl Snapshot {
             node,
             permission,
             links: Vec::new(),
+            alarms: Vec::new(),
         });
         self.vertices.len() - 1
     }
@@ -134,11 +149,14 @@ impl Snapshot {
         if let Some(index) = self.by_id.get(id.as_str()) {
             return *index;
         }
-        let mut node = placeholder(id);
-        // Functions and buckets can be hosted outside the cluster.
+        let mut node = Node::placeholder(id);
+        // Functions and buckets can be hosted outside the cluster. A default bus without rules is not reported.
         node.is_missing = !self.is_incomplete
             && id.split(':').nth(4) == Some(account)
-            && !matches!(node.kind, Kind::Function | Kind::Bucket | Kind::External);
+            && !matches!(
+                node.kind,
+                Kind::Function | Kind::Bucket | Kind::EventBus | Kind::External
+            );
         self.insert(node, None)
     }
 
@@ -180,31 +198,6 @@ impl Snapshot {
                 counts: counts.collect(),
             }));
         }
-    }
-}
-
-/// A node with only the information that its ARN or address contains.
-fn placeholder(id: &str) -> Node {
-    let (kind, region, name) = match id.splitn(6, ':').collect::<Vec<_>>()[..] {
-        ["arn", _, service, region, _, resource] => {
-            match (service, resource.split_once([':', '/'])) {
-                ("sqs", None) => (Kind::Queue, region, resource),
-                ("sns", None) => (Kind::Topic, region, resource),
-                ("s3", None) => (Kind::Bucket, region, resource),
-                ("kinesis", Some(("stream", name))) => (Kind::Stream, region, name),
-                ("lambda", Some(("function", name))) => (Kind::Function, region, name),
-                ("firehose", Some(("deliverystream", name))) => {
-                    (Kind::DeliveryStream, region, name)
-                }
-                ("logs", Some(("log-group", name))) => (Kind::LogGroup, region, name),
-                _ => (Kind::External, region, resource),
-            }
-        }
-        _ => (Kind::External, "", id),
-    };
-    Node {
-        is_placeholder: true,
-        ..Node::new(kind, id.to_owned(), region, name)
     }
 }
 
@@ -257,8 +250,20 @@ impl<'a> Visible<'a> {
         if vertex.permission.is_none() || self.is_listed(index) {
             Cow::Borrowed(&vertex.node)
         } else {
-            Cow::Owned(placeholder(&vertex.node.id))
+            Cow::Owned(Node::placeholder(&vertex.node.id))
         }
+    }
+
+    /// The names of the visible firing alarms on a resource.
+    pub(super) fn alarms(&self, index: usize) -> Vec<String> {
+        let alarms = self.snapshot.vertices[index]
+            .alarms
+            .iter()
+            .filter(|alarm| self.is_listed(**alarm));
+        alarms
+            .take(ALARMS_MAX)
+            .map(|alarm| self.snapshot.vertices[*alarm].node.name.clone())
+            .collect()
     }
 
     /// The visible edges from and to a vertex.

@@ -6,10 +6,11 @@ use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::admin::ViewError;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
-use levada_types::AccountId;
+use levada_types::{AccountId, Region};
 
 use crate::alarms::notify::route;
 use crate::alarms::{Alarms, scopes};
+use crate::model::AlarmMetric;
 use crate::shapes::{AlarmType, StateValue};
 
 pub(crate) struct AlarmActions;
@@ -57,10 +58,35 @@ fn graph(host: &Host, account: AccountId) -> Graph {
                     node.oldest_age_ms =
                         Some(broker.now_ms().saturating_sub(alarm.transitioned_ms));
                     node.error = Some(alarm.reason);
+                    node.watches = alarm
+                        .settings
+                        .metric
+                        .as_ref()
+                        .and_then(|metric| watched_resource(account, region, metric));
                 }
                 graph.nodes.push(node);
             }
         }
     }
     graph
+}
+
+/// The ARN of the resource that a built-in metric describes.
+fn watched_resource(account: AccountId, region: &Region, metric: &AlarmMetric) -> Option<String> {
+    let (service, dimension, prefix) = match metric.namespace.as_str() {
+        "AWS/SQS" => ("sqs", "QueueName", ""),
+        "AWS/SNS" => ("sns", "TopicName", ""),
+        "AWS/Kinesis" => ("kinesis", "StreamName", "stream/"),
+        "AWS/Firehose" => ("firehose", "DeliveryStreamName", "deliverystream/"),
+        "AWS/Lambda" => ("lambda", "FunctionName", "function:"),
+        _ => return None,
+    };
+    let (_, name) = metric
+        .dimensions
+        .iter()
+        .find(|(name, _)| name == dimension)?;
+    Some(format!(
+        "arn:{}:{service}:{region}:{account}:{prefix}{name}",
+        region.partition()
+    ))
 }

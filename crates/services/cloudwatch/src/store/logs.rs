@@ -95,6 +95,7 @@ impl Log {
             {
                 bytes += data.len();
                 batch.push(StreamRecord {
+                    span: None,
                     hash: 0,
                     partition_key: String::new(),
                     data,

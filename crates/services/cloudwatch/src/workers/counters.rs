@@ -36,7 +36,10 @@ fn series(broker: &Broker, counted: Counted, of: &CountedOf) -> Option<Series> {
             Some(FIREHOSE.series(account, &region, parts.next()?, metric))
         }
         CountedOf::Number(number) => match counted {
-            Counted::Received | Counted::EmptyReceive | Counted::SentBytes => {
+            Counted::Received
+            | Counted::EmptyReceive
+            | Counted::SentBytes
+            | Counted::Deduplicated => {
                 let queue = broker.queue(QueueId(*number))?;
                 let name = queue.name.as_str();
                 Some(SQS.series(queue.account, &queue.region, name, metric))
@@ -63,6 +66,7 @@ const fn metric(counted: Counted) -> &'static str {
         Counted::Received => "NumberOfMessagesReceived",
         Counted::EmptyReceive => "NumberOfEmptyReceives",
         Counted::SentBytes => "SentMessageSize",
+        Counted::Deduplicated | Counted::DeduplicatedByTopic => "NumberOfDeduplicatedSentMessages",
         Counted::Published => "NumberOfMessagesPublished",
         Counted::PublishedBytes => "PublishSize",
         Counted::Notified => "NumberOfNotificationsDelivered",

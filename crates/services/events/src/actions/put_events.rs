@@ -10,7 +10,6 @@ use levada_types::Timestamp;
 use levada_wire::AwsError;
 
 use super::call::Call;
-
 use crate::delivery::dispatcher::{Dispatcher, matching};
 use crate::event::{Event, NewEvent};
 use crate::limits::{ENTRIES_BYTES_MAX, EVENT_BYTES_MAX};
@@ -115,9 +114,12 @@ async fn put_entry(
     bus: Option<Arc<CompiledBus>>,
     entry: &PutEventsRequestEntry,
 ) -> Result<String, EntryError> {
-    let event = build(call, entry)?;
+    let mut event = build(call, entry)?;
     let id = event.id.clone();
     let Some(bus) = bus else {
+        dispatcher
+            .record_matches(call.host, call.caller, &key, &[], &mut event)
+            .await;
         // AWS also accepts and discards events for a bus that does not exist.
         // All names share one label, because a node has a limited number of labels.
         let key = BusKey::new(call.caller.account, &call.caller.region, "*");
@@ -132,6 +134,9 @@ async fn put_entry(
                 .await;
             let _reservation =
                 reservation.map_err(|error| ("ThrottlingException", error.message))?;
+            dispatcher
+                .record_matches(call.host, call.caller, &key, &rules, &mut event)
+                .await;
             dispatcher.trigger(call.host, &rules, event).await
         }
         Ok(Err(exceeded)) => return Err(("InvalidArgument", exceeded.to_string())),

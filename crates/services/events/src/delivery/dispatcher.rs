@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
-use levada_host::Host;
 use levada_host::delivery::{self, ErrorKind};
 use levada_host::expressions::WorkLimitExceeded;
 use levada_host::quotas::Reservation;
+use levada_host::{Caller, Host};
 use levada_types::AccountId;
 use tokio::time::timeout;
 
 use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::delivery::record::record;
-use crate::delivery::retry_queue;
+use crate::delivery::{retry_queue, trace};
 use crate::event::Event;
 use crate::metrics::{Counter, Counters};
 use crate::model::BusKey;
@@ -97,6 +97,34 @@ impl Dispatcher {
             })
     }
 
+    /// Counts an accepted event. If it is sampled, gives it a span context and records which rules it matched.
+    pub(crate) async fn record_matches(
+        &self,
+        host: &Host,
+        caller: &Caller,
+        key: &BusKey,
+        matched: &[Arc<CompiledRule>],
+        event: &mut Event,
+    ) {
+        let sampler = host.tracer.sampler(caller, key.account, &|| key.arn());
+        let own_header = event
+            .trace_header
+            .as_deref()
+            .filter(|header| header.as_bytes() != caller.trace());
+        let span = sampler.and_then(|sampler| sampler.with_headers(None, own_header).start());
+        if span.is_none() && !matched.is_empty() {
+            return self.counters.count_event(key, true);
+        }
+        let bus = Box::pin(self.rules.bus(host, key)).await;
+        if bus.is_some() {
+            self.counters.count_event(key, !matched.is_empty());
+        }
+        if let Some(span) = span {
+            event.span = span.context.encode();
+            trace::accepted(host, span, key, bus.as_deref(), matched, event);
+        }
+    }
+
     /// Delivers an event to the targets of `rules`. After an error, some targets may have the event.
     pub(crate) async fn trigger(
         &self,
@@ -139,7 +167,11 @@ impl Dispatcher {
         target: &Arc<CompiledTarget>,
         event: &Arc<Event>,
     ) -> Result<(), RouteError> {
-        let timed_out = || ErrorCode::Internal.error("The target did not respond in time.");
+        let timed_out = || {
+            let error = ErrorCode::Internal.error("The target did not respond in time.");
+            trace::failure(host, target, event, &error);
+            error
+        };
         let error = if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
             timed_out()
         } else {
@@ -176,7 +208,10 @@ impl Dispatcher {
         let (route, payload) = (target.route(), payload(host, target, event).await);
         let record = payload
             .and_then(|payload| record(target, event, payload, is_reserved))
-            .inspect_err(|error| host.deliveries.set(&route, Some(&error.message)))?;
+            .inspect_err(|error| {
+                host.deliveries.set(&route, Some(&error.message));
+                trace::failure(host, target, event, error);
+            })?;
         host.deliver(&route, record).await?;
         self.counters
             .increment(Counter::Delivered, &target.rule_arn);

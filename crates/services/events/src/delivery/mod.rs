@@ -4,3 +4,4 @@ pub(crate) mod dispatcher;
 pub(crate) mod error;
 pub(crate) mod record;
 pub(crate) mod retry_queue;
+mod trace;

@@ -2,6 +2,7 @@
 
 use levada_host::delivery::{BusEvent, Record};
 use levada_host::ports::LogEvent;
+use levada_host::trace::SpanContext;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -18,6 +19,7 @@ pub(super) fn record(
 ) -> Result<Record, DeliveryError> {
     let mut record = Record {
         trace: event.trace_header.clone().unwrap_or_default(),
+        span: SpanContext::decode(&event.span),
         time_ms: Some(event.time_ms),
         ..Record::new(payload)
     };

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_host::expressions::Budget;
+use levada_policy::filter::Mismatch;
 use levada_policy::pattern::{Pattern, PatternIndex};
 use levada_types::memory;
 use tracing::error;
@@ -21,8 +22,10 @@ pub(crate) fn is_same(a: &Bytes, b: &Bytes) -> bool {
 pub(crate) struct CompiledRule {
     pub(crate) key: RuleKey,
     pub(crate) arn: Arc<str>,
-    /// The pattern and the schedule are `None` while the rule is disabled. Only the bus compiles the pattern.
+    is_enabled: bool,
+    /// Only the bus retains the compiled pattern.
     pattern: Option<String>,
+    /// `None` while the rule is disabled.
     pub(crate) schedule: Option<Schedule>,
     pub(crate) schedule_start_ms: u64,
     /// Compiled on first use, because they copy most of the row.
@@ -35,10 +38,11 @@ impl CompiledRule {
         let mut row: RuleRow =
             serde_json::from_slice(&stored).map_err(|error| error.to_string())?;
         if !row.is_enabled() {
-            (row.pattern, row.schedule) = (None, None);
+            row.schedule = None;
         }
         Ok(Self {
             arn: key.arn().into(),
+            is_enabled: row.is_enabled(),
             pattern: row.pattern,
             schedule: row.schedule.as_deref().and_then(Schedule::parse),
             schedule_start_ms: row.schedule_start_ms,
@@ -46,6 +50,21 @@ impl CompiledRule {
             key,
             stored,
         })
+    }
+
+    /// Why an event does not trigger a rule with a pattern.
+    pub(crate) fn mismatch(&self, event: &str, budget: &Budget) -> Option<Mismatch> {
+        let text = self
+            .pattern
+            .as_deref()
+            .filter(|text| budget.spend_on_parsing(text))?;
+        Pattern::from_stored(text)
+            .ok()?
+            .mismatch(event, budget)
+            .or_else(|| {
+                (!self.is_enabled)
+                    .then(|| Mismatch::general("The pattern matches, but the rule is disabled."))
+            })
     }
 
     pub(crate) fn targets(&self) -> &[Arc<CompiledTarget>] {
@@ -69,6 +88,8 @@ pub(crate) struct CompiledBus {
     pub(crate) row: BusRow,
     /// In the order of their names.
     pub(super) rules: Vec<Arc<CompiledRule>>,
+    /// The number of [`Self::pattern_rules`].
+    pub(crate) pattern_count: usize,
     index: PatternIndex,
     /// The estimated memory of the index.
     pub(super) index_bytes: u64,
@@ -78,7 +99,9 @@ impl CompiledBus {
     pub(super) fn new(key: &BusKey, row: BusRow, rules: Vec<Arc<CompiledRule>>) -> Self {
         let (mut index, mut index_bytes) = (PatternIndex::default(), 0);
         for (number, rule) in rules.iter().enumerate() {
-            let Some(text) = &rule.pattern else { continue };
+            let Some(text) = rule.pattern.as_ref().filter(|_| rule.is_enabled) else {
+                continue;
+            };
             index_bytes += memory::of_text(text);
             match Pattern::from_stored(text) {
                 Ok(pattern) => index.insert(number, &pattern),
@@ -90,10 +113,19 @@ impl CompiledBus {
         Self {
             arn: key.arn(),
             row,
+            pattern_count: rules.iter().filter(|rule| rule.pattern.is_some()).count(),
             rules,
             index,
             index_bytes,
         }
+    }
+
+    /// The rules that have a pattern, including disabled ones.
+    pub(crate) fn pattern_rules(&self) -> impl Iterator<Item = &CompiledRule> {
+        self.rules
+            .iter()
+            .map(Arc::as_ref)
+            .filter(|rule| rule.pattern.is_some())
     }
 
     pub(crate) fn matching(&self, event: &Event, budget: &Budget) -> Vec<Arc<CompiledRule>> {

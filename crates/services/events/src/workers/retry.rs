@@ -9,6 +9,7 @@ use levada_broker::{Broker, DropReason, Queue, ReceivedMessage};
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
 use levada_host::delivery::Record;
+use levada_host::trace::{SpanContext, StepKind};
 use levada_types::PartitionId;
 use levada_wire::message::MessageAttributeValue;
 use levada_worker::{
@@ -142,16 +143,37 @@ impl Retries {
     async fn give_up(
         &self,
         target: &CompiledTarget,
-        dead_letter: Record,
+        mut dead_letter: Record,
         reason: DropReason,
     ) -> Option<Settled> {
+        let parent = dead_letter.span;
+        let trace = |kind, destination: &str, detail: &str| {
+            Some(
+                self.host
+                    .tracer
+                    .step(parent?, kind, &target.rule_arn)
+                    .target(destination)
+                    .detail(detail)
+                    .record(),
+            )
+        };
         let Some(mut route) = target.dead_letter_route() else {
+            trace(
+                StepKind::Dropped,
+                &target.row.settings.arn,
+                "No further attempt is made, and the target has no dead-letter queue.",
+            );
             return Some(self.drop_event(target, reason));
         };
         // As on AWS, dead letters do not depend on the role, whose policy may be the reason for the failure. Only another account needs it.
         route.role.take_if(|_| {
             Arn::parse(route.target).is_some_and(|queue| queue.account == route.account)
         });
+        dead_letter.span = trace(
+            StepKind::DeadLettered,
+            route.target,
+            "No further attempt is made.",
+        );
         let is_sent = self.host.deliver(&route, dead_letter).await.is_ok();
         self.count(
             if is_sent {
@@ -237,6 +259,7 @@ fn dead_letter(
         .filter(|(_, value)| !value.is_empty());
     Record {
         trace: event.trace_header.clone().unwrap_or_default(),
+        span: SpanContext::decode(&event.span),
         attributes: attributes
             .map(|(name, value)| (name.to_owned(), MessageAttributeValue::string(value)))
             .collect(),

@@ -55,7 +55,7 @@ async fn store(call: &Call<'_>, records: Vec<Bytes>) -> Result<Ingested, Failure
         .quotas
         .admit_write("firehose", call.caller, call.key.account, bytes)
         .await?;
-    let result = ingest::put(call.broker, &call.key, records).await;
+    let result = ingest::put(call.host, call.caller, &call.key, records).await;
     let mut ingested = result.map_err(|error| match error {
         PutError::NotFound => call.not_found(),
         PutError::HasSource => invalid(

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use futures::future::try_join_all;
 use levada_broker::Counted;
+use levada_host::trace::StepKind;
 use levada_outbound::NO_FUNCTION_HERE;
 
 use crate::destination::Destination;
@@ -17,6 +18,7 @@ use crate::workers::output::{ERROR_OBJECT_BYTES, Output};
 use crate::workers::reader::{Read, read};
 use crate::workers::retry::{Attempts, Stop, Updates};
 use crate::workers::source::Source;
+use crate::workers::trace::AttemptTrace;
 
 /// Memory for a record besides its data: its allocation, and its entries in the lists of each stage.
 const RECORD_OVERHEAD: u64 = 256;
@@ -79,6 +81,7 @@ pub(crate) async fn deliver(
     };
     contents.resume(&mut output.checkpoint);
     let mut records = contents.records;
+    output.trace = AttemptTrace::new(&records);
     let numbers: Vec<usize> = records.iter().map(|record| record.number).collect();
     back_up(output, contents.originals).await?;
     if unpacking.decompression.is_some() {
@@ -236,7 +239,12 @@ async fn transform(
                         bytes += record.heap_bytes();
                         transformed.push(record);
                     }
-                    Ok(None) => output.checkpoint.done.insert(record.number),
+                    Ok(None) => {
+                        output.checkpoint.done.insert(record.number);
+                        output.trace.set(record, StepKind::FilteredOut, || {
+                            format!("{} returned Dropped.", function.arn())
+                        });
+                    }
                     Err(failure) => {
                         output
                             .reject(&mut errors, record, &failure, details())

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use levada_host::trace::StepKind;
 use levada_worker::compute;
 
 use crate::destination::{Compression, Destination};
@@ -186,7 +187,14 @@ impl Writer<'_, '_> {
         }
         match &self.destination.redshift {
             Some(redshift) => redshift.load(output, self.attempts, &key, records).await?,
-            None => output.accepted(records),
+            None => {
+                output.accepted(records);
+                for record in records {
+                    output.trace.set(record, StepKind::Delivered, || {
+                        format!("Stored in s3://{}/{key}.", sealed.bucket)
+                    });
+                }
+            }
         }
         output.checkpoint.confirm_key(base_key);
         Ok(())

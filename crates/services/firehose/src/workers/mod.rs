@@ -10,6 +10,7 @@ mod reader;
 pub(crate) mod retry;
 pub(crate) mod source;
 mod stream;
+mod trace;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use levada_broker::{Counted, DeliveredTo};
+use levada_host::trace::StepKind;
 use tracing::warn;
 
 use crate::error_record::{Details, RecordError};
@@ -12,6 +13,7 @@ use crate::store::{KeyForm, Stored, WriteError, WriteErrorKind};
 use crate::workers::context::WorkerContext;
 use crate::workers::objects::Objects;
 use crate::workers::retry::Stop;
+use crate::workers::trace::AttemptTrace;
 
 /// An error object is written as soon as it reaches this size.
 pub(crate) const ERROR_OBJECT_BYTES: usize = 8 << 20;
@@ -28,6 +30,7 @@ pub(crate) struct Output<'a> {
     pub(crate) is_outdated: bool,
     /// The destination's last error for records that went to the error output.
     pub(crate) last_error: Option<String>,
+    pub(super) trace: AttemptTrace,
 }
 
 /// Lines of one error type that are not stored yet.
@@ -130,6 +133,13 @@ impl Output<'_> {
             )
             .map_err(|error| Stop::Uncertain(error.to_string()))?;
         errors.numbers.push(record.number);
+        // The message of an error can quote the record.
+        self.trace.set(record, StepKind::DeadLettered, || {
+            format!(
+                "{}. The record and the error are in {}.",
+                failure.code, errors.base_key
+            )
+        });
         if errors.lines.len() >= ERROR_OBJECT_BYTES {
             self.flush(errors).await?;
         }

@@ -35,9 +35,13 @@ pub(crate) struct Contents {
 }
 
 impl Contents {
-    fn push(&mut self, shard: u32, record: Record, processors: &Processors) {
+    fn push(&mut self, shard: u32, mut record: Record, processors: &Processors) {
         let before = self.records.len();
+        let span = record.span.take();
         self.decompressed_bytes += processors.unpack(record, &mut self.records) as u64;
+        if let Some(first) = self.records.get_mut(before) {
+            first.span = span;
+        }
         *self.counts.entry(shard).or_default() += self.records.len() - before;
     }
 
@@ -108,6 +112,8 @@ pub(crate) async fn read(
         {
             for record in records {
                 let position = record.position;
+                // Only the first user record of an aggregate is traced.
+                let mut span = record.span_context();
                 contents.expired -= u64::from(position < end);
                 bytes += record.payload.len() as u64;
                 let limit = partial
@@ -144,6 +150,7 @@ pub(crate) async fn read(
                         number,
                         Record {
                             origin,
+                            span: span.take(),
                             ..Record::new(data, record.sent_at)
                         },
                         processors,

@@ -25,6 +25,7 @@ use crate::workers::objects::Objects;
 use crate::workers::output::Output;
 use crate::workers::retry::{Attempts, RETRY, Stop, Updates};
 use crate::workers::source::Source;
+use crate::workers::trace::AttemptTrace;
 
 /// Runs until the delivery stream is deleted.
 pub(crate) async fn run(
@@ -231,6 +232,7 @@ impl Worker<'_> {
             checkpoint: sealed.checkpoint.clone(),
             metric_group: row.destination.kind().metric_group(),
             is_outdated: row.version > sealed.version(),
+            trace: AttemptTrace::default(),
             last_error: None,
         };
         if output.checkpoint.counts.is_empty() {
@@ -244,6 +246,23 @@ impl Worker<'_> {
             &mut self.attempts,
         )
         .await;
+        // Recording a repeated error for every record would evict the history.
+        let new_error = match &result {
+            Err(Stop::Blocked(reason) | Stop::Uncertain(reason))
+                if self.last_error.as_ref() != Some(reason) =>
+            {
+                Some(reason.as_str())
+            }
+            _ => None,
+        };
+        std::mem::take(&mut output.trace)
+            .record(
+                &self.context.host,
+                self.stream_key,
+                &output.checkpoint,
+                new_error,
+            )
+            .await;
         let mut next = SealedBatch {
             checkpoint: output.checkpoint.clone(),
             ..sealed.clone()

@@ -8,7 +8,7 @@ use levada_types::limits::{GET_RECORDS_MAX, RECORDS_BYTES_MAX};
 
 use super::context::{Context, end_dry_run, reference_to};
 use super::opaque_tokens::ShardIterator;
-use super::{encryption, refusal, shards};
+use super::{encryption, refusal, shards, trace};
 use crate::codec::{GetRecordsRequest, GetRecordsResponse, KinesisError, StreamArn};
 
 pub(super) async fn call(
@@ -68,6 +68,9 @@ pub(super) async fn call(
     if read.throttled {
         broker.count(Counted::ReadThrottled, number, 1);
         return Err(throttled().into());
+    }
+    if !is_view {
+        trace::received(cx.host, &stream, &read.records, || cx.caller.arn());
     }
     let bytes = read.records.iter().map(|record| record.payload.len());
     broker.count(Counted::Read, number, read.records.len());

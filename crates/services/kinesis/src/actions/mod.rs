@@ -33,6 +33,7 @@ mod start;
 mod status;
 mod subscribe_to_shard;
 mod tags;
+mod trace;
 
 use levada_broker::RouteError;
 use levada_wire::{AwsError, Protocol};

@@ -53,6 +53,7 @@ impl Placing {
             }
         };
         StreamRecord {
+            span: None,
             hash,
             partition_key,
             data,

@@ -6,7 +6,7 @@ use levada_wire::AwsError;
 
 use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
-use super::{encryption, refusal, shards};
+use super::{encryption, refusal, shards, trace};
 use crate::codec::{KinesisError, PutRecordRequest, PutRecordResponse, SequenceNumber};
 
 pub(super) async fn call(
@@ -35,8 +35,11 @@ pub(super) async fn call(
         .admit_write("kinesis", cx.caller, stream.account, record.data.len())
         .await?;
     let hash = record.hash;
-    let put = cx.broker.put_records(&stream, vec![record]).await;
+    let mut records = vec![record];
+    let spans = trace::sample(cx, &stream, &mut records);
+    let put = cx.broker.put_records(&stream, records).await;
     let put = put.map_err(|error| refusal::of_route(error, &stream))?;
+    trace::accepted(cx, &stream, spans, &put);
     match put.first() {
         Some(Put::Kept {
             shard,

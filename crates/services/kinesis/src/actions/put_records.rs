@@ -6,7 +6,7 @@ use levada_host::Failure;
 use super::context::{Context, end_dry_run};
 use super::placing::{Placing, record_bytes_max};
 use super::put_record::throttled;
-use super::{encryption, refusal, shards};
+use super::{encryption, refusal, shards, trace};
 use crate::codec::{
     KinesisError, KinesisErrorKind, PutRecordsRequest, PutRecordsResponse, PutRecordsResultEntry,
 };
@@ -33,8 +33,10 @@ pub(super) async fn call(
         .admit_write("kinesis", cx.caller, stream.account, bytes)
         .await?;
     let hashes: Vec<u128> = records.iter().map(|record| record.hash).collect();
+    let spans = trace::sample(cx, &stream, &mut records);
     let puts = cx.broker.put_records(&stream, records).await;
     let puts = puts.map_err(|error| refusal::of_route(error, &stream))?;
+    trace::accepted(cx, &stream, spans, &puts);
     let entry = |(put, hash): (Put, u128)| match put {
         Put::Kept {
             shard,

@@ -15,7 +15,7 @@ use levada_wire::protocol::member::Blob;
 use super::access::{Attached, check_access};
 use super::context::Context;
 use super::opaque_tokens::{Fields, Kind, Seal};
-use super::{encryption, queues};
+use super::{encryption, queues, trace};
 use crate::codec::{
     AcknowledgeDeadLetterQueueRecordsRequest, AcknowledgeQueueRecordsRequest, BatchErrorEntry,
     BatchResultEntry, KinesisError, KinesisErrorKind, QueueRecord, QueueRecordsBatchResponse,
@@ -89,6 +89,12 @@ async fn receive_from(
         )
         .into());
     }
+    trace::received(
+        cx.host,
+        &queue.stream,
+        received.messages.iter().map(|message| &message.record),
+        || arn.to_string(),
+    );
     let (seal, messages) = (cx.seal(), received.messages.into_iter());
     // A record whose shard has expired meanwhile is left out.
     let records = messages.filter_map(|message| record(cx, &seal, &queue, letters, message));

@@ -1,14 +1,14 @@
 //! `SubscribeToShard`: a task reads the shard and sends frames to the response through a short channel. A client that
 //! reads nothing for too long is disconnected.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use futures::future::BoxFuture;
 use levada_broker::{Broker, RouteError, ShardRead, Stream, SubscriptionKey, SubscriptionRefused};
 use levada_engine::proto::ShardRow;
-use levada_host::Failure;
 use levada_host::encryption::Encryption;
 use levada_host::web::response::{self, FrameSender, Frames};
+use levada_host::{Failure, Host};
 use levada_wire::protocol::event_stream;
 use levada_wire::{Fault, Protocol};
 use tokio::sync::watch;
@@ -17,7 +17,7 @@ use tracing::debug;
 
 use super::access::{Attached, check_access};
 use super::context::{Context, end_dry_run, is_usable};
-use super::{consumers, encryption, refusal, shards, start};
+use super::{consumers, encryption, refusal, shards, start, trace};
 use crate::codec::subscribe_to_shard::{exception, initial_response};
 use crate::codec::{
     ConsumerArn, KinesisError, KinesisErrorKind, SubscribeToShardEvent, SubscribeToShardRequest,
@@ -88,6 +88,7 @@ pub(super) async fn call(
     let (sender, frames) = response::frames(FRAMES_WAITING_MAX);
     let revoked = until_revoked(cx, arn.clone(), stream.row.stream);
     let subscription = Subscription {
+        host: cx.host.handle(),
         broker: cx.broker.clone(),
         draining: cx.host.process.watch_draining(),
         ended,
@@ -132,6 +133,7 @@ fn until_revoked(cx: &Context<'_>, arn: ConsumerArn, stream: u64) -> BoxFuture<'
 
 /// One subscription, from its first frame to its last.
 struct Subscription {
+    host: Weak<Host>,
     broker: Broker,
     draining: watch::Receiver<bool>,
     /// Its sender is dropped when a later subscription of the same consumer and shard takes over.
@@ -282,6 +284,9 @@ impl Subscription {
         let is_last = !children.is_empty();
         let last = self.next.saturating_sub(1);
         let number = levada_host::sequence_number(&self.shard, last);
+        if let Some(host) = self.host.upgrade() {
+            trace::received(&host, &self.stream, &read.records, || self.arn.to_string());
+        }
         let records = read.records.into_iter();
         SubscribeToShardEvent {
             records: records

@@ -27,7 +27,7 @@ use tokio::time::{Instant, interval, sleep, sleep_until};
 use super::process_config::{ConfigTags, WorkerKind};
 use crate::actions::call::Call;
 use crate::actions::supervisor::{authorize_polling, until_revoked};
-use crate::dispatch::dispatcher::Dispatcher;
+use crate::dispatch::dispatcher::{Dispatcher, report_processes};
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Completion, Intent, Job, Poll};
 use crate::format::millis;
@@ -113,6 +113,7 @@ pub(crate) async fn open(
         outgoing,
         processes: BTreeMap::new(),
         busy: BTreeSet::new(),
+        hosted_processes: watch::Sender::new(0),
     };
     tokio::spawn(exchange.run(body, until_revoked(call, target, kind)));
     Ok(frames)
@@ -127,6 +128,7 @@ struct Exchange {
     processes: BTreeMap<u32, AbortHandle>,
     /// The processes that are running a job.
     busy: BTreeSet<u32>,
+    hosted_processes: watch::Sender<u32>,
 }
 
 async fn drained(draining: &mut watch::Receiver<bool>) {
@@ -136,6 +138,9 @@ async fn drained(draining: &mut watch::Receiver<bool>) {
 
 impl Exchange {
     async fn run(mut self, body: Incoming, revoked: BoxFuture<'static, Failure>) {
+        tokio::spawn(
+            Arc::clone(&self.session).forward_process_counts(self.hosted_processes.subscribe()),
+        );
         let end = tokio::select! {
             end = self.relay(body) => end,
             // The supervisor learns the reason from its next request.
@@ -238,6 +243,10 @@ impl Exchange {
     fn handle(&mut self, message: Said, polls: &Polls) -> bool {
         let process = message.process;
         if process == 0 {
+            // A count of 0 needs no renewal.
+            self.hosted_processes.send_if_modified(|count| {
+                std::mem::replace(count, message.hosted_processes) > 0 || *count > 0
+            });
             return true;
         }
         if let Some(before) = self.processes.remove(&process) {
@@ -292,6 +301,18 @@ impl Session {
             connection: self.connection,
             completion,
             intent,
+        }
+    }
+
+    /// Runs until the connection ends, and then withdraws the last count.
+    async fn forward_process_counts(self: Arc<Self>, mut counts: watch::Receiver<u32>) {
+        let mut count = 0;
+        while counts.changed().await.is_ok() {
+            count = *counts.borrow_and_update();
+            report_processes(&self.broker, &self.key, self.connection, count).await;
+        }
+        if count > 0 {
+            report_processes(&self.broker, &self.key, self.connection, 0).await;
         }
     }
 

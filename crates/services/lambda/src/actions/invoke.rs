@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use bytes::Bytes;
 use levada_host::Failure;
+use levada_host::trace::StepKind;
 use levada_wire::AwsError;
 use serde::de::IgnoredAny;
 
@@ -17,6 +18,7 @@ use crate::shapes::{
     ErrorKind, InvocationRequest, InvocationResponse, InvocationType, InvokeAsyncRequest,
     InvokeAsyncResponse, LogType,
 };
+use crate::trace::InvocationTrace;
 use crate::workers::event_queue::StoredEvent;
 
 pub(super) async fn invoke(
@@ -43,15 +45,37 @@ pub(super) async fn invoke(
             return Ok(status(202));
         }
         InvocationType::RequestResponse => {
-            call.dispatcher
+            let (host, key) = (call.host, &target.key);
+            let span = host.tracer.sample(call.caller, key.account, &|| key.arn());
+            let accepted = span.map(|span| {
+                host.tracer
+                    .finish(span, StepKind::Accepted, &key.arn())
+                    .id(call.request_id)
+                    .record()
+            });
+            let trace = InvocationTrace::start(
+                host,
+                key,
+                resolved.snapshot(),
+                call.request_id,
+                &[accepted],
+            );
+            let header = String::from_utf8_lossy(call.caller.trace());
+            let result = call
+                .dispatcher
                 .invoke(
                     &resolved,
                     call.request_id,
                     payload,
                     context,
-                    &String::from_utf8_lossy(call.caller.trace()),
+                    (&header, &trace),
                 )
-                .await
+                .await;
+            match &result {
+                Ok(outcome) => trace.finish_with(host, outcome),
+                Err(error) => trace.fail(host, &format!("The function did not run: {error}.")),
+            }
+            result
         }
     };
     let outcome = result.map_err(|error| match error {
@@ -102,7 +126,7 @@ async fn enqueue(
         client_context,
         ..StoredEvent::new(payload, target, call.caller, call.host.now_ms())
     };
-    Ok(event.enqueue(call.broker, &target.key).await?)
+    Ok(event.enqueue(call.host, call.caller, &target.key).await?)
 }
 
 fn as_json(bytes: &[u8]) -> Option<&str> {

@@ -97,11 +97,16 @@ async fn describe(
         let error = results
             .get(&mapping.uuid)
             .filter(|result| mapping.is_enabled && !["", OK].contains(&result.as_str()));
+        let is_throttled =
+            mapping.is_enabled && waiting > Some(0) && function.reserved_concurrency == Some(0);
         edges.push(Edge {
             is_disabled: !mapping.is_enabled,
             backlog: waiting,
             oldest_age_ms: lag_ms.flatten(),
-            error: error.map(|error| error.trim_start_matches(PROBLEM).to_owned()),
+            error: error
+                .map(|error| error.trim_start_matches(PROBLEM))
+                .or(is_throttled.then_some("the function's reserved concurrency is 0"))
+                .map(str::to_owned),
             ..Edge::new(source_arn(mapping), &node.id)
         });
         if let Some(arn) = &mapping.on_failure {

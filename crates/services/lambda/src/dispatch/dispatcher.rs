@@ -30,6 +30,7 @@ use crate::model::host_lease::HostLease;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Resolved, preferred_groups};
 use crate::recursion;
+use crate::trace::InvocationTrace;
 
 /// Added to the expected duration of an RPC to get its timeout.
 const RPC_GRACE: Duration = Duration::from_secs(5);
@@ -206,10 +207,10 @@ impl Dispatcher {
         id: &str,
         event: Bytes,
         client_context: Option<String>,
-        trace: &str,
+        (header, trace): (&str, &InvocationTrace),
     ) -> Result<Outcome, InvokeError> {
         let (target, secs) = (&resolved.target, resolved.snapshot().timeout_secs());
-        if recursion::is_loop(trace, &target.key, &resolved.function) {
+        if recursion::is_loop(header, &target.key, &resolved.function) {
             if let Some(host) = self.host() {
                 recursion::report(&host, &target.key, 1);
             }
@@ -217,7 +218,7 @@ impl Dispatcher {
         }
         let job = Job {
             id: id.to_owned(),
-            trace: recursion::enter(trace, &target.key, self.broker.now_ms()),
+            trace: trace.header(header, &target.key, self.broker.now_ms()),
             event,
             timeout: Duration::from_secs(secs),
             client_context,
@@ -350,6 +351,11 @@ impl Dispatcher {
             Some(peer::Operation::Adopt(handoff)) => {
                 Response::result(self.pool(&key).adopt(handoff).await)
             }
+            Some(peer::Operation::Processes(report)) => {
+                self.pool(&key)
+                    .set_hosted_processes(report.connection, report.count);
+                Response::default()
+            }
             Some(peer::Operation::Status(_)) => Response::status(self.pool(&key).status()),
             None => Response::rejected(),
         }
@@ -399,6 +405,23 @@ async fn call(
         .ask_home(HomeKind::Functions, owner, body, duration + RPC_GRACE)
         .await?;
     Response::decode(response).map_err(|error| RouteError::Unreadable(error.to_string()))
+}
+
+/// Forwards a function host's process count to the owner. A lost report is repeated or expires.
+pub(crate) async fn report_processes(
+    broker: &Broker,
+    key: &ResourceKey,
+    connection: u64,
+    count: u32,
+) {
+    let key = key.to_string();
+    let _ = call(
+        broker,
+        &key,
+        Request::processes(&key, connection, count),
+        Duration::ZERO,
+    )
+    .await;
 }
 
 /// Fetches a function's status from its owner.

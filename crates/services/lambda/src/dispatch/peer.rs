@@ -13,7 +13,7 @@ use crate::dispatch::pool::{self, Handoff, Intent, Interruption, Poll, RunResult
 pub(crate) struct Request {
     #[prost(string, tag = "1")]
     pub(crate) key: String,
-    #[prost(oneof = "Operation", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "Operation", tags = "2, 3, 4, 5, 7")]
     pub(crate) operation: Option<Operation>,
     /// The sender handles interruptions. A 0.2.0 node does not.
     #[prost(bool, tag = "6")]
@@ -30,6 +30,17 @@ pub(crate) enum Operation {
     Status(bool),
     #[prost(message, tag = "5")]
     Adopt(Handoff),
+    #[prost(message, tag = "7")]
+    Processes(Processes),
+}
+
+/// The processes of the function host on one connection.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Processes {
+    #[prost(uint64, tag = "1")]
+    pub(crate) connection: u64,
+    #[prost(uint32, tag = "2")]
+    pub(crate) count: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -131,6 +142,8 @@ pub(crate) struct Status {
     results: BTreeMap<String, String>,
     #[prost(string, repeated, tag = "8")]
     mappings: Vec<String>,
+    #[prost(uint64, optional, tag = "9")]
+    processes: Option<u64>,
 }
 
 impl Request {
@@ -158,6 +171,10 @@ impl Request {
 
     pub(crate) fn adopt(key: &str, handoff: Handoff) -> Self {
         Self::of(key, Operation::Adopt(handoff))
+    }
+
+    pub(crate) fn processes(key: &str, connection: u64, count: u32) -> Self {
+        Self::of(key, Operation::Processes(Processes { connection, count }))
     }
 
     fn of(key: &str, operation: Operation) -> Self {
@@ -305,6 +322,7 @@ impl From<pool::Status> for Status {
         Self {
             idle: stats.idle as u64,
             busy: stats.busy as u64,
+            processes: stats.processes,
             invocations: stats.invocations,
             errors: stats.errors,
             duration_ms: stats.duration_ms,
@@ -322,6 +340,7 @@ impl From<Status> for pool::Status {
             stats: Stats {
                 idle: count(status.idle),
                 busy: count(status.busy),
+                processes: status.processes,
                 invocations: status.invocations,
                 errors: status.errors,
                 duration_ms: status.duration_ms,

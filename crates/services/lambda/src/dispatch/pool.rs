@@ -5,6 +5,7 @@
 
 mod groups;
 mod handoff;
+mod processes;
 mod reservation;
 mod status;
 
@@ -103,6 +104,8 @@ pub(crate) struct PollRejected;
 pub(crate) struct Stats {
     pub(crate) idle: usize,
     pub(crate) busy: usize,
+    /// `None` from an older node.
+    pub(crate) processes: Option<u64>,
     pub(crate) invocations: u64,
     pub(crate) errors: u64,
     pub(crate) duration_ms: u64,
@@ -172,6 +175,7 @@ struct State {
     /// Whether all nodes send heartbeats.
     expects_heartbeats: bool,
     early_results: EarlyResults,
+    hosted: processes::HostedProcesses,
 }
 
 #[derive(Debug, Default)]

@@ -20,6 +20,17 @@ pub(crate) enum BatchResult {
 }
 
 impl BatchResult {
+    /// Why the item with this ID failed.
+    pub(crate) fn error_of(&self, id: &str) -> Option<&str> {
+        match self {
+            Self::Success => None,
+            Self::PartialFailure(failed) => failed
+                .contains(id)
+                .then_some("The function reported it in batchItemFailures."),
+            Self::Failed(reason) => Some(reason),
+        }
+    }
+
     /// `outcome` is `None` after a timeout. The payload of a successful invocation matters only if `reports_failures`.
     pub(crate) fn new<'a>(
         outcome: Option<&Outcome>,
@@ -39,6 +50,13 @@ impl BatchResult {
             },
         }
     }
+}
+
+/// Whether a response lists failed items.
+pub(crate) fn lists_failures(outcome: &Outcome) -> bool {
+    !outcome.is_error
+        && bounded_json::parse(&outcome.payload)
+            .is_some_and(|response| response[FAILURES].get(0).is_some())
 }
 
 fn failed_ids<'a>(

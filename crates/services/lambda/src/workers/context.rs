@@ -8,7 +8,10 @@ use bytes::Bytes;
 use levada_broker::{Broker, Document, DropReason};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, INVOCATION};
+use levada_host::expressions::Budget;
+use levada_host::trace::{Rejection, SpanContext};
 use levada_worker::{ConfigSource, Settled};
+use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::destination::SENDER;
@@ -17,12 +20,13 @@ use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Job, Pool, Reservation};
 use crate::format::new_id;
 use crate::limits::{MAPPING_BYTES_MAX, NODE_BYTES_MAX};
+use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::{FunctionRef, ResourceKey};
 use crate::model::version::{Resolved, Routing, Version, version_of};
-use crate::recursion;
 use crate::source_policy::authorize_source;
+use crate::trace::{InvocationTrace, WORKER_LOST};
 use crate::workers::batch_result::BatchResult;
 use crate::workers::filters::Filters;
 
@@ -225,30 +229,67 @@ impl MappingConfig {
             .worker_groups(self.mapping.qualifier.as_deref())
     }
 
-    /// Invokes the function. Returns the request id, and the outcome unless it timed out.
+    /// Invokes the function. Returns the request id, the outcome unless it timed out, and the trace that the caller must finish.
     pub(crate) async fn run(
         &self,
-        broker: &Broker,
+        host: &Host,
         reservation: Reservation,
         groups: Vec<String>,
         event: Bytes,
-        trace: &str,
-    ) -> Result<(String, Option<Outcome>), WorkerLost> {
+        (header, spans): (&str, &[Option<SpanContext>]),
+    ) -> Result<(String, Option<Outcome>, InvocationTrace), WorkerLost> {
+        let (broker, id) = (host.broker(), new_id());
         let published = Version::find(broker, &self.key, version_of(&groups));
         let function = published
             .as_ref()
             .map_or(&self.function, |version| &version.function);
+        let trace = InvocationTrace::start(host, &self.key, function, &id, spans);
         let job = Job {
-            id: new_id(),
+            id,
             event,
             timeout: Duration::from_secs(function.timeout_secs()),
             client_context: None,
-            trace: recursion::enter(trace, &self.key, broker.now_ms()),
+            trace: trace.header(header, &self.key, broker.now_ms()),
             qualifier: self.mapping.qualifier.clone(),
             groups,
         };
         let _work = broker.shutdown().track_long_work();
-        let outcome = follow(broker, &self.key, reservation.run(&job).await).await?;
-        Ok((job.id, outcome))
+        match follow(broker, &self.key, reservation.run(&job).await).await {
+            Ok(outcome) => Ok((job.id, outcome, trace)),
+            Err(lost) => {
+                trace.fail(host, WORKER_LOST);
+                Err(lost)
+            }
+        }
+    }
+
+    /// Records why the mapping's filters rejected a traced record. `event` builds the filters' input.
+    pub(crate) fn trace_rejection(
+        &self,
+        host: &Host,
+        span: Option<SpanContext>,
+        event: impl Fn(&Budget) -> Option<Value>,
+    ) {
+        let Some(parent) = span else { return };
+        let arn = self.key.arn();
+        host.tracer
+            .record_rejections(parent, &arn, 1, [&self.filters], |filters, budget| {
+                Some(Rejection {
+                    mismatch: filters.mismatch(&event(budget)?, budget)?,
+                    resource: arn.clone(),
+                    target: String::new(),
+                })
+            });
+    }
+
+    pub(crate) fn count_filtered(&self, host: &Host, count: usize) {
+        if count > 0 {
+            Metric::FILTERED_OUT.record_for_mapping(
+                host,
+                &self.key,
+                &self.mapping.uuid,
+                count as u64,
+            );
+        }
     }
 }

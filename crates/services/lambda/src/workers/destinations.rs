@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use levada_broker::{DropReason, Queue, ReceivedMessage, RouteError};
 use levada_host::delivery::{BusEvent, Record};
+use levada_host::trace::StepKind;
 use levada_wire::lambda::LATEST;
 use levada_worker::{Disposition, QueueHandler, RetryPolicy, Settled, drain_queue};
 use prost::Message as _;
@@ -21,7 +22,7 @@ use crate::model::version::Version;
 use crate::workers::context::WorkerContext;
 use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
 use crate::workers::invocation_record::{AGE_EXCEEDED, RECURSIVE_LOOP, SUCCESS, ZERO_CONCURRENCY};
-use crate::{bucket_destination, destination, recursion};
+use crate::{bucket_destination, destination, recursion, trace};
 
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
@@ -41,6 +42,15 @@ pub(crate) async fn finish(
         recursion::report(&cx.host, key, 1);
     }
     let (event, now_ms) = (&mut received.event, cx.broker.now_ms());
+    if condition != SUCCESS {
+        trace::record(
+            &cx.host,
+            key,
+            event.span_context(),
+            StepKind::Failed,
+            &format!("No further attempt is made: {condition}."),
+        );
+    }
     let trace = match event.attempts {
         0 => recursion::skip(&event.trace, key, now_ms),
         _ => Some(recursion::enter(&event.trace, key, now_ms)),
@@ -174,6 +184,13 @@ async fn deliver(
             _ => DropReason::RetriesExhausted,
         };
         warn!(function = %key, request_id = event.id, reason = reason.as_str(), "dropped an asynchronous event");
+        trace::record(
+            &cx.host,
+            key,
+            event.span_context(),
+            StepKind::Dropped,
+            "No failure destination or dead-letter queue received the event.",
+        );
         return Ok(cx.drop_records(key, reason, 1));
     }
     Ok(Settled::confirmed())
@@ -208,6 +225,7 @@ async fn send_record(
         arn,
         Record {
             trace: event.trace.clone(),
+            span: event.span_context(),
             ..record
         },
     )
@@ -238,7 +256,10 @@ async fn send_dead_letter(
     arn: &str,
     event: &mut StoredEvent,
 ) -> Result<(), String> {
-    let record = event.dead_letter(destination::record_bytes_max(&cx.host, key, arn));
+    let record = Record {
+        span: event.span_context(),
+        ..event.dead_letter(destination::record_bytes_max(&cx.host, key, arn))
+    };
     destination::send(&cx.host, key, arn, record).await?;
     event.is_dead_letter_sent = true;
     event.is_payload_sent = true;

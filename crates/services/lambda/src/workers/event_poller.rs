@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError};
+use levada_host::trace::StepKind;
 use levada_worker::{Failures, QueueSource, RetryPolicy, Worker, with_lease};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -19,6 +20,7 @@ use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Version, version_of};
 use crate::recursion;
+use crate::trace::{self, InvocationTrace, WORKER_LOST};
 use crate::workers::context::WorkerContext;
 use crate::workers::destinations;
 use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
@@ -236,25 +238,27 @@ async fn process(
     };
     let version = version_of(&groups).to_owned();
     let published = Version::find(broker, key, &version);
-    let secs = published
-        .map_or(function, |version| version.function)
-        .timeout_secs();
-    let event = &received.event;
+    let function = published.map_or(function, |version| version.function);
+    let (event, secs) = (&received.event, function.timeout_secs());
+    let trace =
+        InvocationTrace::start(&cx.host, key, &function, &event.id, &[event.span_context()]);
     let job = Job {
         id: event.id.clone(),
         event: event.payload.clone(),
         timeout: Duration::from_secs(secs),
         client_context: event.client_context.clone(),
-        trace: recursion::enter(&event.trace, key, broker.now_ms()),
+        trace: trace.header(&event.trace, key, broker.now_ms()),
         groups,
         qualifier: event.qualifier.clone(),
     };
     // The loss of a worker does not count as an attempt.
     let Ok(outcome) = follow(broker, key, reservation.run(&job).await).await else {
+        trace.fail(&cx.host, WORKER_LOST);
         return received.hide_for(broker, PAUSE).await;
     };
     let event = &mut received.event;
     let outcome = outcome.unwrap_or_else(|| Outcome::timed_out(&event.id, secs));
+    trace.finish_with(&cx.host, &outcome);
     event.record_attempt(version, &outcome);
     cx.record_invocation(
         key,
@@ -274,5 +278,16 @@ async fn process(
     let requeued = EventQueue::Pending
         .send(broker, key, event, Some(delay))
         .await?;
+    trace::record(
+        &cx.host,
+        key,
+        event.span_context(),
+        StepKind::Returned,
+        &format!(
+            "Attempt {} follows in {} s.",
+            event.attempts + 1,
+            delay.as_secs()
+        ),
+    );
     received.delete(broker, requeued).await
 }

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use levada_broker::{
     Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, RouteError, UNDELIVERED_EVENTS_SUFFIX,
 };
-use levada_host::Caller;
+use levada_host::trace::{SpanContext, StepKind};
+use levada_host::{Caller, Host};
 use levada_types::{AccountId, QueueName, Receipt, Region};
 use levada_worker::{Disposition, InternalQueue, QueueSource, Settled, delete};
 use prost::Message;
@@ -55,6 +56,9 @@ pub(crate) struct StoredEvent {
     /// The trace header of the request. Once the event has finished, it includes this function.
     #[prost(string, tag = "15")]
     pub(crate) trace: String,
+    /// The span context of a traced event.
+    #[prost(bytes = "vec", tag = "16")]
+    pub(crate) span: Vec<u8>,
 }
 
 impl StoredEvent {
@@ -71,14 +75,27 @@ impl StoredEvent {
 
     /// Stores the event for an asynchronous invocation.
     pub(crate) async fn enqueue(
-        &self,
-        broker: &Broker,
+        mut self,
+        host: &Host,
+        caller: &Caller,
         key: &ResourceKey,
     ) -> Result<(), RouteError> {
-        EventQueue::Pending
-            .send(broker, key, self, None)
-            .await
-            .map(drop)
+        let span = host.tracer.sample(caller, key.account, &|| key.arn());
+        self.span = SpanContext::field(span.map(|span| span.context));
+        let _ = EventQueue::Pending
+            .send(host.broker(), key, &self, None)
+            .await?;
+        if let Some(span) = span {
+            host.tracer
+                .finish(span, StepKind::Accepted, &key.arn())
+                .id(&self.id)
+                .record();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn span_context(&self) -> Option<SpanContext> {
+        SpanContext::decode(&self.span)
     }
 }
 

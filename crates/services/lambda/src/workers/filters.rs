@@ -1,6 +1,7 @@
 //! Evaluates a mapping's `FilterCriteria`.
 
 use levada_host::expressions::Budget;
+use levada_policy::filter::Mismatch;
 use levada_policy::pattern::Pattern;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -33,31 +34,45 @@ impl Filters {
         self.0.is_empty()
     }
 
-    /// Matches `record` with `content` inserted as `member`. Content that is a JSON object is parsed first.
-    pub(crate) fn matches(
-        &self,
-        member: &str,
-        content: &str,
-        mut record: Value,
-        budget: &Budget,
-    ) -> bool {
-        if self.0.is_empty() || !budget.spend(RECORD_COST + content.len() * CONTENT_BYTE_COST) {
-            return true;
-        }
-        let is_object = content.trim_start().starts_with('{');
-        record[member] = match is_object
-            .then(|| bounded_json::parse(content.as_bytes()))
-            .flatten()
-        {
-            Some(object) => object,
-            // Valid JSON that is too complex to evaluate might match, so it must not be discarded.
-            None if is_object && serde_json::from_str::<IgnoredAny>(content).is_ok() => {
-                return true;
-            }
-            None => Value::String(content.to_owned()),
-        };
-        self.0
-            .iter()
-            .any(|pattern| pattern.matches(&record, budget))
+    /// A record without an [`event`] might match, so it passes.
+    pub(crate) fn matches(&self, event: Option<Value>, budget: &Budget) -> bool {
+        self.0.is_empty()
+            || event
+                .is_none_or(|event| self.0.iter().any(|pattern| pattern.matches(&event, budget)))
     }
+
+    /// Why the closest pattern does not match, or `None` if the event passes.
+    pub(crate) fn mismatch(&self, event: &Value, budget: &Budget) -> Option<Mismatch> {
+        let event = event.to_string();
+        let all: Option<Vec<_>> = self
+            .0
+            .iter()
+            .map(|pattern| pattern.mismatch(&event, budget))
+            .collect();
+        all?.into_iter()
+            .min_by_key(|mismatch| mismatch.failed_fields)
+    }
+}
+
+/// The input of the patterns: `record` with `content` as its `member`. Content that is a JSON object is parsed. `None` if that is
+/// too complex.
+pub(crate) fn event(
+    member: &str,
+    content: &str,
+    mut record: Value,
+    budget: &Budget,
+) -> Option<Value> {
+    if !budget.spend(RECORD_COST + content.len() * CONTENT_BYTE_COST) {
+        return None;
+    }
+    let is_object = content.trim_start().starts_with('{');
+    record[member] = match is_object
+        .then(|| bounded_json::parse(content.as_bytes()))
+        .flatten()
+    {
+        Some(object) => object,
+        None if is_object && serde_json::from_str::<IgnoredAny>(content).is_ok() => return None,
+        None => Value::String(content.to_owned()),
+    };
+    Some(record)
 }

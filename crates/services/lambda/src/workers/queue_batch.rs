@@ -12,6 +12,7 @@ use levada_broker::{Broker, Queue, WorkGuard};
 use levada_engine::proto::VisibilityResult;
 use levada_host::expressions::Budget;
 use levada_host::ports::Claimed;
+use levada_host::trace::StepKind;
 use levada_types::Receipt;
 use levada_worker::{BatchLimit, LEASE, LEASE_RENEWAL, Settled, with_lease};
 use serde::Deserialize;
@@ -19,16 +20,17 @@ use serde_json::{Map, Value};
 use tokio::time::{Instant, sleep_until};
 use tracing::debug;
 
+use super::batch_result::lists_failures;
 use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::pool::Reservation;
 use crate::limits::BATCH_EVENT_BYTES_MAX;
-
-use crate::recursion;
+use crate::trace::FAILURES_IGNORED;
 use crate::workers::batch_result::BatchResult;
 use crate::workers::context::{MappingConfig, Updates, WorkerContext};
 use crate::workers::deleter::Deleter;
-use crate::workers::filters::Filters;
+use crate::workers::filters;
 use crate::workers::limiter::BatchStats;
+use crate::{recursion, trace};
 
 /// Messages that get a worker this quickly need no renewal.
 const FIRST_RENEWAL: Duration = Duration::from_millis(250);
@@ -41,11 +43,11 @@ const EVENT_END: &[u8] = b"]}";
 /// A received message and its record in an event.
 pub(crate) type Message = Claimed;
 
-fn matches(message: &Message, filters: &Filters, budget: &Budget) -> bool {
+fn filter_input(message: &Message, budget: &Budget) -> Option<Value> {
     let mut record: Map<_, _> = serde_json::from_slice(&message.record).unwrap_or_default();
     match record.remove("body") {
-        Some(Value::String(body)) => filters.matches("body", &body, record.into(), budget),
-        _ => true,
+        Some(Value::String(body)) => filters::event("body", &body, record.into(), budget),
+        _ => None,
     }
 }
 
@@ -170,7 +172,9 @@ impl Held {
                     cx.host
                         .expressions
                         .filter(config.key.account, &batch, |message, budget| {
-                            matches(message, &config.filters, budget)
+                            config
+                                .filters
+                                .matches(filter_input(message, budget), budget)
                         });
                 let held = [receipts(&batch), receipts(&self.messages)].concat();
                 // If the node stops, the messages are released.
@@ -178,8 +182,15 @@ impl Held {
                     break;
                 };
                 let mut matches = matches.into_iter();
-                let unwanted = batch.extract_if(.., |_| matches.next() == Some(false));
-                let unwanted = unwanted.map(|message| message.receipt).collect();
+                let unwanted: Vec<_> = batch
+                    .extract_if(.., |_| matches.next() == Some(false))
+                    .collect();
+                config.count_filtered(&cx.host, unwanted.len());
+                for message in &unwanted {
+                    config.trace_rejection(&cx.host, message.span, |budget| {
+                        filter_input(message, budget)
+                    });
+                }
                 deleter.add(unwanted, Settled::skipped()).await;
             }
             if batch.is_empty() {
@@ -234,6 +245,13 @@ impl Held {
             .extract_if(.., |message| {
                 if recursion::is_loop(&message.trace, &config.key, &config.function) {
                     count += 1;
+                    trace::record(
+                        &cx.host,
+                        &config.key,
+                        message.span,
+                        StepKind::Failed,
+                        recursion::LOOP_ERROR,
+                    );
                     blocked_groups.extend(self.queue.settings.fifo.then(|| group(message)));
                     return true;
                 }
@@ -310,13 +328,22 @@ async fn invoke(
     let trace = traces
         .min_by_key(|trace| recursion::depth(trace, &config.key))
         .unwrap_or_default();
-    let (_, outcome) = config
-        .run(&cx.broker, reservation, groups, event(batch), trace)
+    let spans: Vec<_> = batch.iter().map(|message| message.span).collect();
+    let (_, outcome, trace) = config
+        .run(&cx.host, reservation, groups, event(batch), (trace, &spans))
         .await?;
     stats.elapsed += since.elapsed();
     let (uuid, reports_failures) = (&config.mapping.uuid, config.mapping.reports_failures);
     let ids = batch.iter().map(|message| message.id.as_str());
     let result = BatchResult::new(outcome.as_ref(), reports_failures, ids);
+    let ignores_failures = !reports_failures
+        && spans.iter().any(Option::is_some)
+        && outcome.as_ref().is_some_and(lists_failures);
+    trace.finish(&cx.host, |index| {
+        result
+            .error_of(&batch[index].id)
+            .or(ignores_failures.then_some(FAILURES_IGNORED))
+    });
     cx.count_batch(config, &result, batch.len());
     let failed = match result {
         BatchResult::Success => {
@@ -337,7 +364,6 @@ async fn invoke(
         }
     };
     let succeeded = batch.extract_if(.., |message| !failed.contains(&message.id));
-    let succeeded = succeeded.map(|message| message.receipt).collect();
-    deleter.add(succeeded, Settled::confirmed()).await;
+    deleter.add(succeeded.collect(), Settled::confirmed()).await;
     Ok(())
 }

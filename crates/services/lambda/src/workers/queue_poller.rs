@@ -34,7 +34,8 @@ pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
     let Some(config) = updates.borrow().clone() else {
         return;
     };
-    let (deleter, deleting) = Deleter::spawn(cx.broker.clone(), QueueId(config.mapping.source_id));
+    let (deleter, deleting) =
+        Deleter::spawn(Arc::clone(&cx.host), QueueId(config.mapping.source_id));
     let watch = ConfigWatch(cx, updates.clone());
     let mut poller = Poller {
         watch: &watch,

@@ -23,6 +23,7 @@ use crate::limits::PAYLOAD_BYTES_MAX;
 use crate::metrics::Metric;
 use crate::model::mapping::Mapping;
 use crate::model::version::version_of;
+use crate::trace::InvocationTrace;
 use crate::workers::batch_result::BatchResult;
 use crate::workers::checkpoint::Checkpoint;
 use crate::workers::context::{
@@ -278,7 +279,7 @@ impl Shard {
         let (mut batches, mut last) = (VecDeque::new(), Settled::skipped());
         loop {
             if batches.is_empty() {
-                batches.extend(batcher.next_batch(&self.cx.host.expressions).await);
+                batches.extend(batcher.next_batch(&self.cx.host).await);
             }
             let Some(mut batch) = batches.pop_front() else {
                 return Ok(last);
@@ -358,7 +359,7 @@ impl Shard {
             return Ok(Next::NotStarted);
         };
         let window = self.window_context(config).await;
-        let Ok(outcome) = self.invoke(config, worker, batch, window).await else {
+        let Ok((outcome, trace)) = self.invoke(config, worker, batch, window).await else {
             return Ok(Next::NotStarted);
         };
         let ids = batch.records.iter().map(|item| &*item.number);
@@ -369,6 +370,9 @@ impl Shard {
         {
             result = BatchResult::Failed(reason);
         }
+        trace.finish(&self.cx.host, |index| {
+            result.error_of(&batch.records[index].number)
+        });
         self.cx.count_batch(config, &result, batch.records.len());
         let reason = match result {
             BatchResult::Success => {
@@ -443,14 +447,14 @@ impl Shard {
         Some((reservation, groups))
     }
 
-    /// Makes one attempt, and records it in `batch`. Returns `Ok(None)` on a timeout.
+    /// Makes one attempt, and records it in `batch`. The outcome is `None` on a timeout.
     pub(crate) async fn invoke(
         &self,
         config: &MappingConfig,
         (reservation, groups): (Reservation, Vec<String>),
         batch: &mut Batch,
         window: Option<WindowContext>,
-    ) -> Result<Option<Outcome>, WorkerLost> {
+    ) -> Result<(Option<Outcome>, InvocationTrace), WorkerLost> {
         version_of(&groups).clone_into(&mut batch.version);
         if let Some(last) = batch.records.last() {
             let age_ms = self.cx.broker.now_ms().saturating_sub(last.at_ms);
@@ -463,13 +467,19 @@ impl Shard {
             .map(|record| record.to_event(config, &shard))
             .collect();
         let event = to_json(&StreamEvent { records, window });
-        let (id, outcome) = config
-            .run(&self.cx.broker, reservation, groups, event.into(), "")
+        let (id, outcome, trace) = config
+            .run(
+                &self.cx.host,
+                reservation,
+                groups,
+                event.into(),
+                ("", &batch.spans()),
+            )
             .await?;
         batch.request_id = id;
         batch.is_function_error = outcome.as_ref().is_none_or(|outcome| outcome.is_error);
         batch.attempts += 1;
-        Ok(outcome)
+        Ok((outcome, trace))
     }
 
     /// Records why the shard is blocked, for `levada functions show`.
@@ -557,6 +567,7 @@ impl Shard {
         {
             self.record_failure(config, batch, condition, None);
         }
+        batch.trace_abandoned(&cx.host, config, condition);
         let from = batch.records.first().map(|record| &*record.number);
         let to = batch.records.last().map(|record| &*record.number);
         warn!(

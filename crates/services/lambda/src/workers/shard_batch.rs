@@ -10,7 +10,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use levada_engine::proto::{self, ShardRow};
-use levada_host::expressions::{Budget, Expressions};
+use levada_host::Host;
+use levada_host::expressions::Budget;
+use levada_host::trace::{SpanContext, StepKind};
 use levada_wire::kinesis::{ShardId, aggregated};
 use levada_worker::{Failures, RetryPolicy};
 use serde::Serialize;
@@ -19,8 +21,10 @@ use serde_json::Value;
 use crate::format::{iso_time, to_json};
 use crate::limits::{BATCH_EVENT_BYTES_MAX, WINDOW_STATE_BYTES_MAX};
 use crate::model::mapping::SourceKind;
+use crate::trace;
 use crate::workers::checkpoint::Failed;
 use crate::workers::context::MappingConfig;
+use crate::workers::filters;
 use crate::workers::invocation_record::{RecordHeader, RequestContext, ResponseContext};
 use crate::workers::stream_event::{
     BatchInfo, EventRecord, FailureRecord, KinesisData, StreamEvent, TimeWindowInfo, WindowContext,
@@ -44,6 +48,7 @@ pub(crate) struct Record {
     key: Arc<str>,
     data: Bytes,
     pub(crate) at_ms: u64,
+    pub(crate) span: Option<SpanContext>,
 }
 
 impl Record {
@@ -87,7 +92,7 @@ impl Record {
     }
 
     /// Patterns name the members of `kinesis` directly. Binary data is matched as its base64 text.
-    fn matches(&self, config: &MappingConfig, shard: &str, budget: &Budget) -> bool {
+    fn filter_input(&self, config: &MappingConfig, shard: &str, budget: &Budget) -> Option<Value> {
         #[derive(Serialize)]
         struct Flattened<'a> {
             #[serde(flatten)]
@@ -99,12 +104,8 @@ impl Record {
         let kinesis = &record.kinesis;
         let record = serde_json::to_value(Flattened { record, kinesis }).unwrap_or_default();
         match std::str::from_utf8(&self.data) {
-            Ok(text) => config.filters.matches("data", text, record, budget),
-            Err(_) => {
-                config
-                    .filters
-                    .matches("data", &BASE64_STANDARD.encode(&self.data), record, budget)
-            }
+            Ok(text) => filters::event("data", text, record, budget),
+            Err(_) => filters::event("data", &BASE64_STANDARD.encode(&self.data), record, budget),
         }
     }
 }
@@ -130,6 +131,8 @@ impl Batcher {
         let is_consumer = config.mapping.source == SourceKind::Consumer;
         let records = records.into_iter().flat_map(move |record| {
             let (position, at_ms) = (record.position, record.sent_at);
+            // Only the first user record of an aggregate is traced.
+            let mut span = record.span_context();
             let number: Arc<str> = levada_host::sequence_number(&row, position)
                 .to_string()
                 .into();
@@ -150,6 +153,7 @@ impl Batcher {
                     key,
                     data,
                     at_ms,
+                    span: span.take(),
                 })
         });
         let records: Box<dyn Iterator<Item = Record> + Send> = Box::new(records);
@@ -167,7 +171,7 @@ impl Batcher {
     }
 
     /// The next batch. Its records share a tumbling window. A record that exceeds the size limit is delivered alone.
-    pub(crate) async fn next_batch(&mut self, expressions: &Expressions) -> Option<Batch> {
+    pub(crate) async fn next_batch(&mut self, host: &Host) -> Option<Batch> {
         let (config, mapping) = (&self.config, &self.config.mapping);
         let window = |record: &Record| {
             record
@@ -180,18 +184,26 @@ impl Batcher {
             0
         };
         let (mut bytes, mut overhead, mut last) = (ENVELOPE_BYTES + state_bytes, 0, u64::MAX);
-        let mut batch = Batch::default();
+        let (mut batch, mut filtered) = (Batch::default(), 0);
         while batch.records.len() < mapping.batch_size.max(1) as usize
             && let Some(record) = self.records.peek()
         {
-            let matches =
-                |record: &Record, budget: &Budget| record.matches(config, &self.shard, budget);
+            let matches = |record: &Record, budget: &Budget| {
+                config
+                    .filters
+                    .matches(record.filter_input(config, &self.shard, budget), budget)
+            };
             if !config.filters.is_empty()
-                && expressions
+                && host
+                    .expressions
                     .filter(config.key.account, std::slice::from_ref(record), matches)
                     .await
                     == [false]
             {
+                config.trace_rejection(host, record.span, |budget| {
+                    record.filter_input(config, &self.shard, budget)
+                });
+                filtered += 1;
                 self.records.next();
                 tokio::task::coop::consume_budget().await;
                 continue;
@@ -217,6 +229,7 @@ impl Batcher {
             }
             batch.records.extend(self.records.next());
         }
+        config.count_filtered(host, filtered);
         (!batch.records.is_empty()).then_some(batch)
     }
 }
@@ -234,6 +247,31 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
+    pub(crate) fn spans(&self) -> Vec<Option<SpanContext>> {
+        self.records.iter().map(|record| record.span).collect()
+    }
+
+    /// Records that the mapping has given up on the batch.
+    pub(crate) fn trace_abandoned(&self, host: &Host, config: &MappingConfig, condition: &str) {
+        let (kind, detail) = match config.mapping.on_failure.as_deref() {
+            None | Some("") => (
+                StepKind::Dropped,
+                format!("{condition}. The mapping has no failure destination."),
+            ),
+            Some(arn) => (
+                StepKind::DeadLettered,
+                format!("{condition}. The batch was reported to {arn}."),
+            ),
+        };
+        trace::record(
+            host,
+            &config.key,
+            self.spans().into_iter().flatten(),
+            kind,
+            &detail,
+        );
+    }
+
     pub(crate) fn arrival_ms(&self) -> Option<u64> {
         self.records.first().map(|record| record.at_ms)
     }

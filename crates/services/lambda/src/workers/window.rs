@@ -152,7 +152,7 @@ impl Shard {
                     is_window_terminated_early: is_early,
                     ..context
                 });
-            let Ok(outcome) = self.invoke(&config, worker, &mut batch, window).await else {
+            let Ok((outcome, _)) = self.invoke(&config, worker, &mut batch, window).await else {
                 continue;
             };
             let reason = match BatchResult::new(outcome.as_ref(), false, []) {

@@ -81,6 +81,7 @@ pub(crate) async fn append(
     data: Vec<u8>,
 ) -> Result<u64, RouteError> {
     let record = StreamRecord {
+        span: None,
         hash: hash_of(&shard.first_hash),
         partition_key: key.to_owned(),
         data: data.into(),

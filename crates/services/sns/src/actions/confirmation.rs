@@ -155,6 +155,7 @@ fn message(
         deduplication: deduplication
             .map_or_else(Default::default, |id| hash(id.as_bytes()).to_vec().into()),
         delay_ms: None,
+        trace: Default::default(),
     }
 }
 

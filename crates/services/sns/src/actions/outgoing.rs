@@ -33,6 +33,7 @@ pub(super) async fn publish(
         host: cx.host,
         base_url: &cx.caller.link_url(&cx.host.options),
         trace: cx.caller.trace(),
+        caller: Some(cx.caller),
         refused: &cx.state.denied_by_queues,
         is_from_client: cx.host.quotas.applies_to(cx.caller),
     };

@@ -150,19 +150,26 @@ fn test_filters(
 ) -> Result<Value, ViewError> {
     let text = request.record.as_deref().unwrap_or_default();
     let sample = Sample::new(&request.attributes, text);
-    let passes = request.policy.as_deref().map(|policy| {
+    let draft = request.policy.as_deref().map(|policy| {
         let looks_at = request.policy_scope.as_deref().unwrap_or_default();
-        sample.passes(policy, looks_at, budget)
+        sample.rejection_by_draft(policy, looks_at, budget)
     });
-    let passes = passes.transpose();
-    let passes =
-        passes.map_err(|why| ViewError::Malformed(format!("invalid filter policy: {why}")))?;
-    let subscriptions = rows.iter().map(|row| model::FilterResult {
-        number: row.number.to_string(),
-        passes: row.is_confirmed() && sample.is_for(row, budget),
+    let draft = draft
+        .transpose()
+        .map_err(|why| ViewError::Malformed(format!("invalid filter policy: {why}")))?;
+    let subscriptions = rows.iter().map(|row| {
+        let reason = sample
+            .rejection_by(row, budget)
+            .map(|mismatch| mismatch.to_string());
+        model::FilterResult {
+            number: row.number.to_string(),
+            passes: reason.is_none(),
+            reason,
+        }
     });
     Ok(json!(model::FilterTest {
-        passes,
+        passes: draft.as_ref().map(Option::is_none),
+        reason: draft.flatten().map(|mismatch| mismatch.to_string()),
         subscriptions: subscriptions.collect()
     }))
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use levada_host::Host;
 use levada_host::delivery::{DeliveryError, ErrorKind, Grant, Grantee, Record, Route, unqualified};
+use levada_host::trace::StepKind;
 use levada_identity::AuthMode;
 use levada_outbound::{NO_FUNCTION_HERE, Report, Standing, Verdict};
 use levada_wire::message::StoredMessage;
@@ -51,6 +52,24 @@ impl Dispatcher {
         Some(if has_consent { route } else { checked })
     }
 
+    /// Records an attempt that `Host::deliver` has not recorded.
+    fn traced(&self, message: &OutboundMessage, report: Report) -> Report {
+        if let Some(parent) = message.span {
+            let kind = if report.verdict == Verdict::Delivered {
+                StepKind::Delivered
+            } else {
+                StepKind::Failed
+            };
+            self.host
+                .tracer
+                .step(parent, kind, &message.topic.arn())
+                .target(&message.row.protocol)
+                .detail(&report.detail)
+                .record();
+        }
+        report
+    }
+
     async fn deliver_to_target(
         &self,
         route: &Route<'_>,
@@ -58,11 +77,12 @@ impl Dispatcher {
         outbound: &Outbound,
         mut record: Record,
     ) -> Report {
+        record.span = message.span;
         if let Ok(stored) = StoredMessage::from_payload(message.payload.clone()) {
             record.trace = String::from_utf8_lossy(&stored.trace_header).into_owned();
         }
         let Ok(result) = timeout(REQUESTS_TIME_MAX, self.host.deliver(route, record)).await else {
-            return Report::retry(None, "the delivery timed out");
+            return self.traced(message, Report::retry(None, "the delivery timed out"));
         };
         let Err(error) = result else {
             self.exit
@@ -90,7 +110,7 @@ impl Transport for Dispatcher {
     async fn deliver(&self, message: &OutboundMessage, standing: Standing) -> Report {
         let (outbound, endpoint) = match message.prepare(self.host.broker(), &self.signer).await {
             Ok(prepared) => prepared,
-            Err(report) => return report,
+            Err(report) => return self.traced(message, report),
         };
         let source = message.topic.arn();
         // The subscriber was authorized for the endpoint.
@@ -149,12 +169,12 @@ impl Transport for Dispatcher {
                 .await
         };
         if lacks_function {
-            self.host.deliveries.record(
-                &route,
-                kind,
-                Some(&ErrorKind::NotFound.error(NO_FUNCTION_HERE)),
-                1,
-            );
+            let error = ErrorKind::NotFound.error(NO_FUNCTION_HERE);
+            self.host.deliveries.record(&route, kind, Some(&error), 1);
+            if let Some(parent) = message.span {
+                self.host
+                    .trace_delivery(self.host.tracer.child(parent), &route, Some(&error));
+            }
         } else if matches!(outbound, Outbound::Lambda(_)) {
             self.host.deliveries.record(
                 &route,
@@ -171,6 +191,6 @@ impl Transport for Dispatcher {
                 1,
             );
         }
-        report
+        self.traced(message, report)
     }
 }

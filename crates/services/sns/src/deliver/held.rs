@@ -11,6 +11,7 @@ use levada_broker::{
 };
 use levada_engine::Subscription;
 use levada_host::Host;
+use levada_host::trace::StepKind;
 use levada_types::{PartitionId, QueueArn, Timestamp};
 use levada_wire::message::StoredMessage;
 use levada_worker::{Disposition, QueueSource, Settled};
@@ -101,6 +102,14 @@ impl HeldCopies<'_> {
             .map_or(0, |stored| stored.attributes.len());
         let Some(to) = recipients::queue_of(self.host, topic, row, attributes) else {
             broker.count(Counted::NotNotified, row.topic, 1);
+            if let Some(parent) = message.record.span_context() {
+                self.host
+                    .tracer
+                    .step(parent, StepKind::Dropped, &topic.arn())
+                    .target(&row.endpoint)
+                    .detail("The queue no longer exists or denies the topic.")
+                    .record();
+            }
             let dropped = Settled::dropped(broker, "sns", &topic.arn(), DropReason::Rejected, 1);
             return levada_worker::delete(broker, self.queue, &[message.receipt], dropped)
                 .await

@@ -13,6 +13,7 @@ use levada_broker::{
 };
 use levada_engine::Subscription;
 use levada_host::Host;
+use levada_host::trace::{SpanContext, StepKind};
 use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
 use levada_worker::{Disposition, QueueSource, Settled};
@@ -71,6 +72,7 @@ pub(super) struct Claim {
     /// Whether the message asks to confirm the subscription; such a message never becomes a dead letter.
     is_confirmation: bool,
     first_claimed_at: Timestamp,
+    span: Option<SpanContext>,
 }
 
 /// Where a subscription's undeliverable messages go.
@@ -182,6 +184,7 @@ impl PartInbox {
     ) -> Vec<Claimed<Claim, OutboundMessage>> {
         self.under_way.fetch_add(messages.len(), Ordering::Relaxed);
         let to_claimed = |message: ReceivedMessage| {
+            let span = message.record.span_context();
             let payload = message.record.payload;
             let published = Duration::from_millis(message.record.sent_at);
             let first_claimed = Duration::from_millis(message.first_received_at.as_millis());
@@ -190,6 +193,7 @@ impl PartInbox {
                     receipt: message.receipt,
                     is_confirmation: asks_to_confirm(&payload),
                     first_claimed_at: message.first_received_at,
+                    span,
                 },
                 attempt: message.receive_count,
                 first_claimed_at: SystemTime::UNIX_EPOCH + first_claimed,
@@ -199,6 +203,7 @@ impl PartInbox {
                     row: known.row.clone(),
                     content_type: self.settings.content_type.clone(),
                     payload,
+                    span,
                 },
             }
         };
@@ -222,6 +227,16 @@ impl PartInbox {
                 broker.note_delivery_failure(queue, partition, failure);
             }
             Verdict::NotTried => {}
+        }
+    }
+
+    fn trace(&self, claim: &Claim, kind: StepKind, detail: &str) {
+        if let Some(parent) = claim.span {
+            self.host
+                .tracer
+                .step(parent, kind, &self.known().topic.arn())
+                .detail(detail)
+                .record();
         }
     }
 
@@ -293,10 +308,19 @@ impl PartInbox {
                 let arn = self.known().topic.arn();
                 let settled = Settled::dropped(&self.broker, "sns", &arn, reason, 1);
                 self.delete(claim, settled).await?;
+                self.trace(
+                    claim,
+                    StepKind::Dropped,
+                    "No further attempt is made, and the subscription has no dead-letter queue.",
+                );
             }
             DeadLetterQueue::Unavailable(name) => {
                 warn!(queue = %name, subscription = self.number, "the dead-letter queue does not exist or denies access to the topic; the message is kept and retried");
                 self.count(Counted::NotRedriven);
+                let detail = format!(
+                    "The dead-letter queue {name} does not exist or denies the topic. The message is retained."
+                );
+                self.trace(claim, StepKind::Failed, &detail);
                 let age = Timestamp::from_millis(self.broker.now_ms()) - claim.first_claimed_at;
                 let delay = age.clamp(DEAD_LETTER_RETRY_MIN, DEAD_LETTER_RETRY_MAX);
                 self.hide(claim, delay).await?;

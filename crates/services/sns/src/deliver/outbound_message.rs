@@ -6,7 +6,7 @@ use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Topic};
 use levada_engine::Subscription;
 use levada_outbound::{Invocation, Report};
-use levada_types::Timestamp;
+use levada_types::{SpanContext, Timestamp};
 use levada_wire::message::StoredMessage;
 
 use super::outbox::EntryInfo;
@@ -36,6 +36,7 @@ pub(super) struct OutboundMessage {
     /// The content type of HTTP posts.
     pub(super) content_type: String,
     pub(super) payload: Bytes,
+    pub(super) span: Option<SpanContext>,
 }
 
 /// A message in the form that its transport takes, and for an app its endpoint, as the platform may report that the phone

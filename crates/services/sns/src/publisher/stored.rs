@@ -7,11 +7,13 @@ use levada_broker::{FanOutPage, Outgoing, PendingFanOut, PublishError, RouteErro
 use levada_engine::proto::{Published, Record};
 use levada_host::Host;
 use levada_host::quotas::QuotaExceeded;
+use levada_host::trace::StepKind;
 use levada_types::boxed;
 use levada_wire::AwsError;
 use levada_wire::message::{StoredAttribute, StoredMessage, Uuid};
 use prost::Message as _;
 
+use super::trace::Routing;
 use super::{Message, Publisher, Tally};
 use crate::admission::admit;
 use crate::topic::attributes_for_publishing;
@@ -53,9 +55,18 @@ impl Publisher<'_> {
         if let Err(exceeded) = admit(self.host, topic, &mut stored, self.is_from_client).await {
             return Ok(Err(exceeded.error("sns", "Publish")));
         }
+        let spans = self.sample(topic, None, messages);
+        for (message, span) in stored.iter_mut().zip(&spans) {
+            message.span = span.map(|span| span.context);
+        }
         let is_once = messages.iter().all(|message| message.is_once);
         let published = self.broker.start_fan_out(topic, &stored, is_once).await?;
         self.count(topic, messages, &Tally::default());
+        for (span, published) in spans.into_iter().zip(&published) {
+            if let Some(span) = span {
+                self.trace_published(topic, span, published);
+            }
+        }
         Ok(Ok(published))
     }
 
@@ -82,6 +93,7 @@ impl Publisher<'_> {
             deduplication: None,
             variants: vec![request.encode_to_vec().into()],
             destinations: Vec::new(),
+            span: None,
         }
     }
 }
@@ -123,6 +135,7 @@ pub(crate) async fn send_page(
         host,
         base_url: &request.base_url,
         trace: &request.trace,
+        caller: None,
         refused,
         is_from_client: false,
     };
@@ -138,14 +151,17 @@ pub(crate) async fn send_page(
         filtered_out: page.audience.subscriptions.len() - wanted.subscriptions.len(),
         ..Tally::default()
     };
-    let mut copies = [publisher
+    let (copies, errors) = publisher
         .addressed(
             &wanted,
             &attributes_for_publishing(&topic.row),
             &message,
             &mut tally,
         )
-        .await?];
+        .await?;
+    // Tracing every page would evict the account's whole history.
+    let span = record.span_context().filter(|_| pending.is_at_start());
+    let mut copies = [Outgoing { span, ..copies }];
     let admitted = match admit(host, topic, &mut copies, false).await {
         Ok(admitted) => admitted,
         Err(exceeded) => return Ok(Err(exceeded)),
@@ -157,6 +173,28 @@ pub(crate) async fn send_page(
         .await?;
     if has_advanced {
         publisher.count(topic, &[], &tally);
+    }
+    if let Some(parent) = span.filter(|_| has_advanced) {
+        publisher.trace_routing(
+            parent,
+            &message,
+            &Routing {
+                all: &page.audience,
+                matched: &wanted,
+                errors: &errors,
+                copies: &copies[0],
+            },
+        );
+        if !pending.ends_with(page) {
+            let detail = format!(
+                "Only the first {} subscriptions of a large topic are traced.",
+                page.audience.subscriptions.len()
+            );
+            host.tracer
+                .step(parent, StepKind::Omitted, &topic.arn())
+                .detail(&detail)
+                .record();
+        }
     }
     Ok(Ok(has_advanced))
 }

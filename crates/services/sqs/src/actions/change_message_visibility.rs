@@ -5,6 +5,7 @@ use levada_wire::AwsError;
 
 use super::context::Context;
 use super::receipts::{self, Handles};
+use super::trace;
 use crate::codec::{ChangeMessageVisibilityRequest, Empty};
 
 pub(super) async fn call(
@@ -19,6 +20,7 @@ pub(super) async fn call(
         .change_visibility(&queue, &[(receipt, u64::from(seconds) * 1_000)])
         .await?;
     let result = results.first().ok_or_else(AwsError::internal_failure)?;
+    trace::visibility_changed(cx, &queue, &request.receipt_handle, *result, seconds);
     receipts::changed(*result, &queue, &request.receipt_handle, seconds)?;
     Ok(Empty {})
 }

@@ -5,6 +5,7 @@ use levada_wire::AwsError;
 
 use super::context::Context;
 use super::receipts::{self, Handles};
+use super::trace;
 use crate::codec::{
     BatchResultErrorEntry, ChangeMessageVisibilityBatchRequest,
     ChangeMessageVisibilityBatchResponse, IdEntry,
@@ -42,6 +43,13 @@ pub(super) async fn call(
         return Err(AwsError::internal_failure().into());
     }
     for (entry, result) in entries.into_iter().zip(results) {
+        trace::visibility_changed(
+            cx,
+            &queue,
+            &entry.receipt_handle,
+            result,
+            entry.visibility_timeout_secs(),
+        );
         match receipts::changed(
             result,
             &queue,

@@ -5,6 +5,7 @@ use levada_wire::AwsError;
 
 use super::context::Context;
 use super::receipts::{self, Handles};
+use super::trace;
 use crate::codec::{DeleteMessageRequest, Empty};
 
 pub(super) async fn call(
@@ -15,6 +16,7 @@ pub(super) async fn call(
     let receipt = receipts::of_queue(&Handles::of(cx.host), &request.receipt_handle, &queue)?;
     let results = cx.broker.delete(&queue, &[receipt]).await?;
     let result = results.first().ok_or_else(AwsError::internal_failure)?;
+    trace::deleted(cx, &queue, &request.receipt_handle, *result);
     receipts::deleted(*result, &request.receipt_handle)?;
     Ok(Empty {})
 }

@@ -5,6 +5,7 @@ use levada_wire::AwsError;
 
 use super::context::Context;
 use super::receipts::{self, Handles};
+use super::trace;
 use crate::codec::{
     BatchResultErrorEntry, DeleteMessageBatchRequest, DeleteMessageBatchResponse, IdEntry,
 };
@@ -41,6 +42,7 @@ pub(super) async fn call(
         return Err(AwsError::internal_failure().into());
     }
     for (entry, result) in entries.into_iter().zip(results) {
+        trace::deleted(cx, &queue, &entry.receipt_handle, result);
         match receipts::deleted(result, &entry.receipt_handle) {
             Ok(()) => answer.successful.push(IdEntry { id: entry.id }),
             Err(e) => answer

@@ -33,6 +33,7 @@ mod set_queue_attributes;
 mod shown;
 mod start_message_move_task;
 mod tag_queue;
+mod trace;
 mod untag_queue;
 
 pub use declared::QueueDeclaration;

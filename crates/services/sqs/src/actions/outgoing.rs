@@ -4,6 +4,7 @@ use bytes::Bytes;
 use levada_broker::Queue;
 use levada_engine::proto::{NewMessage, Sent};
 use levada_host::random;
+use levada_host::trace::{Span, SpanContext};
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::{hash, sha256_hex};
 
@@ -25,6 +26,7 @@ pub(super) fn new_message(
     mut stored: StoredMessage,
     delay_seconds: Option<i64>,
     system_attributes: Option<Md5>,
+    span: Option<Span>,
 ) -> (NewMessage, Digests) {
     let mut deduplication = Bytes::new();
     let mut delay_ms = None;
@@ -53,6 +55,7 @@ pub(super) fn new_message(
         group,
         deduplication,
         delay_ms,
+        trace: SpanContext::field(span.map(|span| span.context)),
     };
     (message, digests)
 }

@@ -9,8 +9,8 @@ use levada_identity::Marks;
 use levada_types::Receipt;
 use ring::hmac;
 
-use crate::codec::SqsError;
 use crate::codec::receipt::{self, MARK_LEN, Proof};
+use crate::codec::{SqsError, traced_receipt};
 
 /// Knows the receipt handles of this cluster from others, and from such as were made up.
 pub(super) struct Handles {
@@ -63,7 +63,9 @@ pub(super) fn of_queue(
     handle: &str,
     queue: &Queue,
 ) -> Result<Receipt, SqsError> {
-    let receipt = handles.decode(handle)?;
+    let receipt = handles
+        .decode(traced_receipt::split(handle).0)
+        .map_err(|_| SqsError::receipt_handle_is_invalid(handle))?;
     if receipt.queue != queue.id {
         return Err(SqsError::receipt_handle_is_invalid(handle));
     }

@@ -12,11 +12,11 @@ use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 
 use super::context::{Context, arn_of};
-use super::encryption;
 use super::receipts::Handles;
+use super::{encryption, trace};
 use crate::codec::{
     Action, FunctionRecord, MessageFacts, ReceiveMessageRequest, ReceiveMessageResponse,
-    ReceivedMessage, Selection, SqsError, StoredMessage,
+    ReceivedMessage, Selection, SqsError, StoredMessage, traced_receipt,
 };
 
 pub(super) async fn call(
@@ -42,7 +42,11 @@ pub(super) async fn call(
     };
     let selection = request.selection();
     drop(request);
+    let timeout_ms = options.visibility_timeout_ms;
     let received = receive(cx, &queue, options).await?;
+    trace::received(cx, &queue, &received.messages, timeout_ms, || {
+        cx.caller.arn()
+    });
     count(cx.broker, &queue, received.messages.len());
     // A long poll over the limit gets an empty answer instead, even if a draining node did not let it wait.
     if received.over_limit && wait_secs == 0 {
@@ -81,6 +85,9 @@ pub(crate) async fn receive_for_function(
     };
     let received = cx.broker.receive(queue, options).await?;
     count(cx.broker, queue, received.messages.len());
+    trace::received(&cx, queue, &received.messages, None, || {
+        "an event source mapping".to_owned()
+    });
     let handles = Handles::of(host);
     let stored = stored_messages(&cx, queue, &received.messages).await?;
     let selection = Selection::everything();
@@ -91,6 +98,7 @@ pub(crate) async fn receive_for_function(
                 claimed.receipt,
                 String::from_utf8_lossy(&stored.trace_header).into_owned(),
             );
+            let span = claimed.record.span_context();
             let message = &message(&cx, (queue, &handles), (claimed, stored), &selection);
             let record = FunctionRecord {
                 message,
@@ -105,6 +113,7 @@ pub(crate) async fn receive_for_function(
                 id: message.id().to_owned(),
                 trace,
                 record: record.into(),
+                span,
             })
         })
         .collect()
@@ -183,7 +192,10 @@ fn message(
     };
     let facts = MessageFacts {
         message_id,
-        receipt_handle: handles.encode(&claimed.receipt, cx.broker.format()),
+        receipt_handle: traced_receipt::join(
+            handles.encode(&claimed.receipt, cx.broker.format()),
+            record.span_context(),
+        ),
         sent_at: levada_types::Timestamp::from_millis(record.sent_at),
         receive_count: claimed.receive_count,
         first_received_at: claimed.first_received_at,

@@ -5,7 +5,7 @@ use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::{Context, facts_of};
-use super::{encryption, outgoing};
+use super::{encryption, outgoing, trace};
 use crate::codec::{SendMessageRequest, SendMessageResponse};
 
 pub(super) async fn call(
@@ -18,16 +18,20 @@ pub(super) async fn call(
     let (delay_seconds, bytes) = (request.delay_seconds, request.message_body.len());
     let system_attributes = request.outgoing().system_attributes_md5();
     let mut stored = request.into_stored(&cx.caller.user_id());
+    let span = trace::start(trace::sampler(cx, &queue), &stored);
     cx.caller.add_trace(&mut stored);
     let (message, digests) =
-        outgoing::new_message(&queue, stored, delay_seconds, system_attributes);
+        outgoing::new_message(&queue, stored, delay_seconds, system_attributes, span);
     cx.host
         .quotas
         .admit_write("sqs", cx.caller, queue.account, message.payload.len())
         .await?;
     let sent = cx.broker.send(&queue, vec![message]).await?;
     let sent = sent.first().ok_or_else(AwsError::internal_failure)?;
-    if !sent.duplicate {
+    trace::sent(cx, &queue, span, sent);
+    if sent.duplicate {
+        cx.broker.count(Counted::Deduplicated, queue.id.0, 1);
+    } else {
         cx.broker.count(Counted::SentBytes, queue.id.0, bytes);
     }
     Ok(outgoing::response(&queue, sent, digests))

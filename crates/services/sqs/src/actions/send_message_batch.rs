@@ -5,7 +5,7 @@ use levada_host::Failure;
 use levada_wire::AwsError;
 
 use super::context::{Context, facts_of};
-use super::{encryption, outgoing};
+use super::{encryption, outgoing, trace};
 use crate::codec::{
     BatchResultErrorEntry, SendMessageBatchRequest, SendMessageBatchRequestEntry,
     SendMessageBatchResponse, SendMessageBatchResultEntry,
@@ -26,15 +26,17 @@ pub(super) async fn call(
     let mut messages = Vec::with_capacity(entries.len());
     let mut accepted = Vec::with_capacity(entries.len());
     let digests = SendMessageBatchRequestEntry::body_digests(&entries);
+    let sampler = trace::sampler(cx, &queue);
     for (entry, body_md5) in entries.into_iter().zip(digests) {
         let (delay_seconds, bytes) = (entry.delay_seconds, entry.message_body.len());
         let system_attributes = entry.outgoing().system_attributes_md5();
         let (id, mut stored) = entry.into_stored(body_md5, &sender_id);
+        let span = trace::start(sampler, &stored);
         cx.caller.add_trace(&mut stored);
         let (message, digests) =
-            outgoing::new_message(&queue, stored, delay_seconds, system_attributes);
+            outgoing::new_message(&queue, stored, delay_seconds, system_attributes, span);
         messages.push(message);
-        accepted.push((id, digests, bytes));
+        accepted.push((id, digests, bytes, span));
     }
     if messages.is_empty() {
         return Ok(answer);
@@ -63,10 +65,16 @@ pub(super) async fn call(
         .iter()
         .zip(&results)
         .filter(|(_, sent)| sent.as_ref().is_ok_and(|sent| !sent.duplicate));
-    let sizes = stored.map(|((_, _, bytes), _)| *bytes);
+    let sizes = stored.map(|((_, _, bytes, _), _)| *bytes);
     cx.broker.count_each(Counted::SentBytes, queue.id.0, sizes);
+    let duplicates = results.iter().flatten().filter(|sent| sent.duplicate);
+    cx.broker
+        .count_each(Counted::Deduplicated, queue.id.0, duplicates.map(|_| 1));
     answer.successful.reserve(results.len());
-    for ((id, digests, _), result) in accepted.into_iter().zip(results) {
+    for ((id, digests, _, span), result) in accepted.into_iter().zip(results) {
+        if let Ok(sent) = &result {
+            trace::sent(cx, &queue, span, sent);
+        }
         match result {
             Ok(sent) => answer.successful.push(SendMessageBatchResultEntry {
                 id,

@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use levada_admin_model::queues::{Attribute, Message};
-use levada_broker::{PeekedMessage, Queue};
+use levada_admin_model::queues::{Attribute, Message, State};
+use levada_broker::{MessageState, PeekedMessage, Queue};
 use levada_host::Host;
 use levada_types::QueueId;
 use levada_wire::message::Uuid;
@@ -15,9 +15,17 @@ use crate::codec::{StoredAttribute, StoredMessage};
 /// The `error` of a message whose payload is lost.
 const LOST: &str = "the message data is corrupt or missing on this node and on every replica that was tried; see the node logs for details";
 
-/// One waiting message of a queue. If it can't be read, it has an `error` instead of a body.
+/// One message of a queue. If it can't be read, it has an `error` instead of a body.
 pub(crate) async fn shown_message(host: &Host, queue: &Queue, message: PeekedMessage) -> Message {
+    let (state, visible_at) = match message.state {
+        MessageState::Available => (None, None),
+        MessageState::BlockedBy(_) => (Some(State::Blocked), None),
+        MessageState::Delayed(until) => (Some(State::Delayed), Some(until)),
+        MessageState::InFlight { until, .. } => (Some(State::InFlight), Some(until)),
+    };
     let mut shown = Message {
+        state,
+        visible_at_ms: visible_at.map(|at| at.as_millis()),
         partition: message.partition.0,
         position: message.position,
         receive_count: message.receive_count.into(),

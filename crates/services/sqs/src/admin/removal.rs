@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_admin_model::queues::Removed;
-use levada_broker::{Broker, PEEKED_MAX, Queue, RouteError};
+use levada_broker::{Broker, PEEKED_MAX, Queue, RouteError, Selection};
 use levada_engine::proto::{Record, Removal};
 use levada_host::admin::{AdminCall, ViewError};
 use levada_host::encryption::KeyOperation;
 use levada_host::random;
+use levada_host::trace::StepKind;
 use levada_types::{PartitionId, QueueId};
 use levada_wire::message::Uuid;
 
@@ -52,6 +53,7 @@ pub(super) async fn remove(
     let selected =
         selected.ok_or_else(|| invalid("specify each message as PARTITION:POSITION:MESSAGE_ID"))?;
     let mut commands: BTreeMap<PartitionId, Vec<Removal>> = BTreeMap::new();
+    let mut deleted_spans = Vec::new();
     for &(partition, position, id) in &selected {
         let Some(record) = read(broker, queue, partition, position, id).await? else {
             continue;
@@ -70,11 +72,30 @@ pub(super) async fn remove(
                 .0;
             removal.new_message_id = Bytes::copy_from_slice(&random::uuid().0);
         }
+        deleted_spans.extend(
+            record
+                .span_context()
+                .filter(|_| removal.to_queue == 0)
+                .map(|span| (partition, span)),
+        );
         commands.entry(partition).or_default().push(removal);
     }
     let mut removed = 0;
     for (partition, removals) in commands {
-        removed += u64::from(broker.remove_messages(queue, partition, removals).await?);
+        let requested = removals.len() as u32;
+        let count = broker.remove_messages(queue, partition, removals).await?;
+        removed += u64::from(count);
+        // A partial result does not say which messages were removed.
+        for (_, parent) in deleted_spans
+            .iter()
+            .filter(|(of, _)| *of == partition && count == requested)
+        {
+            call.host
+                .tracer
+                .step(*parent, StepKind::Deleted, &queue.arn)
+                .detail("It was deleted in the console.")
+                .record();
+        }
     }
     Ok(Removed {
         removed,
@@ -102,7 +123,9 @@ async fn read(
     if !queue.partitions.contains(&partition) {
         return Ok(None);
     }
-    let (mut messages, _) = broker.scan_part(queue, partition, position, 1).await?;
+    let (mut messages, _) = broker
+        .scan_part(queue, Selection::Available, partition, position, 1)
+        .await?;
     let record = messages.pop().and_then(|message| message.record);
     Ok(record.filter(|record| {
         record.position == position && Uuid::from_stored(&record.message_id).text().as_str() == id
@@ -133,7 +156,7 @@ fn destination(
     Ok(Some(to))
 }
 
-fn authorize(
+pub(super) fn authorize(
     call: AdminCall<'_>,
     queue: &Queue,
     actions: &[&str],

@@ -1,9 +1,9 @@
-//! `queues/search`: finds available messages by content, without receiving them.
+//! `queues/search`: finds messages by content, without receiving them.
 
 use std::sync::Arc;
 
 use levada_admin_model::search::{Match, SearchStep};
-use levada_broker::{Broker, PeekedMessage, Queue};
+use levada_broker::{Broker, PeekedMessage, Queue, Selection};
 use levada_host::admin::{Request, ViewError};
 use levada_host::search::Search;
 use levada_wire::message::Uuid;
@@ -17,7 +17,8 @@ pub(super) async fn step(
 ) -> Result<SearchStep, ViewError> {
     let mut search = Search::new(request, broker.now_ms())?;
     if request.after.is_none() {
-        search.step.total = Some(broker.counts(queue).await?.ready);
+        let counts = broker.counts(queue).await?;
+        search.step.total = Some(counts.ready + counts.in_flight + counts.delayed);
     }
     let mut partitions = queue.partitions.clone();
     partitions.sort_unstable();
@@ -26,7 +27,9 @@ pub(super) async fn step(
             if search.is_overdue(broker.now_ms()) {
                 return Ok(search.pause());
             }
-            let (messages, has_more) = broker.scan_part(queue, partition, from, usize::MAX).await?;
+            let (messages, has_more) = broker
+                .scan_part(queue, Selection::All, partition, from, usize::MAX)
+                .await?;
             for message in messages {
                 if search.is_full() {
                     return Ok(search.pause());

@@ -1,12 +1,18 @@
 //! Queues and their dead-letter queues in the topology.
 
-use futures::future::BoxFuture;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use futures::future::{BoxFuture, join_all};
 use levada_broker::Broker;
 use levada_host::Host;
 use levada_host::admin::{ViewError, whole};
 use levada_host::regions::is_internal;
-use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
+use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
+
+use super::in_flight::blocked_groups;
+use super::may_be_blocked;
 
 pub(crate) struct Queues;
 
@@ -29,10 +35,24 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     queues.retain(|queue| queue.account == account && !is_internal(&queue.region));
     queues.truncate(NODES_MAX);
     let parts = broker.look_at_queues(&queues).await;
+    let mut candidates: Vec<_> = queues
+        .iter()
+        .filter(|queue| may_be_blocked(queue, whole(queue.id, &parts)))
+        .collect();
+    candidates.sort_by_cached_key(|queue| {
+        Reverse(whole(queue.id, &parts).and_then(|total| total.oldest_age_ms))
+    });
+    let lookups = candidates
+        .into_iter()
+        .take(CONCURRENCY)
+        .map(|queue| async { (queue.id, blocked_groups(broker, queue, 1).await.pop()) });
+    let mut blocked = BTreeMap::from_iter(join_all(lookups).await);
     let mut graph = Graph::default();
     for queue in queues {
         let sum = whole(queue.id, &parts);
+        let blocked_group = blocked.remove(&queue.id).flatten().map(Box::new);
         graph.nodes.push(Node {
+            blocked_group,
             backlog: sum.map(|sum| sum.counts.ready),
             in_flight: sum.map(|sum| sum.counts.in_flight),
             delayed: sum.map(|sum| sum.counts.delayed),

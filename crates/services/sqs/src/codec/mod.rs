@@ -36,6 +36,7 @@ mod send_message_batch;
 mod set_queue_attributes;
 mod start_message_move_task;
 mod tag_queue;
+pub mod traced_receipt;
 mod untag_queue;
 mod validate;
 

@@ -69,6 +69,7 @@ impl Log {
         data: Bytes,
     ) -> Result<u64, RouteError> {
         let record = StreamRecord {
+            span: None,
             hash,
             partition_key,
             data,

@@ -94,6 +94,15 @@ impl Groups {
         eligible.map(|(_, group)| group.idle.len()).sum()
     }
 
+    /// The number of supervisors' workers, each of which is a process.
+    pub(super) fn supervised(&self) -> usize {
+        self.0
+            .iter()
+            .filter(|(name, _)| *name != HOSTED)
+            .map(|(_, group)| group.workers)
+            .sum()
+    }
+
     /// Whether all jobs use the same group.
     pub(super) fn is_shared(&self) -> bool {
         self.0.keys().all(|name| name == SHARED || name == HOSTED)

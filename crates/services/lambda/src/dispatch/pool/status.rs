@@ -11,10 +11,15 @@ impl Pool {
         Stats {
             idle: state.groups.waiting(),
             busy: state.busy,
+            processes: Some(state.groups.supervised() as u64 + state.hosted.total()),
             invocations: state.invocations,
             errors: state.errors,
             duration_ms: state.duration_ms,
         }
+    }
+
+    pub(crate) fn set_hosted_processes(&self, connection: u64, count: u32) {
+        self.lock().hosted.set(connection, count);
     }
 
     /// The most jobs in flight at once since the last call.

@@ -1,0 +1,41 @@
+//! Lists the in-flight and delayed messages of a standard queue, by position.
+
+use std::collections::BTreeMap;
+
+use super::StandardQueue;
+use crate::view::Waiting;
+
+impl StandardQueue {
+    pub(crate) fn in_flight(&self, from: u64) -> impl Iterator<Item = Waiting> {
+        self.claims.range(from..).map(|(position, claim)| Waiting {
+            position: *position,
+            receive_count: claim.history.receive_count,
+            first_received_at: claim.history.first_received_at,
+            visible_at: Some(claim.visible_at),
+            blocked_messages: 0,
+        })
+    }
+
+    /// Visits all runs, because they are ordered by time.
+    pub(crate) fn delayed(&self, from: u64, max: usize) -> Vec<Waiting> {
+        let (mut lowest, mut end) = (BTreeMap::new(), u64::MAX);
+        for (due, run) in self.delayed.iter() {
+            for position in (run.first.max(from)..run.end.min(end)).take(max) {
+                lowest.insert(position, due);
+                if lowest.len() > max
+                    && let Some((last, _)) = lowest.pop_last()
+                {
+                    end = last;
+                }
+            }
+        }
+        lowest
+            .into_iter()
+            .map(|(position, due)| Waiting {
+                position,
+                visible_at: Some(due),
+                ..Waiting::default()
+            })
+            .collect()
+    }
+}

@@ -1,0 +1,75 @@
+//! Carries the trace context of messages that move between queues, and reports their arrival (ADR 77).
+
+use bytes::Bytes;
+use levada_types::{QueueId, SpanContext, Timestamp};
+
+use crate::proto::Record;
+use crate::transfer::spread_of_position;
+
+/// Why a message entered a queue without being sent to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArrivalCause {
+    /// It is a copy of a published message.
+    Published,
+    /// It was received too often.
+    DeadLetter,
+    /// It was moved from this queue.
+    Moved(QueueId),
+}
+
+/// A traced message has entered a queue through an outbox.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    /// The queue.
+    pub queue: QueueId,
+    /// The message's position in the queue's part.
+    pub position: u64,
+    /// Its ID in the queue.
+    pub message_id: Bytes,
+    /// The time of arrival.
+    pub at: Timestamp,
+    /// Why it arrived.
+    pub cause: ArrivalCause,
+    /// The context that the queue stores.
+    pub context: SpanContext,
+    /// The message's previous span.
+    pub parent: u64,
+}
+
+impl Record {
+    /// The context of a traced message or stream record.
+    #[inline]
+    pub fn span_context(&self) -> Option<SpanContext> {
+        SpanContext::decode(&self.trace).or_else(|| SpanContext::decode(&self.message_id))
+    }
+
+    /// Gives a traced record a new span, which is the same on every replica.
+    pub(crate) fn arrive(
+        &mut self,
+        queue: QueueId,
+        position: u64,
+        at: Timestamp,
+        cause: ArrivalCause,
+    ) -> Option<Arrival> {
+        let parent = SpanContext::decode(&self.trace)?;
+        let span = [queue.0, position, at.as_millis()]
+            .into_iter()
+            .fold(parent.span, |hash, value| spread_of_position(hash ^ value));
+        let context = SpanContext {
+            span: span.max(1),
+            ..parent
+        };
+        self.trace = context.encode().into();
+        // A slice would retain the whole log entry.
+        let message_id = Bytes::copy_from_slice(&self.message_id);
+        Some(Arrival {
+            queue,
+            position,
+            message_id,
+            at,
+            cause,
+            context,
+            parent: parent.span,
+        })
+    }
+}

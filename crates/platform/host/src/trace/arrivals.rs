@@ -1,0 +1,96 @@
+//! Records the steps that the core reports, and serves the searches of peers.
+
+use bytes::Bytes;
+use levada_admin_model::trace::StepKind;
+use levada_broker::TraceHistory;
+use levada_engine::{Arrival, ArrivalCause};
+use levada_types::PartitionId;
+use levada_wire::message::Uuid;
+use prost::Message as _;
+
+use super::history::Query;
+use super::step::{Location, Span};
+use crate::host::Host;
+
+impl TraceHistory for Host {
+    fn arrived(&self, partition: PartitionId, arrivals: &[Arrival]) {
+        // A restarted node applies old log entries again.
+        let started_ms = self.tracer.started_ms();
+        for arrival in arrivals
+            .iter()
+            .filter(|arrival| arrival.at.as_millis() >= started_ms)
+        {
+            self.record_arrival(partition, arrival);
+        }
+    }
+
+    fn search(&self, query: Bytes) -> Option<Bytes> {
+        Some(
+            self.tracer
+                .search(&Query::decode(query).ok()?)
+                .encode_to_vec()
+                .into(),
+        )
+    }
+}
+
+impl Host {
+    /// `None` if the local catalog lacks the queue.
+    fn record_arrival(&self, partition: PartitionId, arrival: &Arrival) -> Option<()> {
+        let broker = self.broker();
+        let queue = broker.queue(arrival.queue)?;
+        let span = Span {
+            context: arrival.context,
+            parent: arrival.parent,
+            at_ms: arrival.at.as_millis(),
+        };
+        let step = if let Some(number) = queue.subscription {
+            let row = broker.subscription(number)?;
+            // Other endpoints can be personal or contain credentials.
+            let target: &str = if row.endpoint.starts_with("arn:") {
+                &row.endpoint
+            } else {
+                &row.protocol
+            };
+            let detail = if row.queue == 0 {
+                "The copy is held, because the queue is unavailable or its account is over its quota."
+            } else {
+                ""
+            };
+            self.tracer
+                .builder(span, StepKind::Queued, &broker.topic(row.topic)?.arn())
+                .target(target)
+                .detail(detail)
+        } else {
+            let (kind, detail) = match arrival.cause {
+                ArrivalCause::Published => (StepKind::Delivered, ""),
+                ArrivalCause::DeadLetter => (
+                    StepKind::DeadLettered,
+                    "It reached the maxReceiveCount of its queue without being deleted.",
+                ),
+                ArrivalCause::Moved(source) => match broker
+                    .queue(source)
+                    .and_then(|source| broker.subscription(source.subscription?))
+                {
+                    Some(row) if row.queue != 0 => (
+                        StepKind::DeadLettered,
+                        "The subscription could not deliver it.",
+                    ),
+                    Some(_) => (StepKind::Delivered, ""),
+                    None => (StepKind::Redriven, ""),
+                },
+            };
+            self.tracer
+                .builder(span, kind, &queue.arn)
+                .id(Uuid::from_stored(&arrival.message_id).text().as_str())
+                .detail(detail)
+        };
+        step.location(Location {
+            queue: queue.id.0,
+            partition: Some(partition.0),
+            position: arrival.position,
+        })
+        .record();
+        Some(())
+    }
+}

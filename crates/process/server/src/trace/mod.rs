@@ -1,0 +1,102 @@
+//! Looks up traced messages, changes sampling rates and exports spans. The admin operations are a service without API actions.
+//!
+//! A lookup passes through `search`, `access`, `queue_state`, `hints` and `tree`.
+
+mod access;
+mod hints;
+mod lookup;
+mod notes;
+pub(crate) mod otlp;
+mod queue_state;
+mod sampling;
+mod search;
+mod tree;
+
+use futures::future::BoxFuture;
+use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
+use levada_host::fair::FairSemaphore;
+use levada_host::{ConditionKey, Context, Failure, Pending, Service};
+use levada_wire::{Api, ApiRequest, AwsError};
+use serde::Deserialize;
+use serde_json::json;
+
+static API: Api = Api::new("levada-trace", &[]);
+const OPERATIONS: &[AdminOperation] = &[
+    AdminOperation::view("trace/show"),
+    AdminOperation::view("trace/list"),
+    AdminOperation::change("trace/set"),
+];
+/// Concurrent lookups on a node, which accounts share fairly.
+const LOOKUPS_MAX: usize = 4;
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Request {
+    access_key: String,
+    /// Ignored, because a trace spans regions.
+    #[serde(rename = "region")]
+    _region: String,
+    id: String,
+    resource: Option<String>,
+    /// `None` restores the inherited rate.
+    percent: Option<f64>,
+}
+
+pub(crate) struct TraceAdmin {
+    lookups: FairSemaphore,
+}
+
+impl TraceAdmin {
+    pub(crate) fn new() -> Self {
+        Self {
+            lookups: FairSemaphore::new(LOOKUPS_MAX),
+        }
+    }
+}
+
+impl Service for TraceAdmin {
+    fn api(&self) -> &'static Api {
+        &API
+    }
+
+    fn condition_keys(&self) -> &'static [ConditionKey] {
+        &[]
+    }
+
+    fn call<'a>(&'a self, _: Context<'a>, _: ApiRequest<'_>) -> Result<Pending<'a>, Failure> {
+        Err(AwsError::unknown_operation().into())
+    }
+
+    fn admin_operations(&self) -> &'static [AdminOperation] {
+        OPERATIONS
+    }
+
+    fn admin<'a>(&'a self, call: AdminCall<'a>) -> BoxFuture<'a, AdminResult> {
+        Box::pin(async move {
+            let request: Request = serde_json::from_slice(call.body).map_err(|error| {
+                ViewError::Malformed(format!("invalid request for {}: {error}", call.name))
+            })?;
+            let account = request
+                .access_key
+                .parse()
+                .unwrap_or(call.host.options.default_account);
+            match call.name {
+                "trace/show" => {
+                    let _permit = self.lookups.admit(account).await?;
+                    return Ok(json!(lookup::run(call, account, &request.id).await?));
+                }
+                "trace/set" => {
+                    sampling::set(
+                        call.host,
+                        account,
+                        request.resource.as_deref(),
+                        request.percent,
+                    )
+                    .await?
+                }
+                _ => {}
+            }
+            Ok(json!(sampling::describe(call.host, account)))
+        })
+    }
+}

@@ -1,0 +1,68 @@
+//! Records the steps of traced stream records.
+
+use levada_broker::{Put, Stream, StreamRecord};
+use levada_engine::proto::Record;
+use levada_host::Host;
+use levada_host::trace::{Span, StepKind};
+
+use super::context::{Context, arn_of};
+use super::shards;
+
+/// Gives the sampled records their contexts, and returns their indexes and spans.
+pub(super) fn sample(
+    cx: &Context<'_>,
+    stream: &Stream,
+    records: &mut [StreamRecord],
+) -> Vec<(usize, Span)> {
+    let sampler = cx
+        .host
+        .tracer
+        .sampler(cx.caller, stream.account, &|| arn_of(stream).to_string());
+    sampler.map_or_else(Vec::new, |sampler| sampler.start_records(records))
+}
+
+pub(super) fn accepted(
+    cx: &Context<'_>,
+    stream: &Stream,
+    spans: Vec<(usize, Span)>,
+    results: &[Put],
+) {
+    let mut arn = None;
+    for (index, span) in spans {
+        if let Some(&Put::Kept {
+            shard,
+            opened_at,
+            epoch,
+            position,
+        }) = results.get(index)
+        {
+            cx.host
+                .tracer
+                .finish(
+                    span,
+                    StepKind::Accepted,
+                    arn.get_or_insert_with(|| arn_of(stream).to_string()),
+                )
+                .id(&shards::number_of(shard, opened_at, epoch, position).to_string())
+                .record();
+        }
+    }
+}
+
+/// `reader` describes who read the records.
+pub(super) fn received<'a>(
+    host: &Host,
+    stream: &Stream,
+    records: impl IntoIterator<Item = &'a Record>,
+    reader: impl Fn() -> String,
+) {
+    let mut texts = None;
+    for parent in records.into_iter().filter_map(Record::span_context) {
+        let (arn, detail) = texts
+            .get_or_insert_with(|| (arn_of(stream).to_string(), format!("Read by {}.", reader())));
+        host.tracer
+            .step(parent, StepKind::Received, arn)
+            .detail(detail)
+            .record();
+    }
+}

@@ -1,0 +1,72 @@
+//! `functions/try`: tests a message against the filters of a function's mappings, without sending it.
+
+use levada_admin_model::patterns::{PatternResult, PatternTest};
+use levada_host::Host;
+use levada_host::admin::{AdminResult, Request, ViewError};
+use levada_host::expressions::Budget;
+use levada_policy::pattern::Pattern;
+use serde_json::{Map, Value, json};
+
+use crate::bounded_json;
+use crate::model::mapping::{Mapping, SourceKind};
+use crate::model::name::ResourceKey;
+use crate::workers::filters::{self, Filters};
+
+pub(super) async fn run(host: &Host, key: &ResourceKey, request: &Request) -> AdminResult {
+    let (mappings, text) = (
+        Mapping::of_function(host.broker(), key),
+        request.record.as_deref().unwrap_or_default(),
+    );
+    let test = host.expressions.run_metered(key.account, |budget| {
+        let result = |name: &str, patterns: &[String], source| {
+            let is_affordable = patterns
+                .iter()
+                .all(|pattern| budget.spend_on_parsing(pattern));
+            PatternResult::new(
+                name,
+                is_affordable
+                    .then(|| {
+                        Filters::of(patterns).mismatch(&filter_input(source, text, budget)?, budget)
+                    })
+                    .flatten(),
+            )
+        };
+        let mut results = Vec::new();
+        if let Some(draft) = &request.policy {
+            Pattern::parse(draft).map_err(|error| format!("invalid pattern: {error}"))?;
+            results.push(result(
+                PatternResult::DRAFT,
+                std::slice::from_ref(draft),
+                mappings
+                    .first()
+                    .map_or(SourceKind::Queue, |mapping| mapping.source),
+            ));
+        }
+        results.extend(
+            mappings
+                .iter()
+                .map(|mapping| result(&mapping.source_arn, &mapping.filters, mapping.source)),
+        );
+        Ok(PatternTest { results })
+    });
+    let test = test
+        .await?
+        .unwrap_or_else(|exceeded| Err(exceeded.to_string()));
+    Ok(json!(test.map_err(ViewError::Malformed)?))
+}
+
+/// `text` is the payload, or a whole record with an `eventSource` and the payload as a string.
+fn filter_input(source: SourceKind, text: &str, budget: &Budget) -> Option<Value> {
+    let member = if source == SourceKind::Queue {
+        "body"
+    } else {
+        "data"
+    };
+    if let Some(Value::Object(mut record)) = bounded_json::parse(text.as_bytes())
+        && record.contains_key("eventSource")
+        && let Some(Value::String(payload)) = record.remove(member)
+    {
+        return filters::event(member, &payload, record.into(), budget);
+    }
+    filters::event(member, text, Map::new().into(), budget)
+}

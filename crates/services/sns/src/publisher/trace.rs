@@ -1,0 +1,209 @@
+//! Records the steps of traced messages in a topic. The core reports the arrival of their copies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use levada_broker::{Audience, Outgoing, Topic};
+use levada_engine::Subscription;
+use levada_engine::proto::Published;
+use levada_host::trace::{Rejection, Span, SpanContext, StepKind};
+use levada_wire::message::Uuid;
+
+use super::{Message, Publisher};
+use crate::queue_policy::SENDER;
+use crate::{filters, recipients};
+
+const DUPLICATE: &str = "Not delivered: a message with the same MessageDeduplicationId, or the same body, was published in the last 5 minutes. The sender received that message's ID.";
+
+/// The matches, and the failures, that are recorded for one message.
+const STEPS_MAX: usize = 100;
+/// The subscriptions whose endpoints can raise a topic's sampling rate.
+const SAMPLED_SUBSCRIPTIONS_MAX: usize = 1_024;
+
+/// How one message was routed.
+pub(super) struct Routing<'a> {
+    pub(super) all: &'a Audience,
+    pub(super) matched: &'a Audience,
+    /// See [`recipients::Found::errors`].
+    pub(super) errors: &'a BTreeMap<usize, bool>,
+    pub(super) copies: &'a Outgoing,
+}
+
+/// An endpoint that is not an ARN can be personal or contain credentials.
+fn target_of(row: &Subscription) -> &str {
+    if row.endpoint.starts_with("arn:") {
+        &row.endpoint
+    } else {
+        &row.protocol
+    }
+}
+
+impl Publisher<'_> {
+    /// Returns a span or `None` for each message, or nothing if the topic is not traced. The highest rate among the topic and its
+    /// subscribers applies, because a subscribed queue cannot start a trace for its copy.
+    pub(super) fn sample(
+        &self,
+        topic: &Topic,
+        audience: Option<&Audience>,
+        messages: &[Message<'_>],
+    ) -> Vec<Option<Span>> {
+        let tracer = &self.host.tracer;
+        let most_traced = || {
+            let (arn, settings) = (
+                topic.arn(),
+                tracer.enabled(topic.account).unwrap_or_default(),
+            );
+            let subscriptions = audience
+                .into_iter()
+                .flat_map(|audience| &audience.subscriptions)
+                .take(SAMPLED_SUBSCRIPTIONS_MAX);
+            let best = subscriptions
+                .filter_map(|one| settings.resources.get_key_value(&*one.row.endpoint))
+                .max_by_key(|(_, rate)| **rate);
+            best.filter(|(_, rate)| **rate > settings.rate_of(&arn))
+                .map_or(arn, |(endpoint, _)| endpoint.clone())
+        };
+        let Some(sampler) = self
+            .caller
+            .and_then(|caller| tracer.sampler(caller, topic.account, &most_traced))
+        else {
+            return Vec::new();
+        };
+        messages
+            .iter()
+            .map(|message| {
+                let attribute = message.outgoing.attributes.get("traceparent");
+                sampler
+                    .with_headers(
+                        attribute.and_then(|attribute| attribute.string_value.as_deref()),
+                        None,
+                    )
+                    .start()
+            })
+            .collect()
+    }
+
+    pub(super) fn trace_published(&self, topic: &Topic, span: Span, published: &Published) {
+        let (tracer, arn) = (&self.host.tracer, topic.arn());
+        let step = |kind| {
+            tracer
+                .finish(span, kind, &arn)
+                .id(Uuid::from_stored(&published.message_id).text().as_str())
+        };
+        if published.duplicate {
+            step(StepKind::Deduplicated).detail(DUPLICATE).record();
+            return;
+        }
+        step(StepKind::Accepted).record();
+        let counts = self.broker.subscription_counts(topic.row.topic);
+        let detail = match (counts.confirmed, counts.pending) {
+            (0, 0) => "The topic has no subscriptions.".to_owned(),
+            (_, 0) => return,
+            (_, pending) => format!(
+                "Subscriptions that are pending confirmation ({pending}) receive no messages."
+            ),
+        };
+        tracer
+            .step(span.context, StepKind::Unmatched, &arn)
+            .detail(&detail)
+            .record();
+    }
+
+    pub(super) fn trace_routing(
+        &self,
+        parent: SpanContext,
+        message: &Message<'_>,
+        routing: &Routing<'_>,
+    ) {
+        let Routing {
+            all,
+            matched,
+            errors,
+            ..
+        } = *routing;
+        let (tracer, arn) = (&self.host.tracer, all.topic.arn());
+        let matches = matched
+            .subscriptions
+            .iter()
+            .enumerate()
+            .filter_map(|(index, one)| {
+                let is_foreign = one.row.queue == 0
+                    && one.row.endpoint.split(':').nth(4) != Some(&all.topic.row.account);
+                if is_foreign && !errors.contains_key(&index) {
+                    return Some((StepKind::Delivered, &one.row));
+                }
+                one.row
+                    .attribute("FilterPolicy")
+                    .map(|_| (StepKind::Matched, &one.row))
+            });
+        for (kind, row) in matches.take(STEPS_MAX) {
+            tracer
+                .step(parent, kind, &arn)
+                .target(target_of(row))
+                .record();
+        }
+        self.trace_failures(parent, &arn, routing);
+
+        let count = all.subscriptions.len() - matched.subscriptions.len();
+        if count == 0 {
+            return;
+        }
+        let numbers: BTreeSet<_> = matched
+            .subscriptions
+            .iter()
+            .map(|one| one.row.number)
+            .collect();
+        let rejecting = all
+            .subscriptions
+            .iter()
+            .filter(|one| !numbers.contains(&one.row.number));
+        tracer.record_rejections(parent, &arn, count, rejecting, |one, budget| {
+            let mismatch = filters::mismatch(
+                &one.row,
+                message.outgoing.attributes,
+                &message.texts,
+                budget,
+            )?;
+            Some(Rejection {
+                resource: arn.clone(),
+                target: target_of(&one.row).to_owned(),
+                mismatch,
+            })
+        });
+    }
+
+    fn trace_failures(&self, parent: SpanContext, arn: &str, routing: &Routing<'_>) {
+        let tracer = &self.host.tracer;
+        for (index, fits) in routing.errors.iter().take(STEPS_MAX) {
+            let row = &routing.matched.subscriptions[*index].row;
+            let (span, route) = (
+                tracer.child(parent),
+                SENDER.route(routing.all.topic.account, arn, &row.endpoint),
+            );
+            self.host.trace_delivery(
+                span,
+                &route,
+                Some(&recipients::failure(self.host, &route, *fits)),
+            );
+            match routing
+                .copies
+                .destinations
+                .iter()
+                .find(|to| to.subscription == row.number)
+            {
+                Some(to) => tracer
+                    .step(span.context, StepKind::DeadLettered, arn)
+                    .target(&to.queue.arn),
+                None => tracer
+                    .step(span.context, StepKind::Dropped, arn)
+                    .detail("The subscription has no usable dead-letter queue."),
+            }
+            .record();
+        }
+        if let omitted @ 1.. = routing.errors.len().saturating_sub(STEPS_MAX) {
+            tracer
+                .step(parent, StepKind::Omitted, arn)
+                .detail(&format!("Further subscriptions also failed ({omitted})."))
+                .record();
+        }
+    }
+}

@@ -26,6 +26,7 @@ mod serve;
 mod sql;
 mod stacks;
 mod tiering;
+mod trace;
 mod video;
 mod view;
 mod words;
@@ -85,6 +86,8 @@ enum Command {
     /// Create certificates for mutual TLS between nodes.
     #[command(subcommand)]
     Certs(certs::Command),
+    /// Show what happened to a message, across services and nodes.
+    Trace(trace::Options),
     /// Inspect SQS queues and their messages.
     #[command(subcommand)]
     Queues(view::queues::Command),
@@ -97,6 +100,9 @@ enum Command {
     /// Inspect SNS topics, subscriptions and pending deliveries.
     #[command(subcommand)]
     Topics(view::topics::Command),
+    /// Test events against EventBridge rules.
+    #[command(subcommand)]
+    Rules(view::patterns::RulesCommand),
     /// Inspect Firehose delivery streams, their backlogs and delivery errors.
     #[command(subcommand)]
     Firehose(view::firehose::Command),
@@ -166,6 +172,8 @@ fn main() -> ExitCode {
         Command::Iam(command) => run(iam::run(command)),
         Command::Quotas(command) => run(quotas::run(command)),
         Command::Certs(command) => run(certs::run(command)),
+        Command::Trace(options) => return run(trace::run(options)).unwrap_or_else(failed),
+        Command::Rules(command) => run(view::patterns::run(command)),
         Command::Queues(command) => run(view::queues::run(command)),
         Command::Streams(command) => run(view::streams::run(command)),
         Command::Tiering(command) => run(tiering::run(command)),

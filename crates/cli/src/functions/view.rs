@@ -8,6 +8,7 @@ use serde_json::json;
 
 use crate::document::or_dash;
 use crate::error::Error;
+use crate::view::patterns::Sample;
 use crate::view::{Of, VALUE_CHARS_MAX, age, figure, shown, table_of};
 use crate::words::{one_line, print};
 
@@ -30,10 +31,10 @@ pub(crate) struct Given {
 /// What can be asked of functions.
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// List functions with their processes, invocation counts, backlog and last error.
+    /// List functions with their workers, invocation counts, backlog and last error.
     #[command(after_help = "Columns:
-  idle          Processes waiting for an event
-  busy          Processes handling an event
+  idle          Workers waiting for an event. A function host starts their processes on demand.
+  busy          Workers handling an event
   invocations   Completed invocations
   errors        Invocations that failed
   backlog       Messages and records waiting in the function's event sources
@@ -66,6 +67,16 @@ Example:
         name: String,
         #[command(flatten)]
         of: Of,
+    },
+    /// Test a message against the filters of a function's event source mappings, without sending it.
+    #[command(after_help = r#"Examples:
+  levada functions test-filter resize '{"kind": "photo"}'
+  levada functions test-filter resize '{"kind": "photo"}' --pattern '{"body": {"kind": ["photo"]}}'"#)]
+    TestFilter {
+        /// Function name.
+        name: String,
+        #[command(flatten)]
+        sample: Sample,
     },
     /// Pause a function's event source mappings. Running invocations finish, and unprocessed events
     /// stay in their queue or stream.
@@ -104,6 +115,9 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
         Command::List { of } => of.list(("functions/list", "functions"), table).await?,
         Command::Show { name, of } => of.show("functions/show", &name, page).await?,
         Command::Logs { name, of } => of.show("functions/logs", &name, log).await?,
+        Command::TestFilter { name, sample } => {
+            sample.test("functions/try", &name, "event source").await?
+        }
         Command::Pause(given) => change(given, "functions/pause", None).await?,
         Command::Resume(given) => change(given, "functions/resume", None).await?,
         Command::Rewind { given, to } => change(given, "functions/rewind", Some(to)).await?,
@@ -136,7 +150,7 @@ fn page(document: &FunctionDetails) -> String {
         document.function.memory_mb,
     );
     let mut say = |line: String| out.push_str(&(line + "\n"));
-    if document.function.processes() == Some(0) {
+    if document.function.workers() == Some(0) {
         let name = &document.function.name;
         say(format!(
             "not running; start it with: levada functions run {name} -- COMMAND (or, for uploaded code: levada functions host)"
@@ -146,7 +160,10 @@ fn page(document: &FunctionDetails) -> String {
             figure(document.function.idle),
             figure(document.function.busy),
         );
-        say(format!("processes: {idle} idle, {busy} busy"));
+        say(format!(
+            "processes: {}; workers: {idle} idle, {busy} busy",
+            figure(document.function.processes())
+        ));
     }
     say(format!(
         "{} invocations, {} of them failed; average duration {} ms",
@@ -174,6 +191,9 @@ fn page(document: &FunctionDetails) -> String {
             source.arn,
             figure(source.waiting),
         ));
+        for filter in &source.filters {
+            say(format!("  filter: {}", one_line(filter, LINE_CHARS_MAX)));
+        }
         if let Some(error) = source.error() {
             say(format!("  {}", one_line(error, VALUE_CHARS_MAX * 3)));
         }

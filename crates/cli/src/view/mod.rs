@@ -1,9 +1,11 @@
 //! `levada queues`, `levada streams`, `levada topics`, `levada firehose` and `levada outbox`: show people what users have stored. They
-//! change nothing, but for `levada firehose flush` and `levada firehose replay`.
+//! change nothing, but for `levada queues release`, `levada firehose flush` and `levada firehose replay`.
 
 pub(crate) mod alarms;
 pub(crate) mod firehose;
+pub(crate) mod in_flight;
 pub(crate) mod outbox;
+pub(crate) mod patterns;
 pub(crate) mod queues;
 mod replay;
 pub(crate) mod streams;

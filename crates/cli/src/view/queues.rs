@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, explain_unknown, figure, heads, kind, shown,
+    Of, UNKNOWN, VALUE_CHARS_MAX, age, ago, explain_unknown, figure, heads, in_flight, kind, shown,
     write_values,
 };
 use crate::cluster::align;
@@ -78,14 +78,15 @@ Example:
         #[command(flatten)]
         of: Of,
     },
-    /// Show a queue's available messages, oldest first, without changing their visibility or
+    /// Show a queue's messages, oldest first, without changing their visibility or
     /// receive count.
     #[command(after_help = "Examples:
   levada queues peek orders-dead
   levada queues peek orders --count 100 --json | jq '.messages[].body'
   levada queues peek orders --after 3:12,5:40   # show the next page
+  levada queues peek orders --state in-flight
 
-In-flight and delayed messages are not shown. Consumers may receive the messages in a different order.")]
+Consumers may receive the messages in a different order.")]
     Peek {
         /// Queue name.
         name: String,
@@ -98,9 +99,14 @@ In-flight and delayed messages are not shown. Consumers may receive the messages
         /// Read only this partition [default: all partitions of the queue]
         #[arg(long, value_name = "ID")]
         partition: Option<u32>,
+        /// Show the messages in this state [default: available]
+        #[arg(long, value_parser = ["available", "in-flight", "delayed", "all"])]
+        state: Option<String>,
         #[command(flatten)]
         of: Of,
     },
+    /// Make in-flight messages available again, for example to unblock a FIFO group.
+    Release(in_flight::Release),
 }
 
 /// The output of `list`.
@@ -157,17 +163,25 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             };
             shown(&of.at, &json!(description), page)?
         }
+        Command::Release(release) => release.run().await?,
         Command::Peek {
             name,
             count,
             after,
             partition,
+            state,
             of,
         } => {
-            let question =
-                json!({ "name": name, "count": count, "after": after, "partition": partition });
+            let question = json!({ "name": name, "count": count, "after": after, "partition": partition, "state": state });
             let document = of.ask("queues/peek", question).await?;
-            shown(&of.at, &document, messages)?
+            shown(&of.at, &document, |peek: &Peek| match &state {
+                Some(state)
+                    if peek.messages.is_empty() && peek.unavailable_partitions.is_empty() =>
+                {
+                    format!("no messages in {name} match --state {state}\n")
+                }
+                _ => messages(peek),
+            })?
         }
     };
     Ok(print(&out)?)
@@ -310,6 +324,7 @@ fn page(description: &Description) -> String {
             dead_letters.receive_count_max, dead_letters.queue
         );
     }
+    out += &in_flight::blocked_groups(document);
     let sources = &document.dead_letter_sources;
     if !sources.is_empty() {
         let _ = writeln!(out, "dead-letter queue for {}", sources.join(", "));
@@ -382,6 +397,15 @@ fn write_message(out: &mut String, document: &Peek, message: &Message) {
         .map(|at| ago(document.at_ms, at))
     {
         facts.push(format!("first received {first}"));
+    }
+    if let Some(state) = message.state {
+        let remaining = message.visible_at_ms.map(|at| {
+            format!(
+                " for another {}",
+                age(Some(at.saturating_sub(document.at_ms)))
+            )
+        });
+        facts.push(state.label().to_owned() + &remaining.unwrap_or_default());
     }
     let place = format!(
         "partition {}, position {}",

@@ -9,14 +9,13 @@ use maud::html;
 use tokio::sync::Semaphore;
 
 use crate::documents::{Documents, Refusal};
-use crate::inventory;
 use crate::kept::Kept;
 use crate::layout::{self, Bar, Page};
 use crate::pages::{self, find};
 use crate::request::{Answer, Members, Request, Who, segments};
 use crate::resources::iam::{GROUP, ROLE, USER};
 use crate::view::View;
-use crate::{assets, forms, words};
+use crate::{assets, forms, inventory, words};
 
 /// Pages that are made at a time: what people look at gives way to what programs do.
 const PAGES_MAX: usize = 4;
@@ -154,6 +153,8 @@ impl Console {
             ["streams", name, "search"] => find::page(view, find::STREAM, name).await?,
             ["metrics"] => pages::metrics::page(view).await?,
             ["topology"] => crate::topology::page(view).await?,
+            ["traces"] => pages::trace::page(view, view.query.get("id")).await?,
+            ["test-pattern"] => pages::pattern_test::page(view).await,
             ["regions"] => pages::regions::page(view).await?,
             ["buckets", name, "download"] => {
                 return pages::buckets::download(view, name)

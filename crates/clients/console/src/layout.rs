@@ -4,11 +4,10 @@ use bytes::Bytes;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::assets::{FORMS, ICON, SCRIPT, STYLE};
-use crate::navigation;
 use crate::notice::Notice;
 use crate::request::{Answer, Who};
 use crate::view::View;
-use crate::words;
+use crate::{navigation, words};
 
 pub(crate) const HTML: &str = "text/html; charset=utf-8";
 
@@ -71,7 +70,7 @@ pub(crate) fn framed(view: &View<'_>, status: u16, page: Page, bar: Option<Bar>)
                     a.brand href=(view.link(&[], &[])) { img src=(ICON.address()) alt="" width="22" height="22"; "Levada" }
                     form.search role="search" action=(view.link(&["search"], &[])) {
                         (scope_members(view))
-                        input type="search" name="q" value=(search) placeholder="Search by name  /" aria-label="Search resources by name" autocomplete="off" spellcheck="false";
+                        input type="search" name="q" value=(search) placeholder="Search by name or message ID  /" aria-label="Search resources by name, or messages by ID" autocomplete="off" spellcheck="false";
                     }
                     (navigation::scope_switch(view, section))
                     button.menu-button type="button" popovertarget="menu" { "Menu" }

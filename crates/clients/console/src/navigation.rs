@@ -33,6 +33,7 @@ const GROUPS: [(&str, &[(&str, &str)]); 6] = [
     (
         "Monitoring",
         &[
+            ("traces", "Traces"),
             ("metrics", "Metrics"),
             ("alarms", "Alarms"),
             ("logs", "Logs"),

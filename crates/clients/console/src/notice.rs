@@ -12,6 +12,8 @@ impl Notice {
     pub(crate) const DELETED: Self = Self::new("deleted", "Deleted successfully.");
     pub(crate) const DELETING: Self = Self::new("deleting", "Deletion has started.");
     pub(crate) const PURGED: Self = Self::new("purged", "The queue was purged.");
+    pub(crate) const RELEASED: Self =
+        Self::new("released", "The message is available to consumers.");
     pub(crate) const SUBSCRIBED: Self = Self::new("subscribed", "The subscription was created.");
     pub(crate) const CONFIRMED: Self = Self::new("confirmed", "The subscription was confirmed.");
 
@@ -26,6 +28,7 @@ impl Notice {
             Self::DELETED,
             Self::DELETING,
             Self::PURGED,
+            Self::RELEASED,
             Self::SUBSCRIBED,
             Self::CONFIRMED,
         ];

@@ -96,11 +96,20 @@ impl<'a> View<'a> {
         view: &str,
         more: Value,
     ) -> Result<T, Refusal> {
+        parse(within(self.ask_slow(view, more)).await?)
+    }
+
+    /// Like [`Self::ask`], for an operation that has its own, longer timeouts.
+    pub(crate) async fn ask_slow<T: DeserializeOwned>(
+        &self,
+        view: &str,
+        more: Value,
+    ) -> Result<T, Refusal> {
         let mut question = json!({ "access_key": self.scope.account.to_string(), "region": self.scope.region.as_str() });
         if let (Some(question), Value::Object(more)) = (question.as_object_mut(), more) {
             question.extend(more.into_iter().filter(|(_, value)| !value.is_null()));
         }
-        parse(within(self.documents.ask(view, question)).await?)
+        parse(self.documents.ask(view, question).await?)
     }
 
     /// The same of a view that is one for all accounts, with nothing added to the question.

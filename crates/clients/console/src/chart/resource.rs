@@ -21,7 +21,7 @@ type Panel = (
 
 #[rustfmt::skip]
 const QUEUE: &[Panel] = &[
-    ("Messages", RATE, "Sum", &[("Sent", "NumberOfMessagesSent"), ("Received", "NumberOfMessagesReceived"), ("Deleted", "NumberOfMessagesDeleted")]),
+    ("Messages", RATE, "Sum", &[("Sent", "NumberOfMessagesSent"), ("Received", "NumberOfMessagesReceived"), ("Deleted", "NumberOfMessagesDeleted"), ("Deduplicated", "NumberOfDeduplicatedSentMessages")]),
     ("Backlog", "messages", "Maximum", &[
         ("Available", "ApproximateNumberOfMessagesVisible"),
         ("In flight", "ApproximateNumberOfMessagesNotVisible"),
@@ -35,6 +35,7 @@ const TOPIC: &[Panel] = &[
         ("Published", "NumberOfMessagesPublished"),
         ("Delivered", "NumberOfNotificationsDelivered"),
         ("Filtered out", "NumberOfNotificationsFilteredOut"),
+        ("Deduplicated", "NumberOfDeduplicatedSentMessages"),
     ]),
     ("Errors", RATE, "Sum", &[("Failed", "NumberOfNotificationsFailed"), ("Dead letters", "NumberOfNotificationsRedrivenToDlq")]),
 ];
@@ -46,7 +47,7 @@ const STREAM: &[Panel] = &[
 ];
 #[rustfmt::skip]
 const FUNCTION: &[Panel] = &[
-    ("Invocations", RATE, "Sum", &[("Invocations", "Invocations")]),
+    ("Invocations", RATE, "Sum", &[("Invocations", "Invocations"), ("Filtered out", "FilteredOutEventCount")]),
     ("Errors", RATE, "Sum", &[("Errors", "Errors"), ("Throttles", "Throttles"), ("Destination", "DestinationDeliveryFailures")]),
     ("Duration", "Milliseconds", "Average", &[("Average", "Duration")]),
 ];
@@ -54,6 +55,8 @@ const FUNCTION: &[Panel] = &[
 const RULE: &[Panel] = &[
     ("Invocations", RATE, "Sum", &[("Invocations", "Invocations"), ("Failed", "FailedInvocations")]),
 ];
+#[rustfmt::skip]
+const EVENT_BUS: &[Panel] = &[("Events", RATE, "Sum", &[("Matched", "MatchedEvents"), ("Unmatched", "UnmatchedEvents")])];
 #[rustfmt::skip]
 const LOG_GROUP: &[Panel] = &[("Log events", RATE, "Sum", &[("Incoming", "IncomingLogEvents")])];
 
@@ -93,6 +96,7 @@ impl Dashboard {
             Kind::Function => ("AWS/Lambda", "FunctionName", FUNCTION),
             Kind::DeliveryStream => ("AWS/Firehose", "DeliveryStreamName", DELIVERY_STREAM),
             Kind::Rule => ("AWS/Events", "RuleName", RULE),
+            Kind::EventBus => ("AWS/Events", "EventBusName", EVENT_BUS),
             Kind::LogGroup => ("AWS/Logs", "LogGroupName", LOG_GROUP),
             _ => return None,
         };

@@ -2,12 +2,15 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use levada_admin_model::queues::Released;
 use maud::html;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::api::{SNS, SQS};
 use crate::form::{Field, Form, FormResult, Kind, Outcome, Row};
+use crate::notice::Notice;
+use crate::pages::trace;
 use crate::resources::{sns, unique_id};
 
 const BODY: Field = Field::new("body", "Message body", Kind::Multiline).primary();
@@ -110,7 +113,7 @@ pub(super) async fn send(form: &mut Form<'_>, queue: &str) -> FormResult {
         return Ok(Outcome::Redirect(view.link(&["queues", queue], &[])));
     }
     Ok(Outcome::Repeatable(html! {
-        p.done role="status" { "Message sent with ID " code { (sent.message_id) } ". " a href=(view.link(&["queues", queue], &[])) { "View the queue" } }
+        p.done role="status" { "Message sent with ID " code { (sent.message_id) } ". " a href=(view.link(&["queues", queue], &[])) { "View the queue" } " or " a href=(trace::link(view, &sent.message_id)) { "trace the message" } "." }
     }))
 }
 
@@ -147,7 +150,28 @@ pub(super) async fn publish(form: &mut Form<'_>, topic: &str) -> FormResult {
     Ok(Outcome::Repeatable(html! {
         div.done role="status" {
             p { "Message published with ID " code { (sent.message_id) } "." }
-            p { a href=(view.link(&["topics", topic], &[])) { "View the delivery status" } " or " a href=(view.link(&["outbox"], &[])) { "open the outbox" } "." }
+            p { a href=(view.link(&["topics", topic], &[])) { "View the delivery status" } ", " a href=(trace::link(view, &sent.message_id)) { "trace the message" } " or " a href=(view.link(&["outbox"], &[])) { "open the outbox" } "." }
         }
     }))
+}
+
+/// Releases the in-flight message, or the FIFO group, that the URL selects.
+pub(super) async fn release(form: &mut Form<'_>, queue: &str, is_group: bool) -> FormResult {
+    let (view, item) = (form.view, form.view.item()?);
+    let (subject, request) = if is_group {
+        (
+            format!("Each in-flight message of group {item}"),
+            json!({ "name": queue, "group": item }),
+        )
+    } else {
+        (
+            format!("Message {item}"),
+            json!({ "name": queue, "messages": [item] }),
+        )
+    };
+    form.title("Release message", &format!("{subject} becomes available again. If its consumer is still running, it may be processed twice."));
+    form.submit()?;
+    view.ask_slow::<Released>("queues/release-messages", request)
+        .await?;
+    form.redirect(&["queues", queue], Notice::RELEASED)
 }

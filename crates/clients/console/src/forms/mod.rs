@@ -13,6 +13,7 @@ mod stream;
 mod subscription;
 mod tags;
 mod topic;
+mod trace;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -85,6 +86,7 @@ fn for_list<'f>(form: &'f mut Form<'_>, list: &str, action: &str) -> Option<Hand
         ("logs", "create") => log_group::create(form).boxed(),
         ("rules", "create") => rule::create(form).boxed(),
         ("rules", "send") => rule::send_event(form).boxed(),
+        ("traces", "sample") => trace::sample(form).boxed(),
         ("users", "create") => identity::create(form, USER).boxed(),
         ("groups", "create") => identity::create(form, GROUP).boxed(),
         ("roles", "create") => identity::create(form, ROLE).boxed(),
@@ -106,6 +108,8 @@ fn for_resource<'f>(
         ("queues", "edit") => queue::edit(form, name).boxed(),
         ("queues", "tags") => tags::edit(form, Taggable::Queue, list, name).boxed(),
         ("queues", "send") => message::send(form, name).boxed(),
+        ("queues", "release") => message::release(form, name, false).boxed(),
+        ("queues", "release-group") => message::release(form, name, true).boxed(),
         ("queues", "purge") => queue::purge(form, name).boxed(),
         ("queues", "delete") => queue::delete(form, name).boxed(),
         ("topics", "edit") => topic::edit(form, name).boxed(),

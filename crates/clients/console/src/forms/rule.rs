@@ -9,6 +9,7 @@ use crate::documents::Refusal;
 use crate::form::{Field, Form, FormResult, Outcome};
 use crate::navigation::qualifiers;
 use crate::notice::Notice;
+use crate::pages::trace;
 use crate::resources::rule::{self, bus};
 use crate::resources::sqs::DEAD_LETTER_QUEUE;
 use crate::resources::{QUEUE, RESOURCE_TYPES, unique_id, values};
@@ -224,6 +225,6 @@ pub(super) async fn send_event(form: &mut Form<'_>) -> FormResult {
     let entry = json!({ "EventBusName": bus(view), "Source": source, "DetailType": detail_type, "Detail": detail });
     let sent = call_batch(view, "PutEvents", json!({ "Entries": [entry] })).await?;
     Ok(Outcome::Repeatable(
-        html! { p.done role="status" { "Event sent with ID " code { (sent.event_id) } "." } },
+        html! { p.done role="status" { "Event sent with ID " code { (sent.event_id) } ". " a href=(trace::link(view, &sent.event_id)) { "Trace the event" } } },
     ))
 }

@@ -14,13 +14,12 @@ use super::parts::{age, figure, freshness, pager, refused};
 use super::queue::{place, times};
 use super::queues::growth;
 use crate::documents::Refusal;
-use crate::inventory;
 use crate::layout::{Page, copied, empty, token};
 use crate::reason::{self, Reason};
 use crate::redrive::{self, Submission};
 use crate::topology::links;
 use crate::view::{View, parse};
-use crate::words;
+use crate::{inventory, words};
 
 /// Messages that are put into groups; the broker shows no more at a time.
 const LOOKED_AT: u64 = 100;
@@ -182,7 +181,7 @@ fn workers(view: &View<'_>, functions: Option<&FunctionList>, sources: &[String]
             let name = &function.name;
             said.push(html! {
                 p { (queue) " is consumed by the function " a href=(view.link(&["functions", name], &[])) { (name) }
-                    ", which has failed " (times(errors)) ". See its logs for details." }
+                    ", which has failed " (times(errors)) ". Open a message to see its trace and error." }
             });
         }
     }
@@ -274,7 +273,7 @@ fn grouped(
                 h2 id=(format!("group-{n}")) {
                     @match &group.reason {
                         Reason::Said(said) => { bdi { (said) } }
-                        Reason::Form(form) => { "No error details: " bdi { (form) } }
+                        Reason::Form(form) => { "No error attribute: " bdi { (form) } }
                     }
                     " " small { (words::count(group.messages.len() as u64)) @if !group.source.is_empty() { " from " (group.source) } }
                 }

@@ -80,7 +80,7 @@ pub(crate) async fn page(view: &View<'_>, source: Source, name: &str) -> Result<
         @if let Some(error) = invalid { p.field-error role="alert" { (words::capital(&error)) "." } }
         p.soft {
             "Text matches anywhere, ignoring case. With a JSON field, the text must be that field's whole value. Searching does not consume " (source.items) "."
-            @if source == QUEUE { " In-flight and delayed messages are not searched." }
+            @if source == QUEUE { " In-flight and delayed messages are included." }
         }
         (output)
     };

@@ -10,12 +10,11 @@ use serde_json::json;
 use super::header;
 use super::parts::{figure, refused, tile};
 use super::topics::later;
-use crate::chart;
 use crate::documents::Refusal;
 use crate::layout::{Page, copied, empty, token};
 use crate::request::Members;
 use crate::view::View;
-use crate::words;
+use crate::{chart, words};
 
 /// Logs that are shown, the newest first.
 const LOGS: usize = 10;
@@ -65,7 +64,7 @@ fn state(function: &Function) -> Markup {
     html! {
         @if sources().any(|source| source.error().is_some()) { span.refused { "event source error" } }
         @else if sources().any(|source| !source.is_enabled) { "paused" }
-        @else if function.processes() == Some(0) { span.soft { "not running" } }
+        @else if function.workers() == Some(0) { span.soft { "not running" } }
         @else { "running" }
     }
 }
@@ -93,12 +92,12 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             (tile("Asynchronous events", &figure(function.pending_events), &html! { "waiting or in flight" }))
             (tile("Errors", &figure(function.errors), &html! { "since this node started" }))
         }
-        @if function.processes() == Some(0) {
+        @if function.workers() == Some(0) {
             p { "No process is running this function. To start one, run:" } (copied(&(view.command(&["functions", "run", "--region", view.scope.region.as_str(), name]) + " -- COMMAND")))
         }
         (charts)
         section aria-labelledby="sources" {
-            h2 id="sources" { "Event sources" }
+            div.head { h2 id="sources" { "Event sources" } a.button href=(view.link(&["test-pattern"], &[("function", name)])) { "Test filters" } }
             (callers)
             @if function.sources.is_empty() { p.soft { "This function has no event source mappings." } }
             @for source in &function.sources { (given(view, source)) }
@@ -146,6 +145,7 @@ fn given(view: &View<'_>, source: &EventSource) -> Markup {
                 @if let Some(ms) = behind { ", " (words::age(ms)) " behind" }
                 @if !is_enabled { ", " b { "paused" } }
             }
+            @for filter in &source.filters { p { "Filter: " code { bdi { (filter) } } } }
             @if let Some(result) = source.error() { p.refused { bdi { (result) } } }
             @if view.may_change {
                 form method="post" {

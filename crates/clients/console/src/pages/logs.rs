@@ -24,6 +24,8 @@ const RANGES: [(&str, &str); 5] = [
 ];
 /// The number of characters of a log event that a page shows.
 const MESSAGE_CHARS_MAX: usize = 8_000;
+/// Widens the time range of an invocation, because its host has another clock.
+const INVOCATION_MARGIN_MS: u64 = 1_000;
 
 fn retention(group: &Group) -> String {
     group.retention_in_days.map_or_else(
@@ -87,7 +89,8 @@ pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, Refusal
         "logGroupName": group,
         "logStreamNames": stream.map(|stream| [stream]),
         "filterPattern": pattern,
-        "startTime": range_ms.map(|range_ms| view.now_ms.saturating_sub(range_ms)),
+        "startTime": range_ms.map(|range_ms| view.now_ms.saturating_sub(range_ms)).or(view.query.number("from").map(|ms| ms.saturating_sub(INVOCATION_MARGIN_MS))),
+        "endTime": view.query.number("to").map(|ms| ms.saturating_add(INVOCATION_MARGIN_MS)),
         "startFromHead": false,
         "nextToken": token,
         "limit": PAGE_SIZE,
@@ -97,8 +100,14 @@ pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, Refusal
         found => (found?, None),
     };
     let path = ["logs", group];
-    let query = [("q", pattern), ("minutes", minutes), ("stream", stream)]
-        .map(|(name, value)| (name, value.unwrap_or_default()));
+    let query = [
+        ("q", pattern),
+        ("minutes", minutes),
+        ("stream", stream),
+        ("from", view.query.get("from")),
+        ("to", view.query.get("to")),
+    ]
+    .map(|(name, value)| (name, value.unwrap_or_default()));
     let controls = html! {
         @if let Some(stream) = stream { input type="hidden" name="stream" value=(stream); }
         select name="minutes" aria-label="Time range" { @for (value, label) in RANGES { option value=(value) selected[minutes == Some(value)] { (label) } } }
@@ -117,6 +126,7 @@ pub(crate) async fn events(view: &View<'_>, group: &str) -> Result<Page, Refusal
         (header::resource(view, "logs", group, &html! { "log group" }))
         (filter(view, &path, "Filter pattern", &controls))
         @if let Some(error) = &error { p.field-error role="alert" { bdi { (error) } } }
+        @if let Some(ms) = view.query.number("from") { p.folders { "Events around the invocation at " (time(ms)) " · " (link(&view.link(&path, &[]), "Show all events")) } }
         p.hint { "Newest first. Example patterns: " code { "ERROR" } ", " code { "\"timed out\"" } ", " code { "{ $.status >= 500 }" } }
         @if let Some(stream) = stream { p.folders { "Log stream " b { bdi { (stream) } } " · " (link(&view.link(&path, &query[..2]), "Show all streams")) } }
         @if error.is_none() { (table(["Time", "Message", "Log stream"], rows, placeholder)) }

@@ -6,7 +6,8 @@ use levada_admin_model::queues::{Message, Peek};
 use maud::{Markup, html};
 use serde_json::{Value, json};
 
-use super::queue::{place, times};
+use super::queue::{place, state, times};
+use super::trace;
 use crate::documents::Refusal;
 use crate::indent::indented;
 use crate::layout::{Page, copied, time, token};
@@ -26,13 +27,12 @@ const EDITED_MAX: usize = 64 * 1_024;
 async fn find(view: &View<'_>, queue: &str, at: &str) -> Result<Message, Refusal> {
     let gone = || Refusal {
         status: 404,
-        why: format!(
-            "This message is no longer available in {queue}: it is in flight, or was deleted or moved"
-        ),
+        why: format!("This message is no longer available in {queue}: it was deleted or moved"),
     };
     let (partition, _) = at.split_once(':').ok_or_else(gone)?;
     let partition: u64 = partition.parse().map_err(|_| gone())?;
-    let question = json!({ "name": queue, "after": at, "count": 1, "partition": partition });
+    let question =
+        json!({ "name": queue, "after": at, "count": 1, "partition": partition, "state": "all" });
     let peeked = view.ask::<Peek>("queues/peek", question).await?;
     let message = peeked.messages.into_iter().next().ok_or_else(gone)?;
     if place(&message) == at {
@@ -67,13 +67,18 @@ pub(crate) async fn page(
     let (source, section) = (source_of(&message), section_of(&message));
     let received = message.receive_count;
     let id = message.message_id.as_deref().unwrap_or_default();
+    let handler_error = match source {
+        Some(_) => trace::last_error(view, id).await,
+        None => None,
+    };
     let body = html! {
         p.soft { a href=(view.link(&[section, queue], &[])) { (queue) } }
-        h1 { "Message " small { (id) } }
+        div.head { h1 { "Message " small { (id) } } a.button href=(trace::link(view, id)) { "Trace" } }
+        @if message.state.is_some() { p { (state(view, queue, &message)) } }
         @if let Some(error) = message.error.as_deref() { p.refused { (error) } }
-        @if let Some(source) = source { (why(view, &message, source)) }
+        @if let Some(source) = source { (why(view, &message, source, handler_error)) }
         (shown(view, queue, at, body))
-        @if view.may_change && message.message_id.is_some() { (actions(view, &message, &Submission::new(view, error))) }
+        @if view.may_change && message.message_id.is_some() && message.visible_at_ms.is_none() { (actions(view, &message, &Submission::new(view, error))) }
         dl.facts {
             dt { "Sent" } dd { @if let Some(at) = message.sent_at_ms { (time(at)) ", " (words::age(view.now_ms.saturating_sub(at))) " ago" } }
             dt { "Received" } dd { (times(received)) @if let Some(at) = message.first_received_at_ms { ", first received " (time(at)) } }
@@ -107,10 +112,10 @@ pub(crate) async fn page(
 }
 
 /// Why it is where it is.
-fn why(view: &View<'_>, message: &Message, source: &str) -> Markup {
+fn why(view: &View<'_>, message: &Message, source: &str, handler_error: Option<String>) -> Markup {
     html! {
         div.reason {
-            @match reason::of(message) {
+            @match handler_error.map_or_else(|| reason::of(message), Reason::Said) {
                 Reason::Said(said) => { p.what { bdi { (said) } } }
                 Reason::Form(_) => { p.what { "The message contains no error details." } }
             }

@@ -1,17 +1,18 @@
 //! One queue: what it holds, where it fails, and its messages, looked at without being taken.
 
-use levada_admin_model::queues::{Message, Peek, QueueDetails};
+use levada_admin_model::queues::{Message, Peek, QueueDetails, State};
 use levada_admin_model::topology::Kind;
 use maud::{Markup, html};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::parts::{age, figure, refused, tile};
-use super::{find, header};
+use super::{find, header, trace};
 use crate::documents::Refusal;
 use crate::layout::{Page, empty};
 use crate::view::View;
-use crate::words;
-use crate::{chart, redrive};
+use crate::widgets::item_action;
+use crate::{chart, redrive, words};
 
 /// Messages on a page.
 const PEEKED: u64 = 25;
@@ -21,15 +22,18 @@ const BODY_CHARS_MAX: usize = 200;
 pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let after = view.query.get("after");
     let count = PEEKED.to_string();
-    let question = json!({ "name": name, "count": PEEKED, "after": after });
+    let question =
+        json!({ "name": name, "count": PEEKED, "after": after, "state": view.query.get("state") });
     let show = view.or_before(
         name,
         view.ask::<QueueDetails>("queues/show", json!({ "name": name })),
     );
-    let (queue, peeked, charts) = futures::join!(
+    let arn = view.queue_arn(name);
+    let (queue, peeked, charts, alarms) = futures::join!(
         show,
         view.ask::<Peek>("queues/peek", question),
         chart::resource::section(view, Kind::Queue, name),
+        crate::topology::alarms(view, &arn),
     );
     let queue = queue?;
     let figures = &queue.queue.counts;
@@ -37,8 +41,16 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
     let body = html! {
         (redrive::confirmation(view))
         (header::resource(view, "queues", name, &html! { @if queue.queue.fifo { "FIFO " } "queue" }))
+        (alarms)
+        @for blocked in &queue.blocked_groups {
+            p.callout {
+                "Group " b { bdi { (blocked.group) } } " is blocked: " (words::of(blocked.blocked_messages, "message waits", "messages wait")) " for "
+                a href=(trace::link(view, &blocked.message_id)) { "a message" } " that is in flight for another " (words::age(blocked.visible_at_ms.saturating_sub(view.now_ms))) ". "
+                (item_action(view, &["queues", name], "release-group", &blocked.group, "Release"))
+            }
+        }
         dl.tiles {
-            (tile("Messages available", &figure(figures.waiting), &html! { "ready to be received" }))
+            (tile("Messages available", &figure(figures.waiting), &html! { @if queue.blocked_groups.is_empty() { "ready to be received" } @else { "including blocked messages" } }))
             (tile("Oldest message", &age(figures.oldest_age_ms), &html! { "time in the queue" }))
             (tile("In flight", &figure(figures.in_flight), &html! { "received, not yet deleted" }))
             (tile("Delayed", &figure(figures.delayed), &html! { "not yet available" }))
@@ -58,6 +70,11 @@ pub(crate) async fn page(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
         section aria-labelledby="messages" {
             h2 id="messages" { "Messages " small { "oldest first; viewing does not consume messages or change their receive count" } }
             (find::form(view, find::QUEUE, name))
+            nav.tabs aria-label="Message state" {
+                @for (state, label) in [(None, "Available"), (Some("in-flight"), "In flight"), (Some("delayed"), "Delayed")] {
+                    a href={ (view.link(&["queues", name], &[("state", state.unwrap_or_default())])) "#messages" } aria-current=[(view.query.get("state") == state).then_some("true")] { (label) }
+                }
+            }
             @match &peeked {
                 Ok(peeked) => { (messages(view, name, peeked)) }
                 Err(refusal) => { (refused("Messages", refusal)) }
@@ -86,10 +103,10 @@ fn messages(view: &View<'_>, queue: &str, peeked: &Peek) -> Markup {
         @if has_messages {
             (table(view, queue, peeked.messages.iter(), peeked.at_ms))
             @if peeked.more {
-                nav.pager aria-label="Pagination" { a rel="next" href=(view.link(&["queues", queue], &[("after", after)])) { "Next page →" } }
+                nav.pager aria-label="Pagination" { a rel="next" href=(view.link(&["queues", queue], &[("after", after), ("state", view.query.get("state").unwrap_or_default())])) { "Next page →" } }
             }
         } @else {
-            (empty("No messages available. In-flight messages are not shown.", &[]))
+            (empty(if view.query.get("state").is_some() { "No messages are in this state." } else { "No messages available." }, &[]))
         }
     }
 }
@@ -107,7 +124,8 @@ pub(crate) fn table<'m>(
                 thead { tr { th { "Body" } th.number { "Sent" } th.number { "Received" } } }
                 tbody {
                     @for message in messages {
-                        @let body = message.body.as_deref().unwrap_or_default();
+                        @let payload = message.body.as_deref().and_then(sns_payload);
+                    @let body = payload.as_deref().or(message.body.as_deref()).unwrap_or_default();
                         @let sent = message.sent_at_ms.map(|at| at_ms.saturating_sub(at));
                         tr data-row {
                             td.name {
@@ -116,7 +134,9 @@ pub(crate) fn table<'m>(
                                     @else if body.is_empty() { span.soft { "(empty)" } }
                                     @else { bdi dir="auto" { (words::beginning(body, BODY_CHARS_MAX)) } }
                                 }
-                                @if let Some(group) = message.group.as_deref() { " " span.badge { "group " bdi { (words::beginning(group, 40)) } } }
+                                @if payload.is_some() { " " span.badge { "SNS envelope" } }
+                            " " (state(view, queue, message))
+                            @if let Some(group) = message.group.as_deref() { " " span.badge { "group " bdi { (words::beginning(group, 40)) } } }
                             }
                             td.number data-label="Sent" { @match sent { Some(ms) => { (words::age(ms)) " ago" } None => { "?" } } }
                             td.number data-label="Received" { (times(message.receive_count)) }
@@ -124,6 +144,29 @@ pub(crate) fn table<'m>(
                     }
                 }
             }
+        }
+    }
+}
+
+/// The message in an SNS envelope.
+fn sns_payload(body: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Envelope {
+        #[serde(rename = "Type")]
+        kind: String,
+        #[serde(rename = "Message")]
+        message: String,
+    }
+    let envelope: Envelope = serde_json::from_str(body).ok()?;
+    (envelope.kind == "Notification").then_some(envelope.message)
+}
+
+/// The state and deadline of a message that is not available.
+pub(crate) fn state(view: &View<'_>, queue: &str, message: &Message) -> Markup {
+    html! {
+        @if let Some(state) = message.state {
+            span.badge { (state.label()) @if let Some(at) = message.visible_at_ms { " for another " (words::age(at.saturating_sub(view.now_ms))) } } " "
+            @if let (State::InFlight, Some(id)) = (state, &message.message_id) { (item_action(view, &["queues", queue], "release", id, "Release")) }
         }
     }
 }

@@ -41,6 +41,10 @@ fn state(rule: &Rule) -> Markup {
     html! { @if rule.state == "DISABLED" { span.badge { "disabled" } } @else { span.badge.good { "enabled" } } }
 }
 
+fn test_link(view: &View<'_>) -> Markup {
+    html! { a.button href=(view.link(&["test-pattern"], &qualifiers(view))) { "Test patterns" } }
+}
+
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let (bus, prefix) = (bus(view), view.query.get("q"));
     let input = json!({ "EventBusName": bus, "NamePrefix": prefix, "NextToken": view.query.get("after"), "Limit": PAGE_SIZE });
@@ -53,6 +57,7 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
         .call(view, "ListEventBuses", json!({}))
         .await
         .unwrap_or_default();
+    let charts = crate::chart::resource::section(view, Kind::EventBus, bus).await;
     let controls = html! {
         label for="bus" { "Event bus" }
         select id="bus" name="bus" { option { (bus) } @for other in &buses.event_buses { @if other.name != bus { option { (other.name) } } } }
@@ -75,11 +80,12 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, Refusal> {
     let body = html! {
         div.head {
             h1 { "Rules" }
-            div.toolbar { (button(view, &["rules"], "create", "Create rule")) (button(view, &["rules"], "send", "Send event")) }
+            div.toolbar { (button(view, &["rules"], "create", "Create rule")) (button(view, &["rules"], "send", "Send event")) (test_link(view)) }
         }
         (filter(view, &["rules"], "Filter by name prefix", &controls))
         (table(["Rule", "State", "Trigger"], rows, "No rules found on this event bus."))
         (pagination(view, &["rules"], &[("bus", bus), ("q", prefix.unwrap_or_default())], rules.next_token.as_deref()))
+        (charts)
     };
     Ok(Page::new(
         "Rules",
@@ -113,7 +119,7 @@ pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, Refusal> {
             dt { "Event bus" } dd { (text(bus(view))) }
             @if let Some(description) = &rule.description { dt { "Description" } dd { (text(description)) } }
             @if let Some(schedule) = &rule.schedule_expression { dt { "Schedule" } dd { code { (schedule) } } }
-            @if let Some(pattern) = &rule.event_pattern { dt { "Event pattern" } dd { (document(pattern)) } }
+            @if let Some(pattern) = &rule.event_pattern { dt { "Event pattern" } dd { (document(pattern)) (test_link(view)) } }
         }
         (section("Targets", &button(view, &path, "add-target", "Add target"), targets))
         (charts)

@@ -1,9 +1,10 @@
-//! Finds resources by name, in all regions.
+//! Finds resources by name, in all regions, and messages by ID.
 
 use levada_admin_model::topology::Neighborhood;
 use maud::html;
 use serde_json::json;
 
+use super::trace;
 use crate::documents::Refusal;
 use crate::layout::{Page, empty};
 use crate::topology::links;
@@ -12,12 +13,20 @@ use crate::words;
 
 pub(crate) async fn page(view: &View<'_>) -> Result<Page, Refusal> {
     let text = view.query.get("q").unwrap_or_default().trim();
-    let found: Neighborhood = view
-        .ask(
+    let found = view
+        .ask::<Neighborhood>(
             "topology/search",
             json!({ "focus": text, "allow_stale": true }),
         )
-        .await?;
+        .await;
+    if trace::is_id(text)
+        && !found
+            .as_ref()
+            .is_ok_and(|found| !found.graph.nodes.is_empty())
+    {
+        return trace::page(view, Some(text)).await;
+    }
+    let found = found?;
     let body = html! {
         h1 { "Search results for “" bdi { (text) } "”" }
         (super::parts::freshness(view, found.at_ms, found.is_incomplete))

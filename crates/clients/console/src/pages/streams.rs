@@ -12,13 +12,12 @@ use serde_json::{Value, json};
 use super::header;
 use super::parts::{age, figure, refused};
 use super::topics::later;
-use crate::chart;
 use crate::documents::Refusal;
 use crate::indent::indented;
 use crate::layout::{Page, empty, scope_members};
 use crate::leases::{self, Reader};
 use crate::view::{View, parse};
-use crate::words;
+use crate::{chart, words};
 
 /// Records that are shown at a time.
 const RECORDS: u64 = 25;
@@ -294,6 +293,7 @@ fn table(view: &View<'_>, stream: &str, shard: &str, found: &RecordsResponse) ->
                 p.soft {
                     @if let Some(at) = at { (crate::layout::time(at)) " · " }
                     "partition key " bdi { (record.partition_key) } " · " code { (record.sequence_number) }
+                    " · " a href=(super::trace::link(view, &record.sequence_number)) { "Trace" }
                 }
                 pre dir="auto" {
                     @match String::from_utf8(data) {

@@ -7,11 +7,10 @@ use serde_json::{Value, json};
 
 use super::header;
 use super::parts::{age, figure, refused};
-use crate::chart;
 use crate::documents::Refusal;
 use crate::layout::{Page, empty, scope_members};
 use crate::view::View;
-use crate::words;
+use crate::{chart, words};
 
 /// Characters of an answer that an endpoint gave.
 const ANSWER_CHARS_MAX: usize = 2_000;
@@ -140,6 +139,7 @@ fn shown(view: &View<'_>, subscription: &Subscription, tried: Option<&FilterTest
                 @if is_failing { " " span.badge.refused { "failing" } }
                 @if let Some(passes) = passes {
                     @if passes.passes { " " span.badge.good { "matches the test message" } } @else { " " span.badge { "does not match the test message" } }
+                    @if let Some(reason) = &passes.reason { " " bdi.soft { (reason) } }
                 }
             }
             @if subscription.is_pushed {
@@ -198,6 +198,7 @@ fn sample_form(view: &View<'_>, name: &str, tried: Option<&Result<FilterTest, Re
                             Some(false) => " The draft policy does not match the message.",
                             None => "",
                         }
+                        @if let Some(reason) = &tried.reason { " " bdi { (reason) } }
                     }
                 }
                 None => {}

@@ -91,7 +91,16 @@ fn content(view: &View<'_>, graph: &Graph) -> Markup {
     });
     let (singles, flows): (Vec<_>, Vec<_>) =
         layouts.iter().partition(|layout| layout.routes.is_empty());
+    let singles = singles
+        .iter()
+        .flat_map(|layout| &layout.vertices)
+        .map(|(index, _)| &nodes[*index]);
+    let (unhealthy, singles): (Vec<_>, Vec<_>) = singles.partition(|node| node.severity.is_some());
     html! {
+        @if !unhealthy.is_empty() {
+            h2 { "Unconnected resources with findings" }
+            div.unconnected { @for node in unhealthy { (drawing::single(view, node)) } }
+        }
         @if !flows.is_empty() {
             ul.flow-key aria-label="Legend" {
                 li { "Delivery, with its backlog" } li.dead-letter { "Dead letters" } li.disabled { "Disabled or unconfirmed" } li.failing { "✕ Failing" }
@@ -101,7 +110,7 @@ fn content(view: &View<'_>, graph: &Graph) -> Markup {
         }
         @if !singles.is_empty() {
             h2 { "Unconnected resources" }
-            div.unconnected { @for (index, _) in singles.iter().flat_map(|layout| &layout.vertices) { (drawing::single(view, &nodes[*index])) } }
+            div.unconnected { @for node in singles { (drawing::single(view, node)) } }
         }
     }
 }
@@ -158,5 +167,26 @@ pub(crate) async fn callers(view: &View<'_>, function: &str) -> Markup {
     });
     html! {
         @for node in &nodes { p { "Invoked by " (node.kind.noun()) " " a href=(links::resource(view, node)) { bdi { (node.name) } } "." } }
+    }
+}
+
+/// Notices for the firing alarms on a resource's metrics.
+pub(crate) async fn alarms(view: &View<'_>, arn: &str) -> Markup {
+    let response = view
+        .ask::<Neighborhood>(
+            "topology/graph",
+            json!({ "focus": arn, "allow_stale": true }),
+        )
+        .await;
+    let node = response
+        .unwrap_or_default()
+        .graph
+        .nodes
+        .into_iter()
+        .find(|node| node.id == arn);
+    html! {
+        @for name in node.unwrap_or_default().alarms {
+            p.callout.error { "The alarm " a href=(view.link(&["alarms", &name], &[])) { bdi { (name) } } " is firing." }
+        }
     }
 }

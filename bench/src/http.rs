@@ -230,6 +230,29 @@ pub(crate) fn request(host: &str, api: Api, action: &str, body: &str) -> Vec<u8>
     encode(host, api, action, api.content_type(), body.as_bytes())
 }
 
+/// Calls an admin operation on a new connection, and returns the response body.
+pub(crate) async fn admin(
+    host: &str,
+    operation: &str,
+    body: &serde_json::Value,
+) -> Result<Vec<u8>, String> {
+    let body = body.to_string();
+    let request = format!(
+        "POST /_levada/{operation} HTTP/1.1\r\nHost: {host}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let response = async {
+        Connection::open(host)
+            .await?
+            .call(request.as_bytes())
+            .await
+            .map(Vec::from)
+    };
+    response
+        .await
+        .map_err(|error| format!("{operation}: {error}"))
+}
+
 /// A request for an action of SNS: a form of these fields.
 pub(crate) fn form(host: &str, action: &str, fields: &[(&str, &str)]) -> Vec<u8> {
     let mut body = format!("Action={action}&Version={SNS_VERSION}");

@@ -34,6 +34,7 @@ pub(crate) mod streams;
 mod table;
 mod throughput;
 pub(crate) mod topics;
+mod tracing;
 mod users;
 mod video;
 
@@ -93,6 +94,7 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "one node: SendMessage by a user with a policy, against a node without authentication",
     ),
     ("users", "one node: 100,000 users and 10,000 policies"),
+    ("tracing", "three nodes: the cost of message tracing"),
     (
         "quotas",
         "three nodes: a quiet account beside one that sends ten times its quota",
@@ -456,6 +458,7 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "slow-disk" => slow_disk::slow_disk(bench).await,
         "keys" => security::keys(bench).await,
         "quotas" => quotas::quotas(bench).await,
+        "tracing" => tracing::tracing(bench).await,
         "users" => users::users(bench).await,
         "encryption" => security::encryption(bench).await,
         "steady" => throughput::steady(bench).await,

@@ -147,13 +147,13 @@ fn noisy_request(node: &Server, action: &str, body: &Value) -> String {
 }
 
 pub(super) async fn set(node: &Server, account: &str, limits: Value) -> Result<(), String> {
-    let body = json!({"account": account, "limits": limits}).to_string();
-    let request = format!(
-        "POST /_levada/quotas/set HTTP/1.1\r\nHost: {}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
-        node.http,
-        body.len()
-    );
-    call(node, &request).await
+    http::admin(
+        &node.http,
+        "quotas/set",
+        &json!({"account": account, "limits": limits}),
+    )
+    .await
+    .map(drop)
 }
 
 async fn call(node: &Server, request: &str) -> Result<(), String> {

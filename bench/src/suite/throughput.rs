@@ -25,10 +25,10 @@ const STEADY_PER_S: f64 = 12_000.0;
 const STEADY_P50_US: u64 = 10_000;
 
 /// Receives are in batches of ten, so a few connections carry what 64 senders send.
-const STEADY_RECEIVERS: usize = 12;
+pub(super) const STEADY_RECEIVERS: usize = 12;
 
 /// Twelve thousand messages a second that take 10 ms each are 120 on their way.
-const STEADY_WINDOW: usize = 128;
+pub(super) const STEADY_WINDOW: usize = 128;
 
 /// How often the bare file is written and synced, for comparison with one client's latency.
 const SYNCS: usize = 500;

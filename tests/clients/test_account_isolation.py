@@ -81,17 +81,21 @@ RESOURCE_ROUTES = [
     "functions/resume",
     "functions/rewind",
     "functions/show",
+    "functions/try",
     "queues/delete-messages",
     "queues/peek",
     "queues/redrive-messages",
+    "queues/release-messages",
     "queues/search",
     "queues/show",
+    "rules/try",
     "streams/search",
     "streams/show",
     "topics/show",
     "topics/try",
     "video/show",
 ]
+TRACE_ROUTES = ["trace/list", "trace/set", "trace/show"]
 GET_ROUTES = ["/metrics", "/_levada/status", "/_levada/outbox", "/_levada/outbox/1f"]
 
 # Each page's status for the second account: in its own scope, and with `?account=` naming the operator's.
@@ -115,6 +119,8 @@ PAGES = {
     "metrics": (200, 403),
     "topology": (200, 403),
     "search": (200, 403),
+    "traces": (200, 200),
+    "test-pattern": (200, 200),
     "sign-in": (303, 303),
     "streams/*/result": (200, 200),
 }
@@ -161,6 +167,7 @@ def node():
         wait_active(kinesis, NAME)
         kinesis.put_record(StreamName=NAME, PartitionKey="k", Data=SECRET)
         client(node, "sns").create_topic(Name=NAME)
+        client(node, "events").create_event_bus(Name=NAME)
         client(node, "firehose").create_delivery_stream(DeliveryStreamName=NAME, S3DestinationConfiguration=BUCKET)
         client(node, "lambda").create_function(**wanted(NAME))
         client(node, "kinesisvideo").create_stream(StreamName=NAME)
@@ -195,7 +202,7 @@ def test_the_tables_list_every_route_and_page():
     routes |= set(re.findall(r'"([a-z]+/[a-z-]+)" =>', source("server/src/**/*.rs")))
     operations = set(re.findall(r'AdminOperation::(?:view|change)\("?([^")]+)', source("*/src/**/*.rs")))
     # iam/explain, which is declared by a constant, has tests of its own.
-    assert routes | operations - {"NAME", "iam/explain"} == {*OPERATOR_ROUTES, *LIST_ROUTES, *RESOURCE_ROUTES}
+    assert routes | operations - {"NAME", "iam/explain"} == {*OPERATOR_ROUTES, *LIST_ROUTES, *RESOURCE_ROUTES, *TRACE_ROUTES}
     assert set(re.findall(r'"(/(?!health)[^"]+)" =>', source("gateway/src/pages.rs"))) == set(GET_ROUTES[:2])
     for table, code in zip((PAGES, FORMS), source("console/src/console.rs").split("async fn change("), strict=True):
         arms = [re.findall(r"[^, ]+", arm) for arm in re.findall(r"^\s+\[(.*?)\].* =>", code, re.MULTILINE)]
@@ -227,6 +234,28 @@ def test_views_are_limited_to_the_callers_account(node, second, route):
             assert status == 200 and NAME not in text and ACCOUNT not in text
         else:
             assert status == 404 and f"account {SECOND}" in text
+
+
+@pytest.fixture(scope="module")
+def traced_id(node):
+    return client(node, "sns").publish(TopicArn=f"arn:aws:sns:us-east-1:{ACCOUNT}:{NAME}", Message=SECRET)["MessageId"]
+
+
+@pytest.mark.parametrize("route", TRACE_ROUTES)
+def test_tracing_is_limited_to_the_callers_account(node, second, traced_id, route):
+    assert operate(node, second, route, access_key=ACCOUNT, id=traced_id)[0] == 403
+    assert signed(node, second, "POST", f"/_levada/{route}", json.dumps([ACCOUNT, "us-east-1", traced_id]))[0] == 403
+    for selector in ({}, {"access_key": ROOT[0]}):
+        status, text = operate(node, second, route, id=traced_id, **selector)
+        assert (status, json.loads(text)["account"]) == (200, SECOND) and NAME not in text
+
+
+def test_the_console_neither_traces_nor_tests_patterns_in_another_account(node, second, traced_id):
+    operator, visit = console(node, ROOT), console(node, second)
+    draft = {"bus": NAME, "event": "{}", "pattern": '{"a": [1]}'}
+    for page, query, result in (("traces", {"id": traced_id}, NAME), ("test-pattern", draft, "does not match")):
+        assert result in operator(page, **query)[1]
+        assert result not in visit(page, **query)[1] + visit(page, account=ACCOUNT, **query)[1]
 
 
 def test_explain_is_limited_to_the_callers_account(node, second):

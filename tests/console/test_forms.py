@@ -442,6 +442,9 @@ FORMS = {
     **{f"/{name}/demo?do=tags": {"Tag 1 name": "denied"} for name in ("queues", "topics", "streams")},
     **{f"/users/demo?do={verb}-key&item={{key}}": {} for verb in ("create", "activate", "deactivate", "delete")},
     "/queues/demo?do=purge": {CONFIRM: "demo"},
+    "/queues/demo?do=release&item=demo": {},
+    "/queues/demo?do=release-group&item=demo": {},
+    "/traces?do=sample": {"Percentage of messages": "1"},
     "/topics/demo?do=edit": {"Display name": "denied"},
     "/topics/demo?do=confirm": {"Confirmation link or token": "0" * 32},
     "/topics/demo?do=edit-subscription&item={subscription}": {"Filter policy": '{"a": [1]}'},
@@ -477,6 +480,8 @@ PAGES = [
     "/stacks/demo/events",
     "/stacks/demo/template",
     "/regions",
+    "/traces",
+    "/test-pattern?event=%7B%7D",
 ]
 
 

@@ -17,10 +17,13 @@ from collections import OrderedDict
 # Message ids whose deletion is remembered. At 1,000 a second that is eight minutes, far beyond any timeout here.
 DELETED_MAX = 500_000
 VIOLATIONS_MAX = 50
+# A traced message's receipt handle ends with its trace context, which is longer than a plain handle.
+TRACE_SUFFIX_LENGTH = 56
 
 
 def read_handle(handle):
     """What a receipt handle of Levada says: version, partition, queue, position, generation, and a checksum or a mark."""
+    handle = handle[:-TRACE_SUFFIX_LENGTH] or handle
     padded = handle.replace(".", "-") + "=" * (-len(handle) % 4)
     raw = base64.urlsafe_b64decode(padded)
     return struct.unpack(">BIQQIQ" if len(raw) == 33 else ">BIQQII", raw)

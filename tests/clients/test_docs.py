@@ -206,6 +206,11 @@ def test_the_lines_of_the_library_for_rust_are_those_of_its_example():
         assert wanted in source, wanted
 
 
-@pytest.mark.parametrize(("page", "output"), [("eventbridge.md", '"detail":{"total":250}'), ("parameters.md", "orders"), ("../guides/tracing.md", "accepted: topic shipments")])
+@pytest.mark.parametrize(("page", "output"), [("eventbridge.md", '"detail":{"total":250}'), ("parameters.md", "orders")])
 def test_the_first_example_of_a_service_page_prints_its_result(page, output, tmp_path):
     assert output in run_example(blocks(ROOT / "docs/services" / page, "sh")[0], "sh", tmp_path)
+
+
+def test_the_tracing_example_prints_its_steps(tmp_path):
+    (example,) = blocks(ROOT / "docs/guides/tracing.md", "sh")
+    assert "accepted: topic shipments" in run_example(SHELL_SETUP + example, "sh", tmp_path)

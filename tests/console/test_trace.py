@@ -70,6 +70,7 @@ def test_patterns_can_be_tested_without_sending(account, console):
     event = json.dumps({"Source": "shop", "DetailType": "Order", "Detail": ORDER})
     results = account.document("rules", "test", "--bus", "shop", event, "--pattern", '{"detail": {"kind": ["order"]}}')["results"]
     assert {result["name"]: result["matches"] for result in results} == {"typo": False, "draft pattern": True}
+    assert "line 1 column 2" in account.run("rules", "test", "{'source': 'shop'}", check=False).stderr
     assert 'It exists under "body"' in account.run("functions", "test-filter", "filtered", ORDER).stdout
     assert '{"kind": ["order"]}' in account.run("functions", "show", "filtered").stdout
     console.go("/functions/filtered")

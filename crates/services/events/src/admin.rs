@@ -5,6 +5,7 @@ use levada_host::admin::{AdminCall, AdminOperation, AdminResult, Scope, ViewErro
 use levada_host::random;
 use levada_policy::pattern::Pattern;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::json;
 
 use crate::delivery::dispatcher::Dispatcher;
@@ -70,6 +71,8 @@ pub(crate) async fn try_event(call: AdminCall<'_>, dispatcher: &Dispatcher) -> A
 
 /// Accepts an event as targets receive it, or an entry of `PutEvents`.
 fn event(scope: &Scope, text: &str) -> Result<String, String> {
+    serde_json::from_str::<IgnoredAny>(text)
+        .map_err(|error| format!("the event is not valid JSON: {error}"))?;
     if !levada_types::json::compact(text).is_ok_and(|json| json.starts_with('{')) {
         return Err(
             r#"the event must be a JSON object, such as {"source": "shop", "detail": {}}"#

@@ -4,6 +4,7 @@ import json
 import uuid
 
 import pytest
+from support.backups import back_up, restored, small_cluster
 from support.endpoints import HttpEndpoint, follow
 from support.guarded import User, fresh, may, may_not, policy, stream
 from support.hosted import RUN_FUNCTIONS
@@ -167,6 +168,22 @@ def test_rates_apply_per_account_and_resource(root):
     assert account.document("trace", "reset")["percent"] == 100
     assert account.notes(str(uuid.uuid4()))[0] == "too_old"
     assert "from 0 to 100" in account.run("trace", "enable", "--percent", "NaN", check=False).stderr
+
+
+def test_a_restored_message_continues_its_trace(tmp_path):
+    with small_cluster() as cluster:
+        account = Account(cluster.nodes)
+        queue = account.queue()
+        [accepted, _] = account.steps(queue.send(), until="waiting")
+        account.run("trace", "enable", "--percent", "25")
+        back_up(cluster.nodes[0], tmp_path / "backup")
+    with restored(tmp_path / "backup") as node:
+        account = Account([node])
+        queue = account.queue(queue.name)
+        queue.delete(queue.receive())
+        assert kinds(account.steps(accepted["trace_id"], until="deleted")) == ["received", "deleted"]
+        assert "origin_missing" in account.notes(accepted["id"])
+        assert account.document("trace", "status")["percent"] == 25
 
 
 @pytest.mark.parametrize("text", ["", "x" * 100_000, "é" * 16, json.dumps({"a": 1})], ids=["empty", "huge", "accents", "json"])

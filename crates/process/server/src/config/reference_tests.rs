@@ -40,6 +40,7 @@ impl Setting {
         self.example.clone().unwrap_or_else(|| match &*self.kind {
             "boolean" => Value::Boolean(self.default != Some(Value::Boolean(true))),
             "integer" => Value::Integer(7),
+            "number" => Value::Float(7.5),
             "address" => "127.0.0.1:7".into(),
             "URL" => "http://example:7".into(),
             _ => "example".into(),

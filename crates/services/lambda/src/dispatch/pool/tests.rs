@@ -266,5 +266,11 @@ async fn closing_the_pool_fails_a_reservation_without_an_invocation() {
     pool.close();
     assert_eq!(reserved.run(&job("1")).await, Err(Interruption::NotStarted));
     assert_eq!(worker.await.unwrap(), None);
-    assert_eq!(pool.stats(), Stats::default());
+    assert_eq!(
+        pool.stats(),
+        Stats {
+            processes: Some(0),
+            ..Stats::default()
+        }
+    );
 }

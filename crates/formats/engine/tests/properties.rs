@@ -4,6 +4,7 @@
 //! back. Each partition is also checked against a copy that is restored after every proposal, so these
 //! are the replay and restore tests too (see `support`).
 
+mod listing;
 mod model;
 mod steps;
 #[expect(dead_code, reason = "topics.rs uses the rest")]
@@ -513,6 +514,7 @@ impl World {
                 model!(model, counts(at)),
                 "ready, in flight, delayed"
             );
+            listing::check(&side.node.partition, QueueId(side.queue));
             assert_eq!(view.claimable_now(), model!(model, claimable(at)));
             let due = side.node.partition.next_due().map(Timestamp::as_millis);
             if let Some(next) = model!(model, next_change(at)) {

@@ -324,11 +324,15 @@ def test_a_missing_sdk_is_explained(tenant, bare_python):
 
 
 @pytest.mark.slow
-def test_boto3_is_downloaded_once(tenant, bare_python):
+def test_boto3_is_downloaded_once(tenant, bare_python, tmp_path):
     api, start_host = tenant
     subprocess.run([f"{bare_python}/python3", "-m", "ensurepip"], check=True)
+    # The host stays on the node's network, where pip cannot reach an index.
+    wheels = str(tmp_path / "wheels")
+    with online():
+        subprocess.run([f"{bare_python}/python3", "-m", "pip", "download", "--quiet", "--dest", wheels, "boto3"], check=True)
     for downloads in (True, False):
-        with start_host(PATH=bare_python, downloads=downloads):
+        with start_host(PATH=bare_python, downloads=downloads, PIP_NO_INDEX="1", PIP_FIND_LINKS=wheels):
             assert "/cache/sdk/" in invoke(api, deploy(api, returning("boto3.__file__", "boto3")))
 
 

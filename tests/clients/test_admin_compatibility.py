@@ -52,6 +52,15 @@ def stable_values(value, key=""):
     return type(value) if is_prose or VOLATILE_KEY.search(key) else value
 
 
+def without_empty_additions(new, old):
+    """A newer CLI prints null or [] for keys that an older node does not send."""
+    if isinstance(new, dict) and isinstance(old, dict):
+        return {key: without_empty_additions(child, old.get(key)) for key, child in new.items() if key in old or child not in (None, [])}
+    if isinstance(new, list) and isinstance(old, list) and len(new) == len(old):
+        return list(map(without_empty_additions, new, old))
+    return new
+
+
 def create_resources(node):
     sqs, sns, kinesis, functions = (client(name, node.endpoint) for name in ("sqs", "sns", "kinesis", "lambda"))
     sqs.create_queue(QueueName="dead")
@@ -83,7 +92,7 @@ def test_both_clis_agree_on_both_nodes(released_node, released_binary):
     def compare(command):
         def matching_keys():
             old, new = map(json.loads, outputs(f"{command} --json"))
-            return stable_values(old) == stable_values(new) and key_paths(new)
+            return stable_values(old) == stable_values(without_empty_additions(new, old)) and key_paths(old)
 
         # The wording of text output may change, but the command must succeed.
         assert all(outputs(command)), command

@@ -10,6 +10,7 @@ use prost::Message as _;
 
 use super::history::Query;
 use super::step::{Location, Span};
+use super::tracer::subscription_target;
 use crate::host::Host;
 
 impl TraceHistory for Host {
@@ -46,12 +47,6 @@ impl Host {
         };
         let step = if let Some(number) = queue.subscription {
             let row = broker.subscription(number)?;
-            // Other endpoints can be personal or contain credentials.
-            let target: &str = if row.endpoint.starts_with("arn:") {
-                &row.endpoint
-            } else {
-                &row.protocol
-            };
             let detail = if row.queue == 0 {
                 "The copy is held, because the queue is unavailable or its account is over its quota."
             } else {
@@ -59,7 +54,7 @@ impl Host {
             };
             self.tracer
                 .builder(span, StepKind::Queued, &broker.topic(row.topic)?.arn())
-                .target(target)
+                .target(subscription_target(&row))
                 .detail(detail)
         } else {
             let (kind, detail) = match arrival.cause {

@@ -19,4 +19,4 @@ pub use mismatches::Rejection;
 pub use sampling::Sampler;
 pub use settings::{Rate, Settings};
 pub use step::{Location, Span, Step};
-pub use tracer::{StepBuilder, Tracer};
+pub use tracer::{StepBuilder, Tracer, subscription_target};

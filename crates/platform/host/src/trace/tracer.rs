@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use levada_admin_model::trace::StepKind;
 use levada_broker::Broker;
+use levada_engine::Subscription;
 use levada_types::{AccountId, SpanContext};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -142,6 +143,15 @@ impl Tracer {
             "Spans that were not exported, because the OTLP collector failed or was too slow",
         );
         page.line(DROPPED, &[], self.dropped_spans.load(Ordering::Relaxed));
+    }
+}
+
+/// How a step names a subscription. An endpoint that is not an ARN can be personal or contain credentials.
+pub fn subscription_target(row: &Subscription) -> &str {
+    if row.endpoint.starts_with("arn:") {
+        &row.endpoint
+    } else {
+        &row.protocol
     }
 }
 

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_broker::{Audience, Outgoing, Topic};
-use levada_engine::Subscription;
 use levada_engine::proto::Published;
-use levada_host::trace::{Rejection, Span, SpanContext, StepKind};
+use levada_host::trace::{Rejection, Span, SpanContext, StepKind, subscription_target};
 use levada_wire::message::Uuid;
 
 use super::{Message, Publisher};
@@ -26,15 +25,6 @@ pub(super) struct Routing<'a> {
     /// See [`recipients::Found::errors`].
     pub(super) errors: &'a BTreeMap<usize, bool>,
     pub(super) copies: &'a Outgoing,
-}
-
-/// An endpoint that is not an ARN can be personal or contain credentials.
-fn target_of(row: &Subscription) -> &str {
-    if row.endpoint.starts_with("arn:") {
-        &row.endpoint
-    } else {
-        &row.protocol
-    }
 }
 
 impl Publisher<'_> {
@@ -138,7 +128,7 @@ impl Publisher<'_> {
         for (kind, row) in matches.take(STEPS_MAX) {
             tracer
                 .step(parent, kind, &arn)
-                .target(target_of(row))
+                .target(subscription_target(row))
                 .record();
         }
         self.trace_failures(parent, &arn, routing);
@@ -165,7 +155,7 @@ impl Publisher<'_> {
             )?;
             Some(Rejection {
                 resource: arn.clone(),
-                target: target_of(&one.row).to_owned(),
+                target: subscription_target(&one.row).to_owned(),
                 mismatch,
             })
         });

@@ -522,8 +522,12 @@ impl Group {
         let why = state
             .err()
             .map_or_else(|| "the Raft task exited".to_owned(), |e| e.to_string());
-        tracing::error!(partition = %group.id, why, "a replica stopped unexpectedly; aborting the process");
-        (host.end_process)();
+        // A runtime that shuts down also cancels the Raft task, and an abort would then hide the process's own error and exit
+        // code. Such a runtime does not poll new tasks.
+        tokio::spawn(async move {
+            tracing::error!(partition = %group.id, why, "a replica stopped unexpectedly; aborting the process");
+            (host.end_process)();
+        });
     }
 
     /// Stops the replica. What was acknowledged is on disk already.

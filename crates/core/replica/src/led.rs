@@ -25,6 +25,8 @@ use crate::log_store::GroupLog;
 use crate::network::{append_reply_from, append_to, method};
 use crate::{Group, Host, ReplicaOptions, Replicas, proto};
 
+mod watchdog;
+
 const P: PartitionId = PartitionId(3);
 const LEADER: u64 = 1;
 const FOLLOWER: u64 = 2;

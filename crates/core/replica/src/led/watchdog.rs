@@ -1,0 +1,41 @@
+//! When the exit of a Raft task aborts the process.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::runtime::Runtime;
+use tokio::time::{sleep, timeout};
+
+use super::{Follower, PATIENCE};
+use crate::{Group, Host};
+
+#[tokio::test]
+async fn an_unexpected_exit_aborts_the_process() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let follower = Follower::start(directory.path()).await;
+    follower.group.raft().shutdown().await.expect("Raft stops");
+    let aborted = async {
+        while !follower.ended.load(Ordering::SeqCst) {
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(PATIENCE, aborted).await.expect("an abort");
+}
+
+#[test]
+fn a_runtime_shutdown_does_not_abort_the_process() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let runtime = Runtime::new().expect("a runtime");
+    let follower = runtime.block_on(Follower::start(directory.path()));
+    let aborted = follower.ended.clone();
+    let host = Host {
+        end_process: Arc::new(move || aborted.store(true, Ordering::SeqCst)),
+        ..Host::default()
+    };
+    let handle = runtime.handle().clone();
+    drop(runtime);
+    // Like a worker thread that still polls the watchdog after another has cancelled the Raft task.
+    handle.block_on(Group::end_with_replica(follower.group.clone(), host));
+    assert!(!follower.ended.load(Ordering::SeqCst));
+}

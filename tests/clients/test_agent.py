@@ -114,12 +114,14 @@ def test_a_hundred_thousand_lines_arrive_once_and_in_order(tmp_path, endpoint, s
 def test_rotation_under_writing_loses_nothing_and_keeps_the_order(tmp_path, endpoint, stream, reader, how, pattern):
     writer = Writer(tmp_path / "a.txt", 20_000)
     with Agent(tmp_path, config(endpoint, tmp_path / pattern, f'stream = "{stream}"')) as agent:
-        writer.start()
-        for part in range(1, 5):
-            eventually(lambda: writer.written >= part * 4_000, timeout_s=60)
+        for _ in range(4):
+            # The agent cannot follow a file that is truncated or deleted before it has seen any content.
+            writer.write(2_000)
+            reader.until(lambda records: len(set(records)) >= writer.written - 1_000)
+            writer.write(2_000)
             getattr(writer, f"rotate_by_{how}")()
-        writer.join()
-        reader.count(20_000)
+        writer.run()
+        reader.until(lambda records: len(set(records)) >= 20_000)
         agent.stop()
     assert arrived(reader, agent) == writer.lines()
 
@@ -128,7 +130,10 @@ def test_rotation_under_writing_loses_nothing_and_keeps_the_order(tmp_path, endp
 def test_kills_lose_nothing_whatever_happens_to_the_files_meanwhile(tmp_path, endpoint, stream, reader, how):
     writer = Writer(tmp_path / "a.txt", 20_000)
     agent = Agent(tmp_path, config(endpoint, tmp_path / "a.txt", f'stream = "{stream}"'))
+    writer.write(100)
     with agent:
+        # The first checkpoint, which identifies the file, is stored before anything is sent.
+        reader.count(1)
         writer.start()
         for part in range(1, 7):
             eventually(lambda: writer.written >= part * 2_500, timeout_s=60)

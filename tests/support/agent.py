@@ -93,20 +93,26 @@ class Writer(threading.Thread):
         self.written, self.reopen_at = 0, None
 
     def run(self):
-        for number in range(self.count):
+        self.write(self.count - self.written)
+        self.file.close()
+
+    def write(self, count):
+        """Writes the next lines on the calling thread."""
+        for number in range(self.written, self.written + count):
             with self.step:
                 if self.reopen_at == number:
                     self.file.close()
                     self.file = open(self.path, "a")
                 # In two writes, so that it is torn for a moment.
                 self.file.write(f"{number:08d} some ")
-                self.file.flush()
+                # In a rotated file, the agent would send the first half if this thread paused for a second.
+                if number >= (self.reopen_at or 0):
+                    self.file.flush()
                 self.file.write("text\n")
                 self.file.flush()
                 self.written = number + 1
             if number % 40 == 0:
                 time.sleep(self.pause_s * 40)
-        self.file.close()
 
     def lines(self):
         """All that it writes."""

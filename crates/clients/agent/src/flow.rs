@@ -88,9 +88,9 @@ impl Flow {
 /// Fills a batch on a thread that may block.
 async fn fill(mut tailer: Tailer, mut batch: Batch) -> Result<Filled, FlowError> {
     let filled = spawn_blocking(move || {
-        let now = Instant::now();
-        tailer.save_if_due(now, false);
-        let is_more = tailer.fill(&mut batch, now);
+        tailer.save_if_due(Instant::now(), false);
+        // The time of a slow sync must not count as time in which a file was idle.
+        let is_more = tailer.fill(&mut batch, Instant::now());
         Filled {
             tailer,
             batch,

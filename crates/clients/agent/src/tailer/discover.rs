@@ -387,12 +387,17 @@ fn is_copy(found: &Found, source: &Source) -> io::Result<bool> {
     let Some(file) = found.open()? else {
         return Ok(true);
     };
+    // Truncation is checked last, because it can happen during the comparison.
+    Ok(is_prefix(&file, source)?
+        || source.file.metadata()?.len() < source.offset
+        || !identity::head(&source.file)?.starts_with(&source.head))
+}
+
+/// Whether a file's first and last bytes equal those of the source at the same offsets.
+fn is_prefix(file: &std::fs::File, source: &Source) -> io::Result<bool> {
     let size = file.metadata()?.len();
     let now = identity::head(&source.file)?;
-    if source.file.metadata()?.len() < source.offset || !now.starts_with(&source.head) {
-        return Ok(true);
-    }
-    let head = identity::head(&file)?;
+    let head = identity::head(file)?;
     let common = head.len().min(now.len());
     if head[..common] != now[..common] {
         return Ok(false);
@@ -404,5 +409,5 @@ fn is_copy(found: &Found, source: &Source) -> io::Result<bool> {
         bytes.truncate(count);
         io::Result::Ok(bytes)
     };
-    Ok(tail(&file)? == tail(&source.file)?)
+    Ok(tail(file)? == tail(&source.file)?)
 }

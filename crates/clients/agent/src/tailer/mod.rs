@@ -216,10 +216,14 @@ impl Tailer {
         let Some(wait) = self.sources[index].waits else {
             return false;
         };
+        let source = &self.sources[index];
+        let is_empty_successor = source.size == 0 && !source.has_successor;
         let waits = match self.sources.iter().find(|source| source.key == wait.on) {
             None => false,
             Some(before) => match wait.rule {
                 WaitRule::ReachedEnd => before.reached_end_at.is_none(),
+                // An empty successor means that the writer may still have the old file open.
+                WaitRule::Ended if is_empty_successor => true,
                 WaitRule::Ended => {
                     let patience_ends = wait.since + limits::ROTATED_WAIT_MAX;
                     let was_read = before.reached_end_at.is_some_and(|at| at >= wait.since);

@@ -19,6 +19,13 @@ impl Tailer {
         let mut keys: Vec<(FileId, SourceKey)> = Vec::new();
         let mut waits: Vec<(SourceKey, FileId)> = Vec::new();
         for position in checkpoint.files {
+            // A wait ends when the previous file has been read, which can be before it is acknowledged.
+            let unfinished = self
+                .sources
+                .iter()
+                .filter(|source| source.log_path == position.path && source.has_unread())
+                .map(|source| source.key)
+                .max();
             let taken = match find(&position, &listing) {
                 Some(found) => self.resume(&found, &position, now),
                 None => self.resume_copy(&position, now).map(|key| (key, key)),
@@ -26,6 +33,7 @@ impl Tailer {
             match taken {
                 Some((first, key)) => {
                     keys.push((position.id, key));
+                    self.set_wait(first, unfinished, WaitRule::ReachedEnd, now);
                     waits.extend(position.waits_on.map(|on| (first, on)));
                 }
                 None => {

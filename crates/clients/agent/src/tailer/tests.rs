@@ -1,6 +1,8 @@
 //! What is read, and in which order, of files that are written, rotated, copied, truncated and deleted at simulated
 //! times.
 
+mod order;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;

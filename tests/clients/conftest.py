@@ -65,6 +65,13 @@ def endpoint(endpoints):
     return next(endpoints)
 
 
+@pytest.fixture(scope="module")
+def own_endpoint():
+    """A separate node, for a module whose resources could affect other tests."""
+    with Cluster(1, partitions=4) as cluster:
+        yield cluster.endpoints[0]
+
+
 @pytest.fixture
 def sqs(endpoint):
     """A boto3 client."""

@@ -22,16 +22,18 @@ pub fn patterns(data: &[u8]) -> bool {
     }) | accepts(&|budget| {
         levada_logs::Pattern::parse(text, budget)
             .is_ok_and(|pattern| pattern.matches(value, budget))
-    }) | accepts(&|budget| {
-        Pattern::parse(text)
-            .map(|pattern| {
-                (
-                    pattern.matches(&event, budget),
-                    pattern.mismatch(value, budget),
-                )
-            })
-            .is_ok()
-    }) | accepts(&|budget| filter(text, value, FilterScope::MessageAttributes, budget))
+    }) | accepts(&|budget| levada_logs::has_embedded_metrics(text, budget))
+        | accepts(&|budget| {
+            Pattern::parse(text)
+                .map(|pattern| {
+                    (
+                        pattern.matches(&event, budget),
+                        pattern.mismatch(value, budget),
+                    )
+                })
+                .is_ok()
+        })
+        | accepts(&|budget| filter(text, value, FilterScope::MessageAttributes, budget))
         | accepts(&|budget| filter(text, value, FilterScope::MessageBody, budget))
 }
 

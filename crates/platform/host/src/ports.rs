@@ -159,6 +159,29 @@ pub trait Keys: Send + Sync {
 pub trait Metrics: Send + Sync {
     /// Records `count` samples of `value` for a built-in metric.
     fn record(&self, metric: Metric<'_>, value: f64, count: f64);
+
+    /// Stores custom metrics of the caller's account, without authorization. Returns the number of samples that were invalid or
+    /// exceeded a quota. Errors are retryable.
+    fn put<'a>(&'a self, caller: &'a Caller, samples: Vec<CustomSample>) -> Pending<'a, usize>;
+}
+
+/// Values of a custom metric at one time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CustomSample {
+    /// The metric's namespace.
+    pub namespace: String,
+    /// The metric's name.
+    pub name: String,
+    /// The value of each dimension.
+    pub dimensions: BTreeMap<String, String>,
+    /// For example `Count`.
+    pub unit: Option<String>,
+    /// Milliseconds since the epoch.
+    pub timestamp_ms: u64,
+    /// Whether it is stored by the second.
+    pub is_high_resolution: bool,
+    /// The observed values.
+    pub values: Vec<f64>,
 }
 
 /// A built-in metric of one resource.

@@ -8,6 +8,7 @@ mod admin;
 mod alarms;
 mod builtin;
 mod exporter;
+mod extracted;
 mod limits;
 mod model;
 mod point;

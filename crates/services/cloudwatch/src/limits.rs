@@ -57,3 +57,11 @@ pub(crate) const TAKEOVER_WINDOW: Duration = Duration::from_secs(7);
 /// The evaluation interval of alarms with periods under a minute.
 pub(crate) const HIGH_RESOLUTION_INTERVAL_MS: u64 = 10_000;
 pub(crate) const RPC_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Data per `PutMetricData` request, with and without an entity.
+pub(crate) const DATA_MAX: usize = 1_000;
+/// The largest value of a custom metric: 2^360.
+pub(crate) const MAGNITUDE_MAX: f64 = 2.348_542_582_773_833_3e108;
+/// The range of its timestamps.
+pub(crate) const PAST_MS_MAX: u64 = 14 * DAY_MS;
+pub(crate) const FUTURE_MS_MAX: u64 = 2 * HOUR_MS;

@@ -10,7 +10,7 @@ use http::header::CONTENT_ENCODING;
 use levada_broker::Broker;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::Arn;
-use levada_host::ports::{self, Metric, Ports};
+use levada_host::ports::{self, CustomSample, Metric, Ports};
 use levada_host::prometheus::Page;
 use levada_host::tags::{TagActions, TagChange, Taggable, Tagged};
 use levada_host::topology::Topology;
@@ -25,7 +25,7 @@ use crate::exporter::Exporter;
 use crate::point::Point;
 use crate::shapes::{Action, Request};
 use crate::store::Metrics;
-use crate::{admin, workers};
+use crate::{admin, extracted, workers};
 
 /// AWS's limit. It is checked here, because the gateway learns a Query request's service only from its body.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -141,6 +141,15 @@ impl ports::Metrics for CloudWatch {
     fn record(&self, metric: Metric<'_>, value: f64, count: f64) {
         let (now_ms, point) = (self.metrics.broker.now_ms(), Point::of(value, count));
         self.metrics.record(&metric.into(), now_ms, &point);
+    }
+
+    fn put<'a>(&'a self, caller: &'a Caller, samples: Vec<CustomSample>) -> Pending<'a, usize> {
+        Box::pin(extracted::put(
+            &self.metrics,
+            &self.exporter,
+            caller,
+            samples,
+        ))
     }
 }
 

@@ -13,11 +13,13 @@ enumeration!(Action {
     CreateLogStream "CreateLogStream"
     DeleteLogGroup "DeleteLogGroup"
     DeleteLogStream "DeleteLogStream"
+    DeleteMetricFilter "DeleteMetricFilter"
     DeleteResourcePolicy "DeleteResourcePolicy"
     DeleteRetentionPolicy "DeleteRetentionPolicy"
     DeleteSubscriptionFilter "DeleteSubscriptionFilter"
     DescribeLogGroups "DescribeLogGroups"
     DescribeLogStreams "DescribeLogStreams"
+    DescribeMetricFilters "DescribeMetricFilters"
     DescribeResourcePolicies "DescribeResourcePolicies"
     DescribeSubscriptionFilters "DescribeSubscriptionFilters"
     DisassociateKmsKey "DisassociateKmsKey"
@@ -27,6 +29,7 @@ enumeration!(Action {
     ListTagsLogGroup "ListTagsLogGroup"
     PutLogEvents "PutLogEvents"
     PutLogGroupDeletionProtection "PutLogGroupDeletionProtection"
+    PutMetricFilter "PutMetricFilter"
     PutResourcePolicy "PutResourcePolicy"
     PutRetentionPolicy "PutRetentionPolicy"
     PutSubscriptionFilter "PutSubscriptionFilter"
@@ -43,11 +46,13 @@ operations! {
     CreateLogStream(CreateLogStreamRequest) -> (),
     DeleteLogGroup(DeleteLogGroupRequest) -> (),
     DeleteLogStream(DeleteLogStreamRequest) -> (),
+    DeleteMetricFilter(DeleteMetricFilterRequest) -> (),
     DeleteResourcePolicy(DeleteResourcePolicyRequest) -> (),
     DeleteRetentionPolicy(DeleteRetentionPolicyRequest) -> (),
     DeleteSubscriptionFilter(DeleteSubscriptionFilterRequest) -> (),
     DescribeLogGroups(DescribeLogGroupsRequest) -> DescribeLogGroupsResponse,
     DescribeLogStreams(DescribeLogStreamsRequest) -> DescribeLogStreamsResponse,
+    DescribeMetricFilters(DescribeMetricFiltersRequest) -> DescribeMetricFiltersResponse,
     DescribeResourcePolicies(DescribeResourcePoliciesRequest) -> DescribeResourcePoliciesResponse,
     DescribeSubscriptionFilters(DescribeSubscriptionFiltersRequest) -> DescribeSubscriptionFiltersResponse,
     DisassociateKmsKey(DisassociateKmsKeyRequest) -> (),
@@ -57,6 +62,7 @@ operations! {
     ListTagsLogGroup(ListTagsLogGroupRequest) -> ListTagsLogGroupResponse,
     PutLogEvents(PutLogEventsRequest) -> PutLogEventsResponse,
     PutLogGroupDeletionProtection(PutLogGroupDeletionProtectionRequest) -> (),
+    PutMetricFilter(PutMetricFilterRequest) -> (),
     PutResourcePolicy(PutResourcePolicyRequest) -> PutResourcePolicyResponse,
     PutRetentionPolicy(PutRetentionPolicyRequest) -> (),
     PutSubscriptionFilter(PutSubscriptionFilterRequest) -> (),
@@ -125,6 +131,13 @@ pub(crate) struct DeleteLogStreamRequest {
 input!(DeleteLogStreamRequest { log_group_name "logGroupName" log_stream_name "logStreamName" });
 
 #[derive(Clone, Default)]
+pub(crate) struct DeleteMetricFilterRequest {
+    pub(crate) log_group_name: String,
+    pub(crate) filter_name: String,
+}
+input!(DeleteMetricFilterRequest { log_group_name "logGroupName" filter_name "filterName" });
+
+#[derive(Clone, Default)]
 pub(crate) struct DeleteResourcePolicyRequest {
     pub(crate) policy_name: String,
 }
@@ -181,6 +194,24 @@ pub struct DescribeLogStreamsResponse {
 }
 structure!(DescribeLogStreamsResponse { log_streams "logStreams" next_token "nextToken" });
 impl Eq for DescribeLogStreamsResponse {}
+
+#[derive(Clone, Default)]
+pub(crate) struct DescribeMetricFiltersRequest {
+    pub(crate) log_group_name: Option<String>,
+    pub(crate) filter_name_prefix: Option<String>,
+    pub(crate) next_token: Option<String>,
+    pub(crate) limit: Option<u32>,
+    pub(crate) metric_name: Option<String>,
+    pub(crate) metric_namespace: Option<String>,
+}
+input!(DescribeMetricFiltersRequest { log_group_name "logGroupName" filter_name_prefix "filterNamePrefix" next_token "nextToken" limit "limit" metric_name "metricName" metric_namespace "metricNamespace" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct DescribeMetricFiltersResponse {
+    pub metric_filters: Option<Vec<MetricFilter>>,
+    pub next_token: Option<String>,
+}
+structure!(DescribeMetricFiltersResponse { metric_filters "metricFilters" next_token "nextToken" });
 
 #[derive(Clone, Default)]
 pub(crate) struct DescribeResourcePoliciesRequest {
@@ -347,6 +378,30 @@ pub struct LogStream {
 structure!(LogStream { log_stream_name "logStreamName" creation_time "creationTime" first_event_timestamp "firstEventTimestamp" last_event_timestamp "lastEventTimestamp" last_ingestion_time "lastIngestionTime" upload_sequence_token "uploadSequenceToken" arn "arn" stored_bytes "storedBytes" });
 impl Eq for LogStream {}
 
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct MetricFilter {
+    pub filter_name: Option<String>,
+    pub filter_pattern: Option<String>,
+    pub metric_transformations: Option<Vec<MetricTransformation>>,
+    pub creation_time: Option<u64>,
+    pub log_group_name: Option<String>,
+    pub apply_on_transformed_logs: Option<bool>,
+    pub field_selection_criteria: Option<String>,
+    pub emit_system_field_dimensions: Option<Vec<String>>,
+}
+structure!(MetricFilter { filter_name "filterName" filter_pattern "filterPattern" metric_transformations "metricTransformations" creation_time "creationTime" log_group_name "logGroupName" apply_on_transformed_logs "applyOnTransformedLogs" field_selection_criteria "fieldSelectionCriteria" emit_system_field_dimensions "emitSystemFieldDimensions" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct MetricTransformation {
+    pub metric_name: String,
+    pub metric_namespace: String,
+    pub metric_value: String,
+    pub default_value: Option<f64>,
+    pub dimensions: Option<BTreeMap<String, String>>,
+    pub unit: Option<StandardUnit>,
+}
+structure!(MetricTransformation { metric_name "metricName" metric_namespace "metricNamespace" metric_value "metricValue" default_value "defaultValue" dimensions "dimensions" unit "unit" });
+
 enumeration!(OrderBy { LogStreamName "LogStreamName" LastEventTime "LastEventTime" });
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
@@ -382,6 +437,16 @@ pub(crate) struct PutLogGroupDeletionProtectionRequest {
     pub(crate) deletion_protection_enabled: bool,
 }
 input!(PutLogGroupDeletionProtectionRequest { log_group_identifier "logGroupIdentifier" deletion_protection_enabled "deletionProtectionEnabled" });
+
+#[derive(Clone, Default)]
+pub(crate) struct PutMetricFilterRequest {
+    pub(crate) log_group_name: String,
+    pub(crate) filter_name: String,
+    pub(crate) filter_pattern: String,
+    pub(crate) metric_transformations: Vec<MetricTransformation>,
+    pub(crate) apply_on_transformed_logs: Option<bool>,
+}
+input!(PutMetricFilterRequest { log_group_name "logGroupName" filter_name "filterName" filter_pattern "filterPattern" metric_transformations "metricTransformations" apply_on_transformed_logs "applyOnTransformedLogs" });
 
 #[derive(Clone, Default)]
 pub(crate) struct PutResourcePolicyRequest {
@@ -446,6 +511,8 @@ pub struct SearchedLogStream {
 structure!(SearchedLogStream { log_stream_name "logStreamName" searched_completely "searchedCompletely" });
 impl Eq for SearchedLogStream {}
 
+enumeration!(StandardUnit { Seconds "Seconds" Microseconds "Microseconds" Milliseconds "Milliseconds" Bytes "Bytes" Kilobytes "Kilobytes" Megabytes "Megabytes" Gigabytes "Gigabytes" Terabytes "Terabytes" Bits "Bits" Kilobits "Kilobits" Megabits "Megabits" Gigabits "Gigabits" Terabits "Terabits" Percent "Percent" Count "Count" BytesSecond "Bytes/Second" KilobytesSecond "Kilobytes/Second" MegabytesSecond "Megabytes/Second" GigabytesSecond "Gigabytes/Second" TerabytesSecond "Terabytes/Second" BitsSecond "Bits/Second" KilobitsSecond "Kilobits/Second" MegabitsSecond "Megabits/Second" GigabitsSecond "Gigabits/Second" TerabitsSecond "Terabits/Second" CountSecond "Count/Second" None "None" });
+
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct SubscriptionFilter {
     pub filter_name: Option<String>,
@@ -495,17 +562,19 @@ mod schema {
     use levada_shapes::schema::{Constraint as C, Location::*, Presence::*, *};
 
     const XMLNS: &str = "";
-    pub(super) static OPERATIONS: [Operation; 26] = [
+    pub(super) static OPERATIONS: [Operation; 29] = [
         Operation { name: "AssociateKmsKey", method: "POST", path: "", query: None, status: 200, input: &shape_AssociateKmsKeyRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "CreateLogGroup", method: "POST", path: "", query: None, status: 200, input: &shape_CreateLogGroupRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "CreateLogStream", method: "POST", path: "", query: None, status: 200, input: &shape_CreateLogStreamRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DeleteLogGroup", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteLogGroupRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DeleteLogStream", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteLogStreamRequest, output: None, xmlns: XMLNS, style: &style },
+        Operation { name: "DeleteMetricFilter", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteMetricFilterRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DeleteResourcePolicy", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteResourcePolicyRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DeleteRetentionPolicy", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteRetentionPolicyRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DeleteSubscriptionFilter", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteSubscriptionFilterRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DescribeLogGroups", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeLogGroupsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DescribeLogStreams", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeLogStreamsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "DescribeMetricFilters", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeMetricFiltersRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DescribeResourcePolicies", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeResourcePoliciesRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DescribeSubscriptionFilters", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeSubscriptionFiltersRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DisassociateKmsKey", method: "POST", path: "", query: None, status: 200, input: &shape_DisassociateKmsKeyRequest, output: None, xmlns: XMLNS, style: &style },
@@ -515,6 +584,7 @@ mod schema {
         Operation { name: "ListTagsLogGroup", method: "POST", path: "", query: None, status: 200, input: &shape_ListTagsLogGroupRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutLogEvents", method: "POST", path: "", query: None, status: 200, input: &shape_PutLogEventsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutLogGroupDeletionProtection", method: "POST", path: "", query: None, status: 200, input: &shape_PutLogGroupDeletionProtectionRequest, output: None, xmlns: XMLNS, style: &style },
+        Operation { name: "PutMetricFilter", method: "POST", path: "", query: None, status: 200, input: &shape_PutMetricFilterRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "PutResourcePolicy", method: "POST", path: "", query: None, status: 200, input: &shape_PutResourcePolicyRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "PutRetentionPolicy", method: "POST", path: "", query: None, status: 200, input: &shape_PutRetentionPolicyRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "PutSubscriptionFilter", method: "POST", path: "", query: None, status: 200, input: &shape_PutSubscriptionFilterRequest, output: None, xmlns: XMLNS, style: &style },
@@ -528,6 +598,7 @@ mod schema {
     static pattern_LogGroupName: Pattern = Pattern::new("[\\.\\-_/#A-Za-z0-9]+", "[\\.\\-_/#A-Za-z0-9]+", None);
     static pattern_LogGroupNamePattern: Pattern = Pattern::new("[\\.\\-_/#A-Za-z0-9]*", "[\\.\\-_/#A-Za-z0-9]*", None);
     static pattern_LogStreamName: Pattern = Pattern::new("[^:*]*", "[^:\\*]*", None);
+    static pattern_MetricName: Pattern = Pattern::new("[^:*$]*", "[^:\\*\\$]*", None);
     static pattern_TagKey: Pattern = Pattern::new("^([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]+)$", "^([\\p{L}\\p{Z}\\p{N}_\\.:/=\\+\\-@]+)$", None);
     static pattern_TagValue: Pattern = Pattern::new("^([\\p{L}\\p{Z}\\p{N}_.:/=+\\-@]*)$", "^([\\p{L}\\p{Z}\\p{N}_\\.:/=\\+\\-@]*)$", None);
     static shape_AccountId: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_AccountId), C::MinLength(12), C::MaxLength(12)], kind: Kind::String };
@@ -551,12 +622,17 @@ mod schema {
         Member { name: "logStreamName", shape: &shape_LogStreamName, presence: Required, location: Body },
     ]) };
     static shape_Days: Shape = Shape { sensitive: false, constraints: &[C::Min(-2147483648), C::Max(2147483647)], kind: Kind::Integer };
+    static shape_DefaultValue: Shape = Shape { sensitive: false, constraints: &[C::Required], kind: Kind::Double };
     static shape_DeleteLogGroupRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "logGroupName", shape: &shape_LogGroupName, presence: Required, location: Body },
     ]) };
     static shape_DeleteLogStreamRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "logGroupName", shape: &shape_LogGroupName, presence: Required, location: Body },
         Member { name: "logStreamName", shape: &shape_LogStreamName, presence: Required, location: Body },
+    ]) };
+    static shape_DeleteMetricFilterRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "logGroupName", shape: &shape_LogGroupName, presence: Required, location: Body },
+        Member { name: "filterName", shape: &shape_FilterName, presence: Required, location: Body },
     ]) };
     static shape_DeleteResourcePolicyRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "policyName", shape: &shape_PolicyName, presence: Required, location: Body },
@@ -593,6 +669,14 @@ mod schema {
         Member { name: "nextToken", shape: &shape_NextToken, presence: Optional, location: Body },
         Member { name: "limit", shape: &shape_DescribeLimit, presence: Optional, location: Body },
     ]) };
+    static shape_DescribeMetricFiltersRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "logGroupName", shape: &shape_LogGroupName, presence: Optional, location: Body },
+        Member { name: "filterNamePrefix", shape: &shape_FilterName, presence: Optional, location: Body },
+        Member { name: "nextToken", shape: &shape_NextToken, presence: Optional, location: Body },
+        Member { name: "limit", shape: &shape_DescribeLimit, presence: Optional, location: Body },
+        Member { name: "metricName", shape: &shape_MetricName, presence: Optional, location: Body },
+        Member { name: "metricNamespace", shape: &shape_MetricNamespace, presence: Optional, location: Body },
+    ]) };
     static shape_DescribeResourcePoliciesRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "nextToken", shape: &shape_NextToken, presence: Optional, location: Body },
         Member { name: "limit", shape: &shape_DescribeLimit, presence: Optional, location: Body },
@@ -606,6 +690,9 @@ mod schema {
         Member { name: "limit", shape: &shape_DescribeLimit, presence: Optional, location: Body },
     ]) };
     static shape_DestinationArn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
+    static shape_Dimensions: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Map(&shape_DimensionsKey, &shape_DimensionsValue) };
+    static shape_DimensionsKey: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(255)], kind: Kind::String };
+    static shape_DimensionsValue: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(255)], kind: Kind::String };
     static shape_DisassociateKmsKeyRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "logGroupName", shape: &shape_LogGroupName, presence: Required, location: Body },
         Member { name: "resourceIdentifier", shape: &shape_any_string, presence: Rejected { reason: "Specify logGroupName.", allow_empty: false }, location: Body },
@@ -670,6 +757,18 @@ mod schema {
     static shape_LogGroupName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LogGroupName), C::MinLength(1), C::MaxLength(512)], kind: Kind::String };
     static shape_LogGroupNamePattern: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LogGroupNamePattern), C::MinLength(0), C::MaxLength(512)], kind: Kind::String };
     static shape_LogStreamName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_LogStreamName), C::MinLength(1), C::MaxLength(512)], kind: Kind::String };
+    static shape_MetricName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_MetricName), C::MaxLength(255)], kind: Kind::String };
+    static shape_MetricNamespace: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_MetricName), C::MaxLength(255)], kind: Kind::String };
+    static shape_MetricTransformation: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "metricName", shape: &shape_MetricName, presence: Required, location: Body },
+        Member { name: "metricNamespace", shape: &shape_MetricNamespace, presence: Required, location: Body },
+        Member { name: "metricValue", shape: &shape_MetricValue, presence: Required, location: Body },
+        Member { name: "defaultValue", shape: &shape_DefaultValue, presence: Optional, location: Body },
+        Member { name: "dimensions", shape: &shape_Dimensions, presence: Optional, location: Body },
+        Member { name: "unit", shape: &shape_StandardUnit, presence: Optional, location: Body },
+    ]) };
+    static shape_MetricTransformations: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(1)], kind: Kind::List(&shape_MetricTransformation) };
+    static shape_MetricValue: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(100)], kind: Kind::String };
     static shape_NextToken: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1)], kind: Kind::String };
     static shape_OrderBy: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["LogStreamName", "LastEventTime"], &["LogStreamName", "LastEventTime"])], kind: Kind::String };
     static shape_PolicyDocument: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(51200)], kind: Kind::String };
@@ -685,6 +784,15 @@ mod schema {
     static shape_PutLogGroupDeletionProtectionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "logGroupIdentifier", shape: &shape_LogGroupIdentifier, presence: Required, location: Body },
         Member { name: "deletionProtectionEnabled", shape: &shape_DeletionProtectionEnabled, presence: Required, location: Body },
+    ]) };
+    static shape_PutMetricFilterRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "logGroupName", shape: &shape_LogGroupName, presence: Required, location: Body },
+        Member { name: "filterName", shape: &shape_FilterName, presence: Required, location: Body },
+        Member { name: "filterPattern", shape: &shape_FilterPattern, presence: Required, location: Body },
+        Member { name: "metricTransformations", shape: &shape_MetricTransformations, presence: Required, location: Body },
+        Member { name: "applyOnTransformedLogs", shape: &shape_ApplyOnTransformedLogs, presence: Optional, location: Body },
+        Member { name: "fieldSelectionCriteria", shape: &shape_any_string, presence: Rejected { reason: "Logs are not centralized across accounts.", allow_empty: true }, location: Body },
+        Member { name: "emitSystemFieldDimensions", shape: &shape_any_list, presence: Rejected { reason: "Logs are not centralized across accounts.", allow_empty: true }, location: Body },
     ]) };
     static shape_PutResourcePolicyRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "policyName", shape: &shape_PolicyName, presence: Required, location: Body },
@@ -709,6 +817,7 @@ mod schema {
     ]) };
     static shape_RoleArn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_SequenceToken: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1)], kind: Kind::String };
+    static shape_StandardUnit: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["Seconds", "Microseconds", "Milliseconds", "Bytes", "Kilobytes", "Megabytes", "Gigabytes", "Terabytes", "Bits", "Kilobits", "Megabits", "Gigabits", "Terabits", "Percent", "Count", "Bytes/Second", "Kilobytes/Second", "Megabytes/Second", "Gigabytes/Second", "Terabytes/Second", "Bits/Second", "Kilobits/Second", "Megabits/Second", "Gigabits/Second", "Terabits/Second", "Count/Second", "None"], &["Seconds", "Microseconds", "Milliseconds", "Bytes", "Kilobytes", "Megabytes", "Gigabytes", "Terabytes", "Bits", "Kilobits", "Megabits", "Gigabits", "Terabits", "Percent", "Count", "Bytes/Second", "Kilobytes/Second", "Megabytes/Second", "Gigabytes/Second", "Terabytes/Second", "Bits/Second", "Kilobits/Second", "Megabits/Second", "Gigabits/Second", "Terabits/Second", "Count/Second", "None"])], kind: Kind::String };
     static shape_StartFromHead: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Boolean };
     static shape_TagKey: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_TagKey), C::MinLength(1), C::MaxLength(128)], kind: Kind::String };
     static shape_TagKeyList: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(50)], kind: Kind::List(&shape_TagKey) };
@@ -740,7 +849,7 @@ mod schema {
 
     #[test]
     fn patterns_compile() {
-        let patterns: &[&Pattern] = &[&pattern_AccountId, &pattern_LogGroupIdentifier, &pattern_LogGroupName, &pattern_LogGroupNamePattern, &pattern_LogStreamName, &pattern_TagKey, &pattern_TagValue];
+        let patterns: &[&Pattern] = &[&pattern_AccountId, &pattern_LogGroupIdentifier, &pattern_LogGroupName, &pattern_LogGroupNamePattern, &pattern_LogStreamName, &pattern_MetricName, &pattern_TagKey, &pattern_TagValue];
         for pattern in patterns {
             assert_eq!(pattern.error(), None, "{}", pattern.text);
         }

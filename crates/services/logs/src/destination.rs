@@ -1,5 +1,6 @@
 //! Encodes subscription messages in AWS's format, for a stream, a delivery stream or a function.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use base64::Engine as _;
@@ -40,11 +41,13 @@ pub(crate) struct Message<'a> {
     pub(crate) log_events: &'a [MessageEvent],
 }
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(crate) struct MessageEvent {
     pub(crate) id: String,
     pub(crate) timestamp: u64,
     pub(crate) message: String,
+    #[serde(rename = "extractedFields", skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) fields: BTreeMap<String, String>,
 }
 
 impl Message<'_> {
@@ -123,9 +126,9 @@ impl<'a> Destination<'a> {
             log_stream: "",
             subscription_filters: &[],
             log_events: &[MessageEvent {
-                id: String::new(),
                 timestamp: host.now_ms(),
                 message: format!("CWL CONTROL MESSAGE: Checking health of destination {name}."),
+                ..MessageEvent::default()
             }],
         };
         let data = message.compress().map_err(|error| error.to_string())?;

@@ -36,3 +36,9 @@ pub(crate) const SCAN_BYTES_MAX: usize = 64 << 20;
 pub(crate) const SEARCHES_MAX: usize = 8;
 /// This much matching work counts as one byte toward [`SCAN_BYTES_MAX`].
 pub(crate) const WORK_PER_SCANNED_BYTE: u64 = 32;
+/// Metric filters of a log group.
+pub(crate) const METRIC_FILTERS_MAX: usize = 100;
+/// Dimensions of a metric filter.
+pub(crate) const FILTER_DIMENSIONS_MAX: usize = 3;
+/// Memory for the samples that one metric filter, or the embedded metric format, extracts from a batch. Levada's limit.
+pub(crate) const SAMPLES_BYTES_MAX: usize = 12 << 20;

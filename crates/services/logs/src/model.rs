@@ -2,6 +2,7 @@
 //!
 //! All settings of a group are in the catalog row of its internal stream, so every change is one atomic write.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::{Broker, Document, RouteError, Stream, decode_row};
@@ -14,7 +15,7 @@ use levada_types::{AccountId, Region};
 use serde::{Deserialize, Serialize};
 
 use crate::limits::DAY_MS;
-use crate::shapes::{Distribution, LogGroupClass};
+use crate::shapes::{Distribution, LogGroupClass, MetricTransformation};
 
 /// Turns a region into the pseudo-region of its groups' streams.
 const REGION_SUFFIX: &str = "-logs";
@@ -44,6 +45,18 @@ pub(crate) struct Settings {
     pub(crate) tags: Tags,
     /// Ordered by name.
     pub(crate) filters: Vec<Filter>,
+    /// By name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) metric_filters: BTreeMap<String, MetricFilter>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct MetricFilter {
+    pub(crate) created_ms: u64,
+    pub(crate) pattern: String,
+    pub(crate) transformation: MetricTransformation,
+    pub(crate) applies_to_transformed: bool,
 }
 
 /// A subscription filter.

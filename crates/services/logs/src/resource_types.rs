@@ -1,5 +1,7 @@
 //! The CloudFormation resource types of CloudWatch Logs.
 
+mod metric_filter;
+
 use levada_host::Failure;
 use levada_host::stacks::{
     JsonText, Physical, Provider, ResourceType, Retention, Schema, StackContext, TagList, invalid,
@@ -16,6 +18,7 @@ pub static RESOURCE_TYPES: &[Provider] = &[
     Provider::of::<LogGroup>(),
     Provider::of::<LogStream>(),
     Provider::of::<SubscriptionFilter>(),
+    Provider::of::<metric_filter::MetricFilter>(),
     Provider::of::<ResourcePolicy>(),
 ];
 

@@ -7,7 +7,7 @@ use levada_types::Timestamp;
 
 use super::call::{Call, fail};
 use crate::builtin;
-use crate::limits::{DAY_MS, HOUR_MS};
+use crate::limits::{DATA_MAX, FUTURE_MS_MAX, MAGNITUDE_MAX, PAST_MS_MAX};
 use crate::point::Point;
 use crate::series::Series;
 use crate::shapes::ErrorKind::{
@@ -15,13 +15,6 @@ use crate::shapes::ErrorKind::{
 };
 use crate::shapes::{Metric, MetricDatum, PutMetricDataInput, StandardUnit};
 use crate::store::{PutError, Sample};
-
-/// Data per request, with and without an entity.
-const DATA_MAX: usize = 1_000;
-/// 2^360.
-const MAGNITUDE_MAX: f64 = 2.348_542_582_773_833_3e108;
-const PAST_MS_MAX: u64 = 14 * DAY_MS;
-const FUTURE_MS_MAX: u64 = 2 * HOUR_MS;
 
 pub(super) async fn put(call: &Call<'_>, input: PutMetricDataInput) -> Result<(), Failure> {
     let namespace = &input.namespace;

@@ -90,6 +90,16 @@ impl<'a> Call<'a> {
             .map_err(invalid)
     }
 
+    /// Validates the pattern of a new filter.
+    pub(super) async fn check_filter_pattern(self, text: &str) -> Result<(), Failure> {
+        if self.parse_pattern(text).await?.has_stray_quote() {
+            return Err(invalid(
+                r#"Invalid filter pattern: quotes cannot be nested. Quote the whole term, and write \" for a quote inside it."#,
+            ));
+        }
+        Ok(())
+    }
+
     /// Looks a group up without authorization.
     pub(super) fn find(self, name: &str) -> Result<Option<Group>, Failure> {
         Ok(Group::find(

@@ -20,7 +20,7 @@ pub(super) async fn put(
 ) -> Result<(), Failure> {
     let destination = parse_destination(call, &input.destination_arn, input.role_arn.is_some())?;
     let group = call.group(&input.log_group_name, None)?;
-    call.parse_pattern(&input.filter_pattern).await?;
+    call.check_filter_pattern(&input.filter_pattern).await?;
     let source = format!("{}:*", group.arn());
     let route = route(
         group.account(),

@@ -201,7 +201,7 @@ async fn description(call: Call<'_>, group: Group, is_detailed: bool) -> LogGrou
         log_group_name: Some(group.name.clone()),
         log_group_class: Some(group.settings.class),
         creation_time: Some(group.stream.row.created_at),
-        metric_filter_count: Some(0),
+        metric_filter_count: group.settings.metric_filters.len().try_into().ok(),
         ..LogGroup::default()
     };
     if !is_detailed {

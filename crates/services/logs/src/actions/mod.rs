@@ -3,6 +3,7 @@
 mod call;
 mod filters;
 mod groups;
+mod metric_filters;
 mod policies;
 mod put;
 mod read;
@@ -37,11 +38,13 @@ pub(crate) async fn execute(
         CreateLogStream => streams::create(call, quota, input).await,
         DeleteLogGroup => groups::delete(call, &input.log_group_name).await,
         DeleteLogStream => streams::delete(call, input).await,
+        DeleteMetricFilter => metric_filters::delete(call, input).await,
         DeleteResourcePolicy => policies::delete(call, &input.policy_name).await,
         DeleteRetentionPolicy => groups::set_retention(call, &input.log_group_name, None).await,
         DeleteSubscriptionFilter => filters::delete(call, input).await,
         DescribeLogGroups => groups::describe(call, input).await,
         DescribeLogStreams => streams::describe(call, input).await,
+        DescribeMetricFilters => metric_filters::describe(call, &input),
         DescribeResourcePolicies => policies::describe(call, &input),
         DescribeSubscriptionFilters => filters::describe(call, input),
         DisassociateKmsKey => groups::set_key(call, &input.log_group_name, None).await,
@@ -51,6 +54,7 @@ pub(crate) async fn execute(
         ListTagsLogGroup => tags::list(call, &input.log_group_name).map(|tags| ListTagsLogGroupResponse { tags: Some(tags) }),
         PutLogEvents => put::put(call, input).await,
         PutLogGroupDeletionProtection => groups::set_protection(call, input).await,
+        PutMetricFilter => metric_filters::put(call, input).await,
         PutResourcePolicy => policies::put(call, input).await,
         PutRetentionPolicy => groups::set_retention(call, &input.log_group_name, Some(input.retention_in_days)).await,
         PutSubscriptionFilter => filters::put(call, input).await,

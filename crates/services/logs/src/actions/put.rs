@@ -158,6 +158,7 @@ async fn store(
                 .error("logs", call.action.name())
                 .into());
         }
+        crate::metrics::publish(call.host, group, &entry.events).await?;
         index::write(call.broker, group, stream, &entry).await?;
         group.record_metric(call.host, "IncomingLogEvents", count);
         group.record_metric(call.host, "IncomingBytes", bytes);

@@ -81,6 +81,18 @@ impl Delimited {
                 .all(|condition| condition.evaluate(&passes))
     }
 
+    pub(super) fn has_field(&self, name: &str) -> bool {
+        self.indexes.contains_key(name)
+    }
+
+    pub(super) fn named_fields(&self, message: &str) -> BTreeMap<String, String> {
+        let fields = self.fields(message);
+        self.indexes
+            .iter()
+            .filter_map(|(name, index)| Some((name.clone(), (*fields.get(*index)?).to_owned())))
+            .collect()
+    }
+
     /// The values of up to `count` fields. Without an ellipsis, the last field includes the rest of the message.
     fn fields<'a>(&self, message: &'a str) -> Vec<&'a str> {
         let leading = self.ellipsis.unwrap_or(self.count);

@@ -12,7 +12,7 @@ pub(super) struct Json(Condition<(Vec<Step>, Test)>);
 
 /// A part of a property selector.
 #[derive(Debug)]
-enum Step {
+pub(crate) enum Step {
     Key(String),
     Index(usize),
     Wildcard,
@@ -57,10 +57,28 @@ impl Json {
 }
 
 /// The JSON in a message. Lambda's runtimes write a timestamp and a request ID before it.
-fn document(message: &str) -> Option<Value> {
+pub(crate) fn document(message: &str) -> Option<Value> {
     let parse = |text: &str| tree::from_slice::<Value>(text.as_bytes()).ok();
     let whole = parse(message).filter(|value| value.is_object() || value.is_array());
     whole.or_else(|| parse(message.get(message.find('{')?..=message.rfind('}')?)?))
+}
+
+/// The text of the scalar at a path without wildcards.
+pub(super) fn select(root: &Value, path: &[Step]) -> Option<String> {
+    let value = path.iter().try_fold(root, |value, step| match step {
+        Step::Key(key) => value.get(key),
+        Step::Index(index) => value.get(index),
+        Step::Wildcard => None,
+    });
+    scalar_text(value?)
+}
+
+pub(crate) fn scalar_text(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        _ => None,
+    }
 }
 
 fn any_selected(
@@ -85,7 +103,7 @@ fn any_selected(
     }
 }
 
-fn selector(scanner: &mut Scanner<'_>) -> Result<Vec<Step>, String> {
+pub(super) fn selector(scanner: &mut Scanner<'_>) -> Result<Vec<Step>, String> {
     scanner.expect("$")?;
     let mut path = Vec::new();
     loop {

@@ -10,6 +10,8 @@ pub(super) struct Terms {
     required: Vec<Term>,
     excluded: Vec<Term>,
     optional: Vec<Term>,
+    /// Whether an unquoted term contains a quote.
+    pub(super) has_stray_quote: bool,
 }
 
 #[derive(Debug)]
@@ -34,7 +36,9 @@ impl Terms {
             } else if let Some(text) = scanner.quoted('"')? {
                 Term::Text(text)
             } else {
-                Term::Text(scanner.word("", "a term")?.to_owned())
+                let word = scanner.word("", "a term")?;
+                terms.has_stray_quote |= word.contains('"');
+                Term::Text(word.to_owned())
             });
         }
         Ok(terms)

@@ -22,8 +22,11 @@ const MESSAGE: BatchLimit = BatchLimit {
 /// An event is split if its compressed message exceeds this size. In base64, it is just below Lambda's limit of 1 MiB.
 const COMPRESSED_BYTES_MAX: usize = 750 * 1024;
 
-/// Events by the name of their log stream.
-type Selected = BTreeMap<String, Vec<MessageEvent>>;
+pub(super) struct Selected {
+    /// Events by the name of their log stream.
+    streams: BTreeMap<String, Vec<MessageEvent>>,
+    pattern: Pattern,
+}
 
 pub(super) struct Payload {
     pub(super) partition_key: String,
@@ -70,7 +73,7 @@ pub(super) async fn select(
             pattern.matches(&event.message, budget)
         })
         .await;
-    let mut streams = Selected::new();
+    let mut streams = BTreeMap::<_, Vec<_>>::new();
     for ((record, index, event), _) in events
         .into_iter()
         .zip(matches)
@@ -83,9 +86,10 @@ pub(super) async fn select(
                 id: EventId::new(event.timestamp_ms, record.position, index).to_string(),
                 timestamp: event.timestamp_ms,
                 message: event.message,
+                ..MessageEvent::default()
             });
     }
-    Ok(streams)
+    Ok(Selected { streams, pattern })
 }
 
 /// The functions that a delivery to `destination` invokes, directly or through the subscription filters of their log
@@ -117,23 +121,34 @@ fn functions_invoked_by(host: &Host, group: &Group, destination: &str) -> BTreeS
 pub(super) fn encode(
     group: &Group,
     filter: &Filter,
-    streams: Selected,
+    Selected { streams, pattern }: Selected,
 ) -> Result<Vec<VecDeque<Payload>>, String> {
     streams
         .into_iter()
-        .map(|(stream, events)| encode_stream(group, filter, &stream, events))
+        .map(|(stream, events)| encode_stream(group, filter, &pattern, &stream, events))
         .collect()
 }
 
 fn encode_stream(
     group: &Group,
     filter: &Filter,
+    pattern: &Pattern,
     stream: &str,
     mut events: Vec<MessageEvent>,
 ) -> Result<VecDeque<Payload>, String> {
     let mut payloads = VecDeque::new();
+    // How many of the first events are parts of a split event.
+    let mut parts = 0_usize;
     while !events.is_empty() {
-        let count = MESSAGE.fit(&events, |event| event.message.len());
+        let count = if parts > 0 {
+            1
+        } else {
+            MESSAGE.fit(&events, |event| event.message.len())
+        };
+        // The parts of a split event have no fields.
+        for event in events[..count].iter_mut().filter(|_| parts == 0) {
+            event.fields = pattern.named_fields(&event.message);
+        }
         let message = Message {
             message_type: "DATA_MESSAGE",
             owner: &group.account().to_string(),
@@ -145,11 +160,17 @@ fn encode_stream(
         let data = message.compress().map_err(|error| error.to_string())?;
         if count == 1 && data.len() > COMPRESSED_BYTES_MAX {
             let first = &mut events[0];
+            parts = parts.max(1);
+            if !std::mem::take(&mut first.fields).is_empty() {
+                continue;
+            }
+            parts += 1;
             let middle = first.message.floor_char_boundary(first.message.len() / 2);
             let second = MessageEvent {
                 id: format!("{}-2", first.id),
                 timestamp: first.timestamp,
                 message: first.message.split_off(middle),
+                ..MessageEvent::default()
             };
             events.insert(1, second);
             continue;
@@ -164,6 +185,7 @@ fn encode_stream(
             events: count,
         });
         events.drain(..count);
+        parts = parts.saturating_sub(1);
     }
     Ok(payloads)
 }

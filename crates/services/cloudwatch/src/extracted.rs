@@ -1,0 +1,87 @@
+//! Stores the custom metrics that CloudWatch Logs extracts. Unlike in `PutMetricData`, an invalid sample does not affect others.
+
+use levada_host::ports::CustomSample;
+use levada_host::{Caller, Failure};
+
+use crate::builtin;
+use crate::exporter::Exporter;
+use crate::limits::{DATA_MAX, FUTURE_MS_MAX, MAGNITUDE_MAX, PAST_MS_MAX};
+use crate::point::Point;
+use crate::series::Series;
+use crate::shapes::{Dimension, Metric, StandardUnit};
+use crate::store::{Metrics, PutError, Sample};
+
+/// The constraints of `PutMetricData`.
+const NAME_BYTES_MAX: usize = 255;
+const VALUE_BYTES_MAX: usize = 1_024;
+const DIMENSIONS_MAX: usize = 30;
+
+/// Implements [`levada_host::ports::Metrics::put`].
+pub(crate) async fn put(
+    metrics: &Metrics,
+    exporter: &Exporter,
+    caller: &Caller,
+    samples: Vec<CustomSample>,
+) -> Result<usize, Failure> {
+    let (now_ms, mut rejected) = (metrics.broker.now_ms(), samples.len());
+    let mut valid = samples
+        .into_iter()
+        .filter_map(|sample| convert(caller, sample, now_ms));
+    loop {
+        let batch: Vec<_> = valid.by_ref().take(DATA_MAX).collect();
+        let count = batch.len();
+        if count == 0 {
+            return Ok(rejected);
+        }
+        for sample in &batch {
+            exporter.record(&sample.series, &sample.point);
+        }
+        match metrics.put(batch).await {
+            Ok(()) => rejected -= count,
+            Err(PutError::TooManyMetrics) => {}
+            Err(PutError::Route(error)) => return Err(error.into()),
+        }
+    }
+}
+
+fn is_valid(sample: &CustomSample, now_ms: u64) -> bool {
+    let fits = |text: &str, bytes_max| {
+        (1..=bytes_max).contains(&text.len()) && !text.contains(char::is_control)
+    };
+    fits(&sample.namespace, NAME_BYTES_MAX)
+        && !builtin::is_reserved(&sample.namespace)
+        && fits(&sample.name, NAME_BYTES_MAX)
+        && sample.dimensions.len() <= DIMENSIONS_MAX
+        && sample
+            .dimensions
+            .iter()
+            .all(|(name, value)| fits(name, NAME_BYTES_MAX) && fits(value, VALUE_BYTES_MAX))
+        && (now_ms.saturating_sub(PAST_MS_MAX)..=now_ms + FUTURE_MS_MAX)
+            .contains(&sample.timestamp_ms)
+        && sample
+            .values
+            .iter()
+            .all(|value| value.abs() <= MAGNITUDE_MAX)
+}
+
+fn convert(caller: &Caller, sample: CustomSample, now_ms: u64) -> Option<Sample> {
+    if !is_valid(&sample, now_ms) {
+        return None;
+    }
+    let unit = StandardUnit::from_name(sample.unit.as_deref().unwrap_or("None"))?;
+    let dimensions = sample
+        .dimensions
+        .into_iter()
+        .map(|(name, value)| Dimension { name, value });
+    let metric = Metric {
+        namespace: sample.namespace,
+        metric_name: sample.name,
+        dimensions: Some(dimensions.collect()),
+    };
+    Some(Sample {
+        series: Series::new(caller.account, &caller.region, metric, Some(unit)),
+        at_ms: sample.timestamp_ms,
+        point: Point::of_all(sample.values.into_iter().map(|value| (value, 1.0)))?,
+        is_high_resolution: sample.is_high_resolution,
+    })
+}

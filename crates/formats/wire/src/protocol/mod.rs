@@ -5,6 +5,7 @@ mod encode;
 pub mod event_stream;
 pub mod form;
 pub mod gzip;
+pub(crate) mod header;
 pub mod json;
 mod json_text;
 pub mod member;

@@ -83,7 +83,7 @@ pub fn headers(head: &Parts) -> BTreeMap<String, String> {
     for name in head.headers.keys() {
         let values = head.headers.get_all(name).iter();
         let values: Vec<_> = values
-            .map(|value| String::from_utf8_lossy(value.as_bytes()))
+            .map(|value| crate::protocol::header::text(value.as_bytes()))
             .collect();
         headers.insert(name.to_string(), values.join(","));
     }

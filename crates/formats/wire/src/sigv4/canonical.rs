@@ -111,7 +111,7 @@ fn write_value(text: &mut Vec<u8>, value: &[u8]) {
     if is_word(value) {
         return text.extend_from_slice(value);
     }
-    let value = String::from_utf8_lossy(value);
+    let value = crate::protocol::header::text(value);
     for (n, word) in value.split_ascii_whitespace().enumerate() {
         if n > 0 {
             text.push(b' ');

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use http::StatusCode;
 use levada_engine::proto::{BlobCondition, BlobWrite, ListBlobs};
-use levada_host::clock::iso_ms;
 use levada_host::tags;
 use levada_host::web::response::{self, HttpResponse};
 use levada_types::Region;
@@ -166,7 +165,7 @@ pub(super) async fn list(call: &Call<'_>) -> Result<HttpResponse> {
         xml::owner(out, caller.account);
         out.open("Buckets");
         for bucket in page {
-            let created = iso_ms(bucket.store.created_at_ms());
+            let created = xml::timestamp(bucket.store.created_at_ms());
             xml::element(
                 out,
                 "Bucket",

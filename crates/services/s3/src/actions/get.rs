@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use futures::TryStreamExt as _;
 use http::{Method, StatusCode};
 use levada_host::limits::SMALL_BYTES_MAX;
@@ -15,7 +16,7 @@ use crate::limits::CHUNK_TIMEOUT;
 use crate::model::lifecycle::Lifecycle;
 use crate::model::object::{Metadata, Object};
 use crate::protocol::payload::Source;
-use crate::protocol::request::{CONTENT_HEADERS, Request, encode_key};
+use crate::protocol::request::{CONTENT_HEADERS, Request, USER_METADATA_PREFIX, encode_key};
 use crate::protocol::xml::set_header;
 use crate::protocol::{range, xml};
 use crate::storage::bucket::{Bucket, attribute};
@@ -162,7 +163,16 @@ fn set_object_headers(
     set_header(response, "accept-ranges", "bytes");
     set_header(response, "content-type", "binary/octet-stream");
     for (name, value) in &metadata.headers {
-        set_header(response, name, value);
+        if name.starts_with(USER_METADATA_PREFIX) && !value.is_ascii() {
+            // RFC 2047.
+            set_header(
+                response,
+                name,
+                &format!("=?UTF-8?B?{}?=", BASE64_STANDARD.encode(value)),
+            );
+        } else {
+            set_header(response, name, value);
+        }
     }
     for name in CONTENT_HEADERS {
         if let Some(value) = request.parameter(&format!("response-{name}")) {

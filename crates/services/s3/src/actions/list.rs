@@ -1,7 +1,6 @@
 //! Lists objects and multipart uploads.
 
 use levada_engine::proto::{BlobPage, ListBlobs};
-use levada_host::clock::iso_ms;
 use levada_host::web::response::HttpResponse;
 use levada_types::{from_hex, hex};
 use levada_wire::protocol::xml::XmlWriter;
@@ -160,7 +159,7 @@ pub(super) async fn objects(call: &Call<'_>) -> Result<HttpResponse> {
                 out.text_element("IsLatest", "true");
             }
             // Milliseconds are retained, so that `aws s3 sync` does not upload a file again that was written in the same second.
-            out.text_element("LastModified", &iso_ms(blob.modified_at));
+            out.text_element("LastModified", &xml::timestamp(blob.modified_at));
             out.text_element("ETag", &metadata.quoted_etag());
             out.text_element("Size", &blob.size().to_string());
             out.text_element("StorageClass", "STANDARD");
@@ -210,7 +209,7 @@ pub(super) async fn uploads(call: &Call<'_>) -> Result<HttpResponse> {
             out.open("Upload");
             listing.write_key(out, "Key", Some(key));
             out.text_element("UploadId", id);
-            out.text_element("Initiated", &iso_ms(blob.modified_at));
+            out.text_element("Initiated", &xml::timestamp(blob.modified_at));
             out.text_element("StorageClass", "STANDARD");
             xml::owner(out, bucket.owner());
             out.close("Upload");

@@ -1,7 +1,6 @@
 //! `PutObject` and `CopyObject`.
 
 use http::StatusCode;
-use levada_host::clock::iso_ms;
 use levada_host::web::response::HttpResponse;
 use levada_wire::protocol::xml::XmlWriter;
 
@@ -44,6 +43,8 @@ pub(super) async fn copy(call: &Call<'_>) -> Result<HttpResponse> {
         .transpose()?;
     if headers.is_none()
         && algorithm.is_none()
+        && request.header("x-amz-storage-class").is_none()
+        && request.header("x-amz-server-side-encryption").is_none()
         && request.copy_source()? == (request.bucket.clone(), request.key.clone())
     {
         return Err(Code::InvalidRequest.error("This copy request is illegal because it is trying to copy an object to itself without changing the object's metadata."));
@@ -128,7 +129,7 @@ pub(super) fn uploaded(metadata: &Metadata) -> HttpResponse {
 }
 
 pub(super) fn write_summary(out: &mut XmlWriter<'_>, metadata: &Metadata, modified_ms: u64) {
-    out.text_element("LastModified", &iso_ms(modified_ms));
+    out.text_element("LastModified", &xml::timestamp(modified_ms));
     out.text_element("ETag", &metadata.quoted_etag());
     if let Some(checksum) = &metadata.checksum {
         out.text_element(&checksum.element(), &checksum.value);

@@ -20,7 +20,7 @@ pub(crate) const CONTENT_HEADERS: [&str; 6] = [
     "content-type",
     "expires",
 ];
-const USER_METADATA_PREFIX: &str = "x-amz-meta-";
+pub(crate) const USER_METADATA_PREFIX: &str = "x-amz-meta-";
 
 /// The prefix of a header, its one accepted value, and the feature that other values require.
 const UNSUPPORTED_HEADERS: &[(&str, &str, &str)] = &[

@@ -67,6 +67,11 @@ pub(crate) fn element(xml: &mut XmlWriter<'_>, name: &str, children: &[(&str, &s
     xml.close(name);
 }
 
+/// S3 reports whole seconds, so that a listing agrees with `Last-Modified`.
+pub(crate) fn timestamp(ms: u64) -> String {
+    levada_host::clock::iso_ms(ms - ms % 1_000)
+}
+
 pub(crate) fn owner(xml: &mut XmlWriter<'_>, account: AccountId) {
     element(xml, "Owner", &[("ID", &account.to_string())]);
 }

@@ -235,6 +235,10 @@ pub(crate) struct TargetRow {
     pub(crate) settings: Target,
     /// The principal that added the target, for the policies of other accounts.
     pub(crate) requester: Requester,
+    /// False for targets of earlier releases, which continue to receive the output that [`Template::strict`] rejects.
+    ///
+    /// [`Template::strict`]: crate::rules::template::Template::strict
+    pub(crate) has_strict_template: bool,
 }
 
 impl Target {

@@ -231,6 +231,16 @@ impl Rule {
     }
 }
 
+/// The services that emit events.
+const AWS_SOURCES: [&str; 3] = ["aws.cloudwatch", "aws.events", "aws.s3"];
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+struct SourcePattern {
+    source: Vec<String>,
+    detail_type: Vec<String>,
+}
+
 impl ResourceType for Rule {
     const SCHEMA: Schema = Schema {
         // `Name` is not the name property: on another bus, a replacement can have the same name.
@@ -250,6 +260,29 @@ impl ResourceType for Rule {
             findings
                 .errors
                 .push(format!("ScheduleExpression {text:?} is not valid"));
+        }
+        let pattern = self
+            .event_pattern
+            .as_ref()
+            .and_then(|pattern| serde_json::from_str::<SourcePattern>(&pattern.0).ok());
+        let SourcePattern {
+            source,
+            detail_type,
+        } = pattern.unwrap_or_default();
+        let absent = source
+            .iter()
+            .filter(|source| source.starts_with("aws.") && !AWS_SOURCES.contains(&source.as_str()));
+        if let Some(name) = absent
+            .chain(
+                detail_type
+                    .iter()
+                    .filter(|name| name.ends_with("via CloudTrail")),
+            )
+            .next()
+        {
+            findings
+                .ignored
+                .push(format!("EventPattern (Levada emits no {name:.100} events)"));
         }
     }
 

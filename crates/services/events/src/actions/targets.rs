@@ -26,6 +26,7 @@ pub(super) async fn put(
             uuid: random::uuid().text().to_string(),
             settings: settings.clone(),
             requester: requester(call.caller),
+            has_strict_template: true,
         };
         let target = CompiledTarget::new(&key, row)
             .map_err(|message| ErrorKind::Validation.error(message))?;

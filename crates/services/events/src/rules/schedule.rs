@@ -29,10 +29,17 @@ enum Kind {
     },
 }
 
+/// AWS accepts a comma after each field.
+fn cron_fields(text: &str) -> Vec<&str> {
+    text.split_whitespace()
+        .map(|field| field.strip_suffix(',').unwrap_or(field))
+        .collect()
+}
+
 impl Schedule {
     /// Whether a new rule may use the expression. [`Self::parse`] also accepts some that only stored rules can have.
     pub fn is_valid(text: &str) -> bool {
-        let fields: Vec<_> = text.trim_end_matches(')').split_whitespace().collect();
+        let fields = cron_fields(text.trim_end_matches(')'));
         if text.starts_with("cron")
             && let [.., weekday, years] = fields[..]
         {
@@ -55,7 +62,7 @@ impl Schedule {
         let fields: Vec<_> = arguments.split_whitespace().collect();
         match (function, fields.as_slice()) {
             ("rate", &[count, unit]) => rate(count.parse().ok()?, unit).map(Self),
-            ("cron", fields) => cron(fields).map(Self),
+            ("cron", _) => cron(&cron_fields(arguments)).map(Self),
             _ => None,
         }
     }
@@ -167,6 +174,7 @@ mod tests {
     #[test]
     fn finds_the_first_occurrence() {
         for (text, expected) in [
+            ("cron(0, 8, ?, *, MON-FRI, *)", Some("2025-01-01T08:00:00Z")),
             ("rate(2 hours)", Some("2025-01-01T02:00:30Z")),
             ("cron(0/15 * * * ? *)", Some("2025-01-01T00:15:00Z")),
             ("cron(0 22-4/3 * * ? *)", Some("2025-01-01T01:00:00Z")),

@@ -79,7 +79,10 @@ impl CompiledTarget {
                 ));
             }
         }
-        let (destination, input) = (Destination::parse(&arn, settings)?, Input::parse(settings)?);
+        let (destination, input) = (
+            Destination::parse(&arn, settings)?,
+            Input::parse(settings, row.has_strict_template)?,
+        );
         match (&destination, &input) {
             (Destination::Bus(bus), _) if *bus == rule.bus => {
                 return Err("Source EventBus and Target EventBus must not be the same.".to_owned());
@@ -233,7 +236,7 @@ impl Destination {
 }
 
 impl Input {
-    fn parse(target: &Target) -> Result<Self, String> {
+    fn parse(target: &Target, is_strict: bool) -> Result<Self, String> {
         let id = &target.id;
         let [constant, input_path] = [&target.input, &target.input_path]
             .map(|text| text.as_deref().filter(|text| !text.is_empty()));
@@ -254,7 +257,13 @@ impl Input {
                 }
                 let template = Template::parse(&transformer.input_template, &paths);
                 template
-                    .map(Self::Template)
+                    .map(|template| {
+                        Self::Template(if is_strict {
+                            template.strict()
+                        } else {
+                            template
+                        })
+                    })
                     .map_err(|problem| format!("InputTemplate for target {id} {problem}."))
             }
             _ => Err(format!(

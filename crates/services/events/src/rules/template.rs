@@ -23,6 +23,7 @@ pub struct Template {
     variables: Vec<Variable>,
     /// Whether the output is a sequence of JSON values. As on AWS, only the first value must be valid to add the target.
     is_json: bool,
+    is_strict: bool,
 }
 
 /// Compact, because it can take as few as three characters.
@@ -127,7 +128,15 @@ impl Template {
             placeholders: placeholders.into(),
             variables,
             is_json,
+            is_strict: false,
         })
+    }
+
+    /// In a template that is a JSON object, AWS does not remove the quotes of an object or array inside a string, so the output
+    /// is invalid. This makes rendering fail in the same case.
+    pub(crate) fn strict(mut self) -> Self {
+        self.is_strict = self.text.trim_start().starts_with('{');
+        self
     }
 
     /// How often rendering reads an event at most.
@@ -150,6 +159,11 @@ impl Template {
                 .entry(index)
                 .or_insert_with(|| self.variables[index].value(rule, event));
             if placeholder.in_string {
+                if self.is_strict && value.starts_with(['{', '[']) && value.contains('"') {
+                    return Err(
+                        "The transformed event is not valid JSON. Remove the quotes around the placeholder of an object or array.",
+                    );
+                }
                 push_unquoted(&mut output, value);
             } else {
                 output.push_str(value);

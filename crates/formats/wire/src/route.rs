@@ -17,6 +17,12 @@ use crate::{s3, sigv4};
 /// Services that Levada lacks and whose REST clients expect XML errors.
 const REST_XML_SERVICES: [&str; 3] = ["cloudfront", "route53", "s3control"];
 
+/// `serverless remove` calls this action, and crashes on any error but a missing repository.
+const ECR_LOOKUP: (&str, &str) = (
+    "AmazonEC2ContainerRegistry_V20150921",
+    "DescribeRepositories",
+);
+
 /// A routed request, ready for its service to decode.
 #[derive(Debug)]
 pub struct ApiRequest<'a> {
@@ -238,6 +244,14 @@ impl Route {
                     own(name).unwrap_or_else(unsupported)
                 } else if matches!(prefix, "AmazonSNS" | "") {
                     AwsError::unknown_operation()
+                } else if (prefix, name) == ECR_LOOKUP {
+                    let code = "RepositoryNotFoundException";
+                    AwsError::sender(
+                        code,
+                        code,
+                        400,
+                        "Levada has no container repositories.".into(),
+                    )
                 } else {
                     AwsError::unknown_service(prefix)
                 };

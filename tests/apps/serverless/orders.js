@@ -1,0 +1,1 @@
+exports.handler = async ({ Records }) => Records.forEach(({ body }) => console.log(`received ${body}`));

@@ -1,5 +1,6 @@
 """Deploys CloudFormation stacks and waits for the results."""
 
+import hashlib
 import json
 import time
 from typing import Any
@@ -80,3 +81,11 @@ def outputs(stack: Stack) -> dict[str, str]:
 def physical_ids(client: Any, name: str) -> dict[str, str]:
     resources = client.list_stack_resources(StackName=name)["StackResourceSummaries"]
     return {resource["LogicalResourceId"]: resource.get("PhysicalResourceId", "") for resource in resources}
+
+
+def nested(s3: Any, bucket: str, body: dict[str, Any], key: str = "", **properties: Any) -> dict[str, Any]:
+    """Uploads a template, and returns the resource that deploys it."""
+    text = json.dumps(body).encode()
+    key = key or hashlib.sha256(text).hexdigest()
+    s3.put_object(Bucket=bucket, Key=key, Body=text)
+    return resource("AWS::CloudFormation::Stack", TemplateURL=f"https://{bucket}.s3.amazonaws.com/{key}", **properties)

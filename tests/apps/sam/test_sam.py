@@ -5,6 +5,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+from generator import STAGE, generate
 from samtranslator.parser.parser import Parser
 from samtranslator.translator.translator import Translator
 from samtranslator.yaml_helper import yaml_parse
@@ -51,6 +52,8 @@ def comparable(resource):
         properties |= {"ManagedPolicyArns": sorted(properties["ManagedPolicyArns"]), "Policies": None}
     if resource["Type"] == "AWS::Lambda::EventSourceMapping":
         properties = {"BatchSize": 10, "Enabled": True} | properties
+    if properties.get("Code", {}).get("S3Key") == STAGE:
+        properties["Code"]["S3Key"] = "live"
     if properties.get("Principal") == "logs.amazonaws.com":
         del properties["SourceArn"]
     return resource["Type"], resource.get("Condition"), resource.get("DeletionPolicy"), properties
@@ -67,11 +70,7 @@ def test_the_transform_agrees_with_the_translator(node, monkeypatch):
     monkeypatch.setenv("AWS_DEFAULT_REGION", "us-east-1")
     expected = Translator({}, Parser()).translate(yaml_parse(text), {})
     actual = stacks.get_template(StackName="features", TemplateStage="Processed")["TemplateBody"]
-    expected, actual = json.loads(json.dumps([expected, actual]), object_hook=split_attribute)
-    assert actual["Resources"].keys() == expected["Resources"].keys()
-    for name, resource in expected["Resources"].items():
-        assert comparable(actual["Resources"][name]) == comparable(resource), name
-    assert actual["Outputs"] == expected["Outputs"]
+    assert_same_resources(actual, expected)
     try:
         stacks.get_waiter("stack_create_complete").wait(StackName="features", WaiterConfig={"Delay": 1})
     finally:
@@ -83,6 +82,26 @@ def test_the_transform_agrees_with_the_translator(node, monkeypatch):
         )
     stacks.delete_stack(StackName="features")
     stacks.get_waiter("stack_delete_complete").wait(StackName="features", WaiterConfig={"Delay": 1})
+
+
+def test_generated_templates_agree_with_the_translator(monkeypatch, subtests):
+    monkeypatch.setenv("AWS_DEFAULT_REGION", "us-east-1")
+    with hosting_node("open") as node:
+        stacks = client(node, "cloudformation")
+        for seed in range(200):
+            with subtests.test(seed=seed):
+                text, names = json.dumps(generate(seed)), {"StackName": f"seed{seed}", "ChangeSetName": "first"}
+                stacks.create_change_set(**names, ChangeSetType="CREATE", TemplateBody=text, Capabilities=["CAPABILITY_IAM"])
+                actual = stacks.get_template(**names, TemplateStage="Processed")["TemplateBody"]
+                assert_same_resources(actual, Translator({}, Parser()).translate(json.loads(text), {}))
+
+
+def assert_same_resources(actual, expected):
+    expected, actual = json.loads(json.dumps([expected, actual]), object_hook=split_attribute)
+    assert actual["Resources"].keys() == expected["Resources"].keys()
+    for name, resource in expected["Resources"].items():
+        assert comparable(actual["Resources"][name]) == comparable(resource), name
+    assert actual.get("Outputs") == expected.get("Outputs")
 
 
 def split_attribute(fields):

@@ -609,9 +609,11 @@ pub struct Stack {
     pub role_arn: Option<String>,
     pub tags: Option<Vec<Tag>>,
     pub enable_termination_protection: Option<bool>,
+    pub parent_id: Option<String>,
+    pub root_id: Option<String>,
     pub drift_information: Option<StackDriftInformation>,
 }
-structure!(Stack { stack_id "StackId" stack_name "StackName" change_set_id "ChangeSetId" description "Description" parameters "Parameters" creation_time "CreationTime" deletion_time "DeletionTime" last_updated_time "LastUpdatedTime" rollback_configuration "RollbackConfiguration" stack_status "StackStatus" stack_status_reason "StackStatusReason" disable_rollback "DisableRollback" notification_arns "NotificationARNs" timeout_in_minutes "TimeoutInMinutes" capabilities "Capabilities" outputs "Outputs" role_arn "RoleARN" tags "Tags" enable_termination_protection "EnableTerminationProtection" drift_information "DriftInformation" });
+structure!(Stack { stack_id "StackId" stack_name "StackName" change_set_id "ChangeSetId" description "Description" parameters "Parameters" creation_time "CreationTime" deletion_time "DeletionTime" last_updated_time "LastUpdatedTime" rollback_configuration "RollbackConfiguration" stack_status "StackStatus" stack_status_reason "StackStatusReason" disable_rollback "DisableRollback" notification_arns "NotificationARNs" timeout_in_minutes "TimeoutInMinutes" capabilities "Capabilities" outputs "Outputs" role_arn "RoleARN" tags "Tags" enable_termination_protection "EnableTerminationProtection" parent_id "ParentId" root_id "RootId" drift_information "DriftInformation" });
 impl Eq for Stack {}
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
@@ -719,9 +721,11 @@ pub struct StackSummary {
     pub deletion_time: Option<Timestamp>,
     pub stack_status: StackStatus,
     pub stack_status_reason: Option<String>,
+    pub parent_id: Option<String>,
+    pub root_id: Option<String>,
     pub drift_information: Option<StackDriftInformationSummary>,
 }
-structure!(StackSummary { stack_id "StackId" stack_name "StackName" template_description "TemplateDescription" creation_time "CreationTime" last_updated_time "LastUpdatedTime" deletion_time "DeletionTime" stack_status "StackStatus" stack_status_reason "StackStatusReason" drift_information "DriftInformation" });
+structure!(StackSummary { stack_id "StackId" stack_name "StackName" template_description "TemplateDescription" creation_time "CreationTime" last_updated_time "LastUpdatedTime" deletion_time "DeletionTime" stack_status "StackStatus" stack_status_reason "StackStatusReason" parent_id "ParentId" root_id "RootId" drift_information "DriftInformation" });
 impl Eq for StackSummary {}
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]

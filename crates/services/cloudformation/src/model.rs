@@ -15,10 +15,11 @@ use crate::shapes::{
     Capability, Change, ExecutionStatus, OnFailure, OnStackFailure, Output, ResourceStatus,
     StackStatus,
 };
+use crate::template::scalar::Dialect;
 
 /// Bytes of a status reason.
 const REASON_BYTES_MAX: usize = 2_048;
-const STACK_TYPE: &str = "AWS::CloudFormation::Stack";
+pub(crate) const STACK_TYPE: &str = "AWS::CloudFormation::Stack";
 
 /// A stack's ARN.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +100,17 @@ pub(crate) struct Stack {
     pub(crate) operation: Operation,
     /// The number of the last operation that deployed all resources; 0 if there was none.
     pub(crate) committed: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) nesting: Option<Nesting>,
+}
+
+/// The position of a nested stack.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Nesting {
+    pub(crate) parent: StackId,
+    pub(crate) root: StackId,
+    /// 1 for a child of the root.
+    pub(crate) depth: u32,
 }
 
 impl Stack {
@@ -119,12 +131,26 @@ impl Stack {
             change_sets: Vec::new(),
             operation: Operation::default(),
             committed: 0,
+            nesting: None,
         }
     }
 
     /// Whether an operation is running.
     pub(crate) fn is_busy(&self) -> bool {
         self.status != StackStatus::ReviewInProgress && self.status.name().ends_with("_IN_PROGRESS")
+    }
+
+    /// The dialect of its next deployment.
+    pub(crate) fn dialect(&self) -> Dialect {
+        if self.operation.number == 0 {
+            Dialect::Aws
+        } else {
+            self.deployment.dialect
+        }
+    }
+
+    pub(crate) fn depth(&self) -> u32 {
+        self.nesting.as_ref().map_or(0, |nesting| nesting.depth)
     }
 
     pub(crate) fn is_deleted(&self) -> bool {
@@ -155,6 +181,7 @@ impl Stack {
 #[serde(default)]
 pub(crate) struct Deployment {
     pub(crate) template: Blob,
+    pub(crate) dialect: Dialect,
     /// The result of the template's transforms, if it has any.
     pub(crate) processed: Option<Blob>,
     pub(crate) description: Option<String>,
@@ -253,6 +280,8 @@ pub(crate) struct Operation {
     pub(crate) is_forced: bool,
     pub(crate) deadline_ms: Option<u64>,
     pub(crate) is_cancelled: bool,
+    /// Whether an update ends before its cleanup, so that the parent stack can still roll it back.
+    pub(crate) is_provisional: bool,
 }
 
 /// The caller who started an operation.

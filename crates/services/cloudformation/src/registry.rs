@@ -6,6 +6,8 @@ use levada_host::Failure;
 use levada_host::stacks::{Physical, Provider, ResourceType, Schema, StackContext};
 use serde::Deserialize;
 
+use crate::model::STACK_TYPE;
+
 const REPOSITORY_NAME_LEN_MAX: usize = 256;
 
 pub(crate) struct Registry(BTreeMap<&'static str, Provider>);
@@ -22,12 +24,18 @@ impl Registry {
         )
     }
 
-    /// `None` for custom resources and unsupported types.
+    /// `None` for custom resources, nested stacks and unsupported types.
     pub(crate) fn get(&self, type_name: &str) -> Option<&Provider> {
         self.0.get(type_name)
     }
 
     pub(crate) fn schema(&self, type_name: &str) -> Schema {
+        if type_name == STACK_TYPE {
+            return Schema {
+                tags_property: Some("Tags"),
+                ..Schema::new(STACK_TYPE)
+            };
+        }
         self.get(type_name)
             .map_or(Schema::new(""), |provider| provider.schema)
     }

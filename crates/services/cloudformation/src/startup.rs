@@ -7,11 +7,10 @@ use levada_types::boxed;
 
 use crate::actions::call::Call;
 use crate::actions::operations::{self, NO_UPDATES};
-use crate::model::{Event, Stack, new_uuid};
+use crate::model::{Stack, new_uuid};
 use crate::shapes::{
     Capability, CreateStackInput, DeleteStackInput, StackStatus, UpdateStackInput,
 };
-use crate::store::table::{Group, decode};
 
 #[boxed]
 pub(crate) async fn deploy(
@@ -73,23 +72,6 @@ pub(crate) async fn deploy(
 
 async fn describe_failure(call: &Call<'_>, stack: &Stack) -> Result<String, Failure> {
     let mut lines = vec![format!("The stack is in state {}.", stack.status)];
-    for (_, bytes) in call
-        .store
-        .all(&Group::events(&stack.id))
-        .await?
-        .iter()
-        .rev()
-    {
-        let event: Event = decode(bytes)?;
-        if event.client_token == stack.operation.client_token
-            && (event.status.ends_with("FAILED") || event.status.contains("ROLLBACK"))
-        {
-            lines.extend(
-                event
-                    .reason
-                    .map(|reason| format!("{}: {reason}", event.logical_id)),
-            );
-        }
-    }
+    lines.extend(call.store.failure_reasons(stack).await?);
     Ok(lines.join("\n"))
 }

@@ -15,7 +15,7 @@ pub const UNRESOLVED: &str = "{{changeSet:KNOWN_AFTER_APPLY}}";
 const ERROR_PREFIX: &str = "property ";
 
 /// Reads properties. The result contains defaults in place of the values that `errors` reports.
-pub(super) fn read<T: DeserializeOwned>(value: &Value, errors: &mut Vec<String>) -> Option<T> {
+pub fn read<T: DeserializeOwned>(value: &Value, errors: &mut Vec<String>) -> Option<T> {
     let found = RefCell::default();
     let result = T::deserialize(Reader {
         value,

@@ -9,6 +9,6 @@ mod properties;
 mod resource_type;
 
 pub use context::{Optional, Output, Session, StackContext, encode, entries, invalid};
-pub use lenient::UNRESOLVED;
+pub use lenient::{UNRESOLVED, read as read_properties};
 pub use properties::{Attributes, JsonText, Shape, TagList, attribute_changes, attributes};
 pub use resource_type::{Findings, Handler, Physical, Provider, ResourceType, Retention, Schema};

@@ -92,6 +92,8 @@ pub struct Schema {
     pub policy_targets: Option<&'static str>,
     /// Other properties whose change replaces the resource, as `Name` or `Outer.Inner`. `*` means all properties.
     pub replacing: &'static [&'static str],
+    /// Compares the old and new properties, and returns one that replaces the resource only for some changes.
+    pub replacing_change: fn(&Value, &Value) -> Option<&'static str>,
     /// The default values of replacing properties. Writing one out is no change.
     pub defaults: &'static [(&'static str, &'static str)],
     /// Properties that are accepted and reported as ignored, as `Name` or `Outer.Inner`. Paths omit list indexes.
@@ -111,6 +113,7 @@ impl Schema {
             tags_property: None,
             policy_targets: None,
             replacing: &[],
+            replacing_change: |_, _| None,
             defaults: &[],
             ignored: &[],
             attributes: &[],

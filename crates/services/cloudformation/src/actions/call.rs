@@ -11,7 +11,7 @@ use levada_types::boxed;
 use levada_wire::AwsError;
 
 use crate::limits::STACK_NAME_LEN_MAX;
-use crate::model::{Event, Operation, Requester, Stack, StackId, new_uuid};
+use crate::model::{Event, Nesting, Operation, Requester, Stack, StackId, new_uuid};
 use crate::session::SERVICE_PRINCIPAL;
 use crate::shapes::{Action, ErrorKind, StackStatus};
 use crate::state::State;
@@ -34,6 +34,8 @@ pub(crate) struct Call<'a> {
     pub(super) state: &'a State,
     pub(crate) store: Store,
     pub(super) action: Action,
+    /// Set if a parent stack makes the request.
+    pub(crate) nesting: Option<Nesting>,
 }
 
 impl<'a> Call<'a> {
@@ -49,6 +51,7 @@ impl<'a> Call<'a> {
             state,
             store: Store::of(host),
             action,
+            nesting: None,
         }
     }
 
@@ -176,19 +179,20 @@ impl<'a> Call<'a> {
     }
 
     /// The stack's next operation, with default options.
-    pub(super) fn operation(&self, stack: &Stack, client_token: Option<&str>) -> Operation {
+    pub(crate) fn operation(&self, stack: &Stack, client_token: Option<&str>) -> Operation {
         Operation {
             number: stack.operation.number + 1,
             action: self.action.name().to_owned(),
             client_token: client_token.map(str::to_owned),
             requester: Requester::of(self.host, self.caller),
             secret: new_uuid(),
+            is_provisional: self.nesting.is_some() && self.action == Action::UpdateStack,
             ..Operation::default()
         }
     }
 
     /// Starts the stack's new operation, and discards the change sets that it makes obsolete.
-    pub(super) async fn start(
+    pub(crate) async fn start(
         &self,
         old: &Stored,
         mut stack: Stack,
@@ -205,7 +209,7 @@ impl<'a> Call<'a> {
     }
 
     #[boxed]
-    pub(super) async fn save(
+    pub(crate) async fn save(
         &self,
         old: &Stored,
         stack: &Stack,

@@ -52,6 +52,8 @@ fn describe(stack: Stack) -> api::Stack {
     api::Stack {
         enable_termination_protection: (!stack.is_deleted()).then_some(stack.is_protected),
         stack_id: Some(stack.id.arn()),
+        parent_id: stack.nesting.as_ref().map(|nesting| nesting.parent.arn()),
+        root_id: stack.nesting.as_ref().map(|nesting| nesting.root.arn()),
         stack_name: stack.id.name,
         parameters: parameters(&stack.deployment),
         tags: Some(tags(&stack.deployment)),
@@ -117,6 +119,8 @@ pub(super) async fn stack_summaries(
         .map(describe)
         .map(|stack| api::StackSummary {
             stack_id: stack.stack_id,
+            parent_id: stack.parent_id,
+            root_id: stack.root_id,
             stack_name: stack.stack_name,
             template_description: stack.description,
             creation_time: stack.creation_time,

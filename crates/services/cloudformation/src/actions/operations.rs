@@ -50,7 +50,8 @@ pub(super) fn set_deployment(stack: &mut Stack, deployment: Deployment) -> Statu
         Status::CreateFailed | Status::UpdateFailed => {
             stack.operation.on_failure = Some(OnFailure::DoNothing)
         }
-        _ => stack.previous = Some(old),
+        // After a provisional update, a rollback still returns to the deployment before it.
+        _ => stack.previous = stack.previous.take().or(Some(old)),
     }
     Status::UpdateInProgress
 }
@@ -86,6 +87,7 @@ pub(crate) async fn create(
         deployment: prepared.deployment,
         role_arn: prepared.role_arn,
         is_protected: input.enable_termination_protection == Some(true),
+        nesting: call.nesting.clone(),
         timeout_minutes: input.timeout_in_minutes,
         operation: Operation {
             on_failure: input.on_failure.or(no_rollback),
@@ -157,7 +159,7 @@ pub(crate) async fn delete(call: &Call<'_>, input: &DeleteStackInput) -> Result<
     ) {
         return Ok(());
     }
-    if stack.is_protected {
+    if stack.is_protected || is_root_protected(call, &stack).await? {
         return Err(invalid(format!(
             "Stack [{name}] cannot be deleted while TerminationProtection is enabled"
         )));
@@ -206,6 +208,15 @@ pub(crate) async fn delete(call: &Call<'_>, input: &DeleteStackInput) -> Result<
     }
     call.wait_briefly(&old.stack.id).await;
     Ok(())
+}
+
+/// A root stack's termination protection covers its nested stacks, except against their parents.
+async fn is_root_protected(call: &Call<'_>, stack: &Stack) -> Result<bool, Failure> {
+    let (Some(nesting), None) = (&stack.nesting, &call.nesting) else {
+        return Ok(false);
+    };
+    let root = call.store.reload(&nesting.root).await?;
+    Ok(root.is_some_and(|root| root.stack.is_protected))
 }
 
 fn logical_ids(ids: Option<&[String]>) -> Result<std::collections::BTreeSet<String>, Failure> {

@@ -21,8 +21,9 @@ use crate::shapes::{self, Action, Capability, Change, ErrorKind, Tag};
 use crate::store::stacks::Stored;
 use crate::store::table::encode;
 use crate::template::evaluate::Scope;
+use crate::template::scalar::Dialect;
 use crate::template::sections::Template;
-use crate::template::{syntax, transform};
+use crate::template::syntax;
 use crate::workers::notifications;
 
 /// Errors that one response lists.
@@ -105,7 +106,7 @@ impl Submission<'_> {
         let text = self.template(call, old).await?;
         let mut findings = Findings::default();
         let (root, original) = call
-            .evaluate(|budget| parse(&text, budget, &mut findings))
+            .evaluate(|budget| parse(&text, old.dialect(), budget, &mut findings))
             .await?;
         let mut stack = old.clone();
         let requester = call.use_role(&mut stack, self.role_arn).await?;
@@ -211,6 +212,7 @@ impl Submission<'_> {
             ));
         }
         Ok(Deployment {
+            dialect: stack.dialect(),
             tags,
             capabilities: self.capabilities.to_vec(),
             notification_arns: self
@@ -337,10 +339,14 @@ impl Submission<'_> {
 
 fn parse(
     text: &str,
+    dialect: Dialect,
     budget: &Budget,
     findings: &mut Findings,
 ) -> Result<(Value, Template), Failure> {
-    let root = syntax::parse(text).map_err(format_error)?;
+    let root = syntax::parse_as(text, dialect).map_err(format_error)?;
+    if dialect == Dialect::Legacy && syntax::parse(text).as_ref() != Ok(&root) {
+        findings.ignored.push("the types of unquoted values such as yes and 9.90, because an earlier release created this stack".to_owned());
+    }
     let template = Template::read(root.clone()).map_err(format_error)?;
     template.report_patterns(budget, findings);
     Ok((root, template))
@@ -354,12 +360,8 @@ fn expand(
     deployment: &Deployment,
     findings: &mut Findings,
 ) -> Result<(Scope, Option<String>), Failure> {
-    let values = deployment
-        .parameters
-        .iter()
-        .map(|(name, parameter)| (name.clone(), parameter.effective().to_owned()))
-        .collect();
-    transform::apply(&mut root, &original.transforms, &values, findings);
+    definition::transform(&mut root, original, &stack.id, deployment, findings)
+        .map_err(format_error)?;
     let processed = (!original.transforms.is_empty()).then(|| root.to_string());
     if processed
         .as_ref()

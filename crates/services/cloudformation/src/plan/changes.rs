@@ -2,18 +2,21 @@
 
 use std::collections::BTreeSet;
 
+use levada_host::stacks::UNRESOLVED;
 use serde_json::Value;
 
 use super::definition::{define, outputs, replacing_changes};
 use crate::graph::{self, Dependencies};
-use crate::model::{Definition, Deployment, Instance, Retention, Stack, current_instances};
+use crate::model::{
+    Definition, Deployment, Instance, Retention, STACK_TYPE, Stack, current_instances,
+};
 use crate::registry::{Registry, is_custom};
 use crate::shapes::{
     Change, ChangeAction, ChangeSource, ChangeType, EvaluationType, PolicyAction, Replacement,
     RequiresRecreation, ResourceAttribute, ResourceChange, ResourceChangeDetail,
     ResourceTargetDefinition,
 };
-use crate::template::evaluate::{Deployed, Evaluator, Scope};
+use crate::template::evaluate::{Deployed, Evaluator, OTHER_ATTRIBUTES, Scope};
 use crate::template::sections::Resource;
 use crate::template::tree;
 
@@ -50,6 +53,17 @@ impl Comparison<'_> {
             let modification = self
                 .modification(resource, instance, &deployed)
                 .map_err(|error| format!("{id}: {error}"))?;
+            if instance.type_name == STACK_TYPE {
+                // Its template is read only during the deployment, so any change makes its outputs unknown.
+                let unchanged = instance.physical.clone().filter(|_| modification.is_none());
+                deployed.extend(
+                    unchanged.map(|physical| {
+                        (id.to_owned(), physical.with(OTHER_ATTRIBUTES, UNRESOLVED))
+                    }),
+                );
+                changes.push(modification.unwrap_or_else(|| automatic_change(instance)));
+                continue;
+            }
             if modification
                 .as_ref()
                 .is_none_or(|change| change.replacement == Some(Replacement::False))
@@ -223,6 +237,26 @@ impl Comparison<'_> {
             }
         }
         Ok(details)
+    }
+}
+
+/// As on AWS, every update includes the nested stacks.
+fn automatic_change(instance: &Instance) -> ResourceChange {
+    let target = ResourceTargetDefinition {
+        attribute: Some(ResourceAttribute::Properties),
+        name: None,
+        requires_recreation: Some(RequiresRecreation::Never),
+    };
+    let detail = ResourceChangeDetail {
+        evaluation: Some(EvaluationType::Dynamic),
+        ..detail(&target, ChangeSource::Automatic, None)
+    };
+    ResourceChange {
+        physical_resource_id: instance.physical_id(),
+        replacement: Some(Replacement::False),
+        scope: Some(vec![ResourceAttribute::Properties]),
+        details: Some(vec![detail]),
+        ..change(ChangeAction::Modify, &instance.logical_id, STACK_TYPE)
     }
 }
 

@@ -6,13 +6,14 @@ use levada_host::expressions::{Budget, evaluate_offline};
 use levada_host::stacks::{Findings, Provider};
 use levada_types::{AccountId, Region};
 
-use super::definition::scope;
+use super::definition::{scope, transform};
 use super::validate::validate;
 use crate::model::{Deployment, Parameter, StackId};
 use crate::registry::Registry;
 use crate::template::parameters::check_size;
+use crate::template::scalar::Dialect;
 use crate::template::sections::Template;
-use crate::template::{syntax, transform};
+use crate::template::syntax;
 
 /// Lists the unsupported and ignored parts of a template. A parameter without a value or default can have any value.
 #[expect(clippy::disallowed_methods, reason = "for the CLI")]
@@ -75,7 +76,6 @@ fn check(
         check_size(name, value.as_deref().unwrap_or_default())?;
         values.extend(value.map(|value| (name.clone(), value)));
     }
-    transform::apply(&mut root, &original.transforms, &values, findings);
     let parameters = values.into_iter().map(|(name, value)| {
         (
             name,
@@ -87,6 +87,7 @@ fn check(
     });
     let deployment = Deployment {
         parameters: parameters.collect(),
+        dialect: Dialect::Aws,
         ..Deployment::default()
     };
     let stack = StackId {
@@ -95,6 +96,7 @@ fn check(
         name: "stack".to_owned(),
         uuid: "00000000-0000-0000-0000-000000000000".to_owned(),
     };
+    transform(&mut root, &original, &stack, &deployment, findings)?;
     let plan = validate(
         &scope(Template::read(root)?, &stack, &deployment)?,
         registry,

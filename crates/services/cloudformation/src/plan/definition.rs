@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_host::stacks::{Schema, TagList, UNRESOLVED};
+use levada_host::stacks::{Findings, Schema, TagList, UNRESOLVED};
 use levada_host::tags::Tags;
 use serde::Deserialize as _;
 use serde_json::{Map, Value, json};
@@ -11,8 +11,9 @@ use crate::limits::{DEPTH_MAX, NAME_LEN_MAX, PROPERTIES_BYTES_MAX, SETTINGS_BYTE
 use crate::model::{Definition, Deployment, Retention, StackId, digest};
 use crate::shapes::Output;
 use crate::template::evaluate::{Evaluator, Scope};
+use crate::template::scalar::Dialect;
 use crate::template::sections::{Resource, Template};
-use crate::template::tree;
+use crate::template::{transform, tree};
 
 pub(crate) fn scope(
     template: Template,
@@ -47,6 +48,28 @@ pub(crate) fn scope(
         variables.insert(name.clone(), declaration.typed(value));
     }
     Scope::new(template, variables, deployment.imports.clone())
+}
+
+/// Applies the transforms of `original` to its tree.
+pub(crate) fn transform(
+    root: &mut Value,
+    original: &Template,
+    stack: &StackId,
+    deployment: &Deployment,
+    findings: &mut Findings,
+) -> Result<(), String> {
+    if deployment.dialect == Dialect::Aws {
+        original.report_list_comparisons(findings);
+    }
+    let parameters = deployment.parameters.iter();
+    let inputs = transform::Inputs {
+        parameters: parameters
+            .map(|(name, parameter)| (name.clone(), parameter.effective().to_owned()))
+            .collect(),
+        bind: &|template| scope(template, stack, deployment),
+        dialect: deployment.dialect,
+    };
+    transform::apply(root, &original.transforms, &inputs, findings)
 }
 
 pub(crate) fn define(
@@ -185,6 +208,7 @@ pub(crate) fn replacing_changes(schema: &Schema, old: &Value, new: &Value) -> Ve
     paths
         .into_iter()
         .filter_map(|path| path.split('.').next())
+        .chain((schema.replacing_change)(old, new))
         .map(str::to_owned)
         .collect()
 }

@@ -4,4 +4,5 @@ pub(crate) mod capabilities;
 pub(crate) mod changes;
 pub(crate) mod check;
 pub(crate) mod definition;
+pub(crate) mod nested;
 pub(crate) mod validate;

@@ -7,9 +7,10 @@ use levada_host::tags::Tags;
 use serde_json::{Value, json};
 
 use super::definition::{checked_bytes, define, outputs};
+use super::nested::{OUTPUT_PREFIX, StackProperties};
 use crate::graph::{self, Dependencies};
 use crate::limits::NAME_LEN_MAX;
-use crate::model::truncate;
+use crate::model::{STACK_TYPE, truncate};
 use crate::registry::{Registry, is_custom};
 use crate::template::evaluate::{Deployed, Evaluator, Scope};
 use crate::template::sections::{Resource, Rule};
@@ -111,7 +112,10 @@ impl Validator<'_> {
     fn check_resource(&mut self, id: &str, resource: &Resource, tags: &Tags) -> Result<(), String> {
         let type_name = &resource.type_name;
         let provider = self.registry.get(type_name);
-        if provider.is_none() && !(is_custom(type_name) && type_name.len() <= NAME_LEN_MAX) {
+        if provider.is_none()
+            && type_name != STACK_TYPE
+            && !(is_custom(type_name) && type_name.len() <= NAME_LEN_MAX)
+        {
             return Err(format!("resource type {type_name} is not supported"));
         }
         for dependency in tree::list(resource.depends_on.as_ref()) {
@@ -144,7 +148,13 @@ impl Validator<'_> {
         let mut findings = provider
             .map(|provider| provider.check(&properties))
             .unwrap_or_default();
-        if provider.is_none() && !properties.get("ServiceToken").is_some_and(Value::is_string) {
+        if type_name == STACK_TYPE {
+            findings
+                .errors
+                .extend(StackProperties::parse(&properties).err());
+        } else if provider.is_none()
+            && !properties.get("ServiceToken").is_some_and(Value::is_string)
+        {
             findings
                 .errors
                 .push("property ServiceToken is required".into());
@@ -193,7 +203,7 @@ impl Validator<'_> {
             {
                 // The first findings remain when the status reason is truncated.
                 self.plan.findings.ignored.insert(0, truncate(&format!(
-                    "{id}: layer {arn} belongs to another account, so the function runs without it (add its content to the package or to your own layer)"
+                    "{id}: layer {arn} belongs to another account, so the function runs without it unless this account has a layer of the same name"
                 )));
             }
         }
@@ -215,6 +225,13 @@ impl Validator<'_> {
                 missing.push(id);
                 continue;
             };
+            if target.type_name == STACK_TYPE
+                && attribute
+                    .as_ref()
+                    .is_some_and(|name| !name.starts_with(OUTPUT_PREFIX))
+            {
+                self.report(subject, Err(format!("an attribute of the nested stack {id} must have the form {OUTPUT_PREFIX}NAME")));
+            }
             if let (Some(attribute), Some(provider)) =
                 (attribute, self.registry.get(&target.type_name))
                 && attribute != UNRESOLVED

@@ -72,6 +72,10 @@ impl Event<'_, '_> {
             "eventbridgerule" | "cloudwatchevent" | "schedule" => self.rule(properties),
             "schedulev2" => self.scheduler_rule(properties),
             "cloudwatchlogs" => self.log_group(properties),
+            "api" | "httpapi" => {
+                self.out.add_implicit_apis();
+                Err(format!("type {kind} is not supported"))
+            }
             _ => Err(format!("type {kind} is not supported")),
         }?;
         // AWS also ignores other keys, which usually result from wrong indentation.

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use levada_host::stacks::Findings;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::fields::Fields;
-use super::references::replace_variables;
+use crate::template::tree::replace_variables;
 
 /// The size of everything that the transform copies or generates. Without a limit, `Globals` could multiply a template's size.
 const GENERATED_BYTES_MAX: usize = 4 << 20;
@@ -34,6 +34,10 @@ pub(super) struct Expansion<'a> {
     pub(super) findings: &'a mut Findings,
     /// The logical IDs for names such as `Function.Alias`.
     pub(super) aliases: BTreeMap<String, String>,
+    /// Whether `AWS::LanguageExtensions` has run. A property that is `AWS::NoValue` then counts as absent.
+    pub(super) is_resolved: bool,
+    /// Generated conditions.
+    pub(super) conditions: BTreeMap<String, Value>,
     parameters: &'a BTreeMap<String, String>,
     generated_bytes: usize,
 }
@@ -48,8 +52,10 @@ impl<'a> Expansion<'a> {
             resources,
             findings,
             aliases: BTreeMap::new(),
+            conditions: BTreeMap::new(),
             parameters,
             generated_bytes: 0,
+            is_resolved: false,
         }
     }
 
@@ -103,6 +109,19 @@ impl<'a> Expansion<'a> {
             && self.resources.insert(id.to_owned(), resource).is_some()
         {
             self.findings.errors.push(format!("{id}: the SAM transform generates a resource with this logical ID. Rename one of them"));
+        }
+    }
+
+    /// Adds placeholders for the resources of a rejected API event, so that references to them cause no further errors.
+    pub(super) fn add_implicit_apis(&mut self) {
+        for id in [
+            "ServerlessRestApi",
+            "ServerlessRestApiProdStage",
+            "ServerlessHttpApi",
+        ] {
+            self.resources.entry(id).or_insert_with(
+                || json!({"Type": "Custom::Api", "Properties": {"ServiceToken": ""}}),
+            );
         }
     }
 

@@ -3,6 +3,8 @@
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+use crate::template::tree::is_intrinsic;
+
 /// An object whose values may be intrinsic functions.
 #[derive(Clone, Default, Serialize)]
 pub(super) struct Fields(pub(super) Map<String, Value>);
@@ -104,15 +106,6 @@ impl From<Fields> for Value {
     fn from(fields: Fields) -> Self {
         Self::Object(fields.0)
     }
-}
-
-pub(super) fn is_intrinsic(value: &Value) -> bool {
-    value.as_object().is_some_and(|fields| {
-        fields.len() == 1
-            && fields
-                .keys()
-                .all(|key| key == "Ref" || key.starts_with("Fn::"))
-    })
 }
 
 pub(super) fn is_true(value: &Value) -> bool {

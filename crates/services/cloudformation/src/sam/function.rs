@@ -37,10 +37,7 @@ pub(super) fn expand(
     let mut related = properties.split_off(&["Events", "EventInvokeConfig", "FunctionUrlConfig"]);
     let converted = convert(out, &mut properties, &mut role);
     out.report(id, converted);
-    let needs_role = properties.get("Role").is_null();
-    if needs_role {
-        properties.set("Role", arn_of(&role.id));
-    }
+    let needs_role = role.assign(out, &mut properties);
     out.add(
         id,
         "AWS::Lambda::Function",

@@ -3,6 +3,7 @@
 //! The transform runs before intrinsic functions are evaluated, so it treats most values as opaque. It passes on the properties
 //! that it does not know, and the generated resource's type accepts or rejects them.
 
+mod application;
 mod connectors;
 mod events;
 mod expansion;
@@ -21,8 +22,9 @@ use std::collections::BTreeMap;
 use levada_host::stacks::Findings;
 use serde_json::{Map, Value};
 
+use crate::template::tree::is_intrinsic;
 use expansion::{Expansion, Source};
-use fields::{Fields, is_intrinsic};
+use fields::Fields;
 
 /// Checked here because generated names and references repeat the ID.
 const LOGICAL_ID_LEN_MAX: usize = 255;
@@ -38,7 +40,8 @@ const ATTRIBUTES: [&str; 5] = [
 type Expander = fn(&mut Expansion<'_>, &Source, Fields) -> Result<(), String>;
 
 /// The types under `AWS::Serverless::`. Connectors come last, because they inspect generated resources.
-const TYPES: [(&str, Expander); 4] = [
+const TYPES: [(&str, Expander); 5] = [
+    ("Application", application::expand),
     ("LayerVersion", layer::expand),
     ("SimpleTable", table::expand),
     ("Function", function::expand),
@@ -49,6 +52,7 @@ const TYPES: [(&str, Expander); 4] = [
 pub(crate) fn transform(
     template: &mut Map<String, Value>,
     parameters: &BTreeMap<String, String>,
+    is_resolved: bool,
     findings: &mut Findings,
 ) {
     let globals = template.remove("Globals").unwrap_or_default();
@@ -60,6 +64,7 @@ pub(crate) fn transform(
         return;
     }
     let mut out = Expansion::new(resources, parameters, findings);
+    out.is_resolved = is_resolved;
     let mut globals = out
         .report("Globals", Fields::new(globals, "The section"))
         .unwrap_or_default();
@@ -80,7 +85,16 @@ pub(crate) fn transform(
     out.findings
         .ignored
         .extend(globals.0.keys().map(|name| format!("Globals: {name}")));
-    let aliases = out.aliases;
+    let Expansion {
+        aliases,
+        conditions,
+        ..
+    } = out;
+    if let Some(Value::Object(declared)) = template.get_mut("Conditions") {
+        for (name, condition) in conditions {
+            declared.entry(name).or_insert(condition);
+        }
+    }
     for section in template.values_mut() {
         references::rename(section, &aliases);
     }
@@ -106,6 +120,9 @@ fn expand(
     }
     let mut properties = Value::from(defaults);
     merge(&mut properties, attributes.take("Properties"));
+    if out.is_resolved {
+        remove_no_values(&mut properties);
+    }
     let supported = attributes.split_off(&ATTRIBUTES);
     if !attributes.0.is_empty() {
         let names: Vec<_> = attributes.0.keys().map(String::as_str).collect();
@@ -121,6 +138,15 @@ fn expand(
         },
         Fields::new(properties, "Properties")?,
     )
+}
+
+fn remove_no_values(value: &mut Value) {
+    if !is_intrinsic(value)
+        && let Value::Object(members) = value
+    {
+        members.retain(|_, member| *member != fields::no_value());
+        members.values_mut().for_each(remove_no_values);
+    }
 }
 
 /// Overlays a resource's value on a global one: maps are merged, lists are concatenated, and other values are replaced.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 use sha1::{Digest as _, Sha1};
 
+use crate::template::tree::replace_variables;
+
 /// The length of the hash in a logical ID.
 pub(super) const HASH_CHARS: usize = 10;
 
@@ -21,25 +23,6 @@ pub(super) fn hashed_id(prefix: &str, content: &Value) -> String {
         .iter()
         .take(HASH_CHARS / 2)
         .fold(prefix.to_owned(), |id, byte| format!("{id}{byte:02x}"))
-}
-
-/// Replaces each `${name}` of a `Fn::Sub` string for which `replacement` returns a text.
-pub(super) fn replace_variables(
-    text: &str,
-    replacement: &mut dyn FnMut(&str) -> Option<String>,
-) -> String {
-    let mut parts = text.split("${");
-    let mut output = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        match part
-            .split_once('}')
-            .and_then(|(name, rest)| Some((replacement(name)?, rest)))
-        {
-            Some((replaced, rest)) => output.extend([replaced.as_str(), rest]),
-            None => output.extend(["${", part]),
-        }
-    }
-    output
 }
 
 /// Replaces the keys of `aliases` in `Ref`, `Fn::GetAtt`, `Fn::Sub` and `DependsOn`.

@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::expansion::{Expansion, Source};
-use super::fields::{Fields, allow, is_intrinsic, no_value, policy_document};
+use super::fields::{Fields, allow, arn_of, no_value, policy_document};
 use super::policy_templates;
+use crate::template::tree::is_intrinsic;
 
 pub(super) struct Role {
     pub(super) id: String,
     properties: Fields,
     attached: BTreeSet<String>,
+    /// Set if only one branch of an `Fn::If` uses the role.
+    condition: Option<String>,
 }
 
 /// One entry of `Policies`, as an item for either or both of the role's lists.
@@ -37,6 +40,7 @@ impl Role {
             id: format!("{function_id}Role"),
             properties,
             attached: BTreeSet::new(),
+            condition: None,
         };
         role.attach("AWSLambdaBasicExecutionRole");
         for (index, policy) in function.list("Policies").iter().enumerate() {
@@ -55,6 +59,35 @@ impl Role {
             }
         }
         role
+    }
+
+    /// Makes this the function's role wherever the function specifies none. Returns whether the role is used.
+    pub(super) fn assign(&mut self, out: &mut Expansion<'_>, function: &mut Fields) -> bool {
+        let mut role = function.get("Role");
+        let choice = role.get_mut("Fn::If").and_then(Value::as_array_mut);
+        if let Some([Value::String(condition), if_true, if_false]) = choice.map(Vec::as_mut_slice) {
+            match (*if_true == no_value(), *if_false == no_value()) {
+                (false, false) => return false,
+                (true, true) => role = arn_of(&self.id),
+                (true, false) => {
+                    (*if_true, self.condition) = (arn_of(&self.id), Some(condition.clone()))
+                }
+                (false, true) => {
+                    let negation = format!("NOT{condition}");
+                    out.conditions.insert(
+                        negation.clone(),
+                        json!({"Fn::Not": [{"Condition": condition}]}),
+                    );
+                    (*if_false, self.condition) = (arn_of(&self.id), Some(negation));
+                }
+            }
+        } else if role.is_null() || role == no_value() {
+            role = arn_of(&self.id);
+        } else {
+            return false;
+        }
+        function.set("Role", role);
+        true
     }
 
     /// Attaches one of AWS's managed policies.
@@ -102,7 +135,7 @@ impl Role {
         out.add(
             &self.id,
             "AWS::IAM::Role",
-            source.inherited(),
+            source.inherited().with("Condition", self.condition),
             self.properties.with("Tags", tags),
         );
     }

@@ -9,6 +9,7 @@ fn run(mut template: Value) -> (Value, Findings) {
     transform(
         template.as_object_mut().unwrap(),
         &BTreeMap::new(),
+        false,
         &mut findings,
     );
     (template, findings)

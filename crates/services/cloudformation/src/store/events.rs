@@ -5,7 +5,7 @@ use levada_host::Failure;
 use serde::{Deserialize, Serialize};
 
 use super::stacks::lease_key;
-use super::table::{Group, Store};
+use super::table::{Group, Store, decode};
 use crate::limits::EVENTS_MAX;
 use crate::model::{Event, Stack, StackId};
 
@@ -55,6 +55,24 @@ pub(crate) fn append(
 }
 
 impl Store {
+    /// The errors of the operations with the stack's latest client token, oldest first.
+    pub(crate) async fn failure_reasons(&self, stack: &Stack) -> Result<Vec<String>, Failure> {
+        let mut reasons = Vec::new();
+        for (_, bytes) in self.all(&Group::events(&stack.id)).await?.iter().rev() {
+            let event: Event = decode(bytes)?;
+            if event.client_token == stack.operation.client_token
+                && (event.status.ends_with("FAILED") || event.status.contains("ROLLBACK"))
+            {
+                reasons.extend(
+                    event
+                        .reason
+                        .map(|reason| format!("{}: {reason}", event.logical_id)),
+                );
+            }
+        }
+        Ok(reasons)
+    }
+
     /// The number of events that the stack has ever had.
     pub(crate) async fn event_count(&self, stack: &StackId) -> Result<u64, Failure> {
         let newest = self.page(&Group::events(stack), None, 1).await?;

@@ -31,6 +31,9 @@ pub(crate) struct Lease {
     pub(crate) node: u64,
     /// Increases with every write of the owner.
     pub(crate) version: u64,
+    /// The stack's nesting depth.
+    #[serde(default)]
+    pub(crate) depth: u32,
 }
 
 pub(crate) fn lease_key(stack: &StackId, operation: u64) -> String {
@@ -185,6 +188,7 @@ impl Store {
                 operation: new.operation.number,
                 node: self.0.node().0,
                 version: 0,
+                depth: new.depth(),
             };
             writes.push(Group::leases().put(&lease_key(id, lease.operation), &lease));
         }

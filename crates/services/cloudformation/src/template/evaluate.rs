@@ -6,10 +6,14 @@ use levada_host::stacks::{Physical, UNRESOLVED};
 use serde_json::{Map, Value};
 
 use super::functions;
+use super::scalar::{self, Dialect};
 use super::sections::Template;
 use super::tree::{self, text};
 use crate::graph::{self, Dependencies};
-use crate::limits::EXPANSION_BYTES_MAX;
+use crate::limits::{EXPANSION_BYTES_MAX, NAME_LEN_MAX, SECTION_ENTRIES_MAX};
+
+/// The key of a value that stands for all attributes that a resource does not have yet.
+pub(crate) const OTHER_ATTRIBUTES: &str = "{{*}}";
 
 /// The deployed resources by logical ID.
 pub(crate) type Deployed = BTreeMap<String, Physical>;
@@ -81,6 +85,18 @@ impl Scope {
             Ok(self.condition(name)?.as_bool().unwrap_or(true))
         })
     }
+}
+
+/// An entry of a mapping. The unquoted key `yes` also matches the unquoted value `yes`, which has become `true`.
+fn look_up<'a>(mapping: &'a Value, key: &str) -> Option<&'a Value> {
+    mapping.get(key).or_else(|| {
+        let mut entries = mapping.as_object()?.iter().take(SECTION_ENTRIES_MAX);
+        let is_match = |name: &str| {
+            name.len() <= NAME_LEN_MAX
+                && text(&scalar::resolve(name, Dialect::Aws)).as_deref() == Some(key)
+        };
+        entries.find_map(|(name, value)| is_match(name).then_some(value))
+    })
 }
 
 fn conditions_in(value: &Value) -> BTreeSet<String> {
@@ -172,6 +188,21 @@ impl<'a> Evaluator<'a> {
             }
             scalar => Ok(scalar.clone()),
         }
+    }
+
+    /// Evaluates an expression for a transform. `None` if it depends on a resource, an import or a `NoEcho` parameter, whose
+    /// value must not appear in the processed template.
+    pub(super) fn constant(&mut self, expression: &Value) -> Result<Option<Value>, String> {
+        let value = self.evaluate(expression);
+        let used = std::mem::take(&mut self.references);
+        let mut parameters = used
+            .parameters
+            .iter()
+            .filter_map(|name| self.scope.template.parameters.get(name));
+        let is_constant = used.resources.is_empty()
+            && used.imports.is_empty()
+            && !parameters.any(|parameter| parameter.is_secret());
+        Ok(is_constant.then_some(value?))
     }
 
     fn member(&mut self, expression: &Value) -> Result<Option<Value>, String> {
@@ -271,6 +302,7 @@ impl<'a> Evaluator<'a> {
         physical
             .attributes
             .get(name)
+            .or_else(|| physical.attributes.get(OTHER_ATTRIBUTES))
             .cloned()
             .ok_or_else(|| format!("resource {resource} has no attribute {name}"))
     }
@@ -316,7 +348,9 @@ impl<'a> Evaluator<'a> {
             return Ok(UNRESOLVED.into());
         }
         let mapping = self.scope.template.mappings.get(&keys[0]);
-        if let Some(value) = mapping.and_then(|mapping| mapping.get(&keys[1])?.get(&keys[2])) {
+        if let Some(value) =
+            mapping.and_then(|mapping| look_up(look_up(mapping, &keys[1])?, &keys[2]))
+        {
             return Ok(value.clone());
         }
         match arguments

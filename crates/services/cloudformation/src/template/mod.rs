@@ -2,8 +2,11 @@
 
 pub(crate) mod dynamic;
 pub(crate) mod evaluate;
+mod extensions;
+mod for_each;
 mod functions;
 pub(crate) mod parameters;
+pub(crate) mod scalar;
 pub(crate) mod sections;
 pub(crate) mod syntax;
 pub(crate) mod transform;

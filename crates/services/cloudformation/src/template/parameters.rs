@@ -53,7 +53,8 @@ impl Declaration {
     }
 
     pub(crate) fn is_secret(&self) -> bool {
-        tree::text(&self.no_echo).is_some_and(|flag| flag.eq_ignore_ascii_case("true"))
+        tree::text(&self.no_echo)
+            .is_some_and(|flag| matches!(flag.to_ascii_lowercase().as_str(), "true" | "yes" | "on"))
     }
 
     /// Whether the value is the name of an SSM parameter to read.
@@ -78,7 +79,7 @@ impl Declaration {
         }
     }
 
-    fn is_list(&self) -> bool {
+    pub(crate) fn is_list(&self) -> bool {
         self.type_name.contains("List<") || self.type_name.contains("CommaDelimitedList")
     }
 

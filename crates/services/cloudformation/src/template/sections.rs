@@ -13,6 +13,9 @@ use super::tree;
 use crate::limits::{DESCRIPTION_BYTES_MAX, NAME_LEN_MAX, RESOURCES_MAX, SECTION_ENTRIES_MAX};
 
 pub(crate) const FORMAT_VERSION: &str = "2010-09-09";
+pub(super) const LANGUAGE_EXTENSIONS: &str = "AWS::LanguageExtensions";
+/// Starts the key of a loop.
+pub(super) const LOOP_PREFIX: &str = "Fn::ForEach";
 
 #[derive(Debug, Default)]
 pub(crate) struct Template {
@@ -86,17 +89,20 @@ impl Template {
                 "AWSTemplateFormatVersion must be {FORMAT_VERSION}."
             ));
         }
-        prepare_resources(root.get_mut("Resources"))?;
         let transform_name = |transform: &Value| {
             tree::text(transform.get("Name").unwrap_or(transform)).unwrap_or_default()
         };
+        let transforms: Vec<_> = tree::list(root.remove("Transform").as_ref())
+            .iter()
+            .map(transform_name)
+            .collect();
+        let has_loops =
+            transforms.iter().any(|name| name == LANGUAGE_EXTENSIONS) && remove_loops(&mut root);
+        prepare_resources(root.get_mut("Resources"), has_loops)?;
         let template = Self {
             description: root.remove("Description").as_ref().and_then(tree::text),
             metadata: root.remove("Metadata"),
-            transforms: tree::list(root.remove("Transform").as_ref())
-                .iter()
-                .map(transform_name)
-                .collect(),
+            transforms,
             parameters: section(&mut root, "Parameters", SECTION_ENTRIES_MAX)?,
             rules: section(&mut root, "Rules", SECTION_ENTRIES_MAX)?,
             mappings: section(&mut root, "Mappings", SECTION_ENTRIES_MAX)?,
@@ -123,6 +129,44 @@ impl Template {
         }
         template.check_names()?;
         Ok(template)
+    }
+
+    /// Reads only the sections that expressions can refer to before a deployment.
+    pub(super) fn read_inputs(root: &Map<String, Value>) -> Result<Self, String> {
+        let names = ["Parameters", "Mappings", "Conditions"].into_iter();
+        let mut root = names
+            .filter_map(|name| Some((name.to_owned(), root.get(name)?.clone())))
+            .collect();
+        Ok(Self {
+            parameters: section(&mut root, "Parameters", SECTION_ENTRIES_MAX)?,
+            mappings: section(&mut root, "Mappings", SECTION_ENTRIES_MAX)?,
+            conditions: section(&mut root, "Conditions", RESOURCES_MAX)?,
+            ..Self::default()
+        })
+    }
+
+    /// Reports the conditions that pass a list to `Fn::Equals`.
+    pub(crate) fn report_list_comparisons(&self, findings: &mut Findings) {
+        for (name, _) in self
+            .conditions
+            .iter()
+            .filter(|(_, condition)| self.compares_list(condition))
+        {
+            findings.errors.push(format!("{name:.NAME_LEN_MAX$}: Fn::Equals requires two strings; convert the list with Fn::Join"));
+        }
+    }
+
+    fn compares_list(&self, condition: &Value) -> bool {
+        let is_list = |operand: &Value| {
+            let parameter = operand
+                .get("Ref")
+                .and_then(|name| self.parameters.get(name.as_str()?));
+            operand.is_array()
+                || operand.get("Fn::Split").is_some()
+                || parameter.is_some_and(Declaration::is_list)
+        };
+        tree::list(condition.get("Fn::Equals")).iter().any(is_list)
+            || tree::children(condition).any(|child| self.compares_list(child))
     }
 
     /// Reports the parameters whose `AllowedPattern` is rejected or ignored.
@@ -160,17 +204,35 @@ impl Template {
     }
 }
 
+/// Removes the entries that a transform will expand. Returns whether there were any.
+fn remove_loops(root: &mut Map<String, Value>) -> bool {
+    let mut has_loops = false;
+    for name in ["Conditions", "Resources", "Outputs"] {
+        if let Some(Value::Object(entries)) = root.get_mut(name) {
+            let count = entries.len();
+            entries.retain(|key, _| !key.starts_with(LOOP_PREFIX));
+            has_loops |= entries.len() < count;
+        }
+    }
+    has_loops
+}
+
 /// Reports structural errors in AWS's wording, and removes the members that only document a resource.
-fn prepare_resources(resources: Option<&mut Value>) -> Result<(), String> {
+fn prepare_resources(resources: Option<&mut Value>, may_be_empty: bool) -> Result<(), String> {
     const NOT_AN_OBJECT: &str = "Any Resources member must be an object.";
     let resources = match resources {
-        Some(Value::Object(resources)) if !resources.is_empty() => resources,
+        Some(Value::Object(resources)) if may_be_empty || !resources.is_empty() => resources,
         None | Some(Value::Null | Value::Object(_)) => {
             return Err("At least one Resources member must be defined.".into());
         }
         Some(_) => return Err(NOT_AN_OBJECT.into()),
     };
     for (name, resource) in resources {
+        if name.starts_with(LOOP_PREFIX) {
+            return Err(format!(
+                "[/Resources] {name} requires the transform {LANGUAGE_EXTENSIONS}."
+            ));
+        }
         if name.starts_with("Fn::") {
             return Err(format!("[/Resources] {name} is not supported."));
         }

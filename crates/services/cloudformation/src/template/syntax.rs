@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use saphyr_parser::{Event, Parser, ScalarStyle, ScanError, Tag};
-use serde_json::{Map, Number, Value, json};
+use serde_json::{Map, Value, json};
 
+use super::scalar::{self, Dialect};
 use super::tree;
 use crate::limits::{DEPTH_MAX, EXPANSION_BYTES_MAX, TEMPLATE_BYTES_MAX};
 
@@ -13,6 +14,10 @@ const REPARSED_BYTES_MAX: usize = 4 * 1024 * 1024;
 const EXTRA_INDENT: usize = 32;
 
 pub(crate) fn parse(text: &str) -> Result<Value, String> {
+    parse_as(text, Dialect::Aws)
+}
+
+pub(crate) fn parse_as(text: &str, dialect: Dialect) -> Result<Value, String> {
     if text.len() > TEMPLATE_BYTES_MAX {
         return Err(format!(
             "Template may not exceed {TEMPLATE_BYTES_MAX} bytes in size."
@@ -30,8 +35,10 @@ pub(crate) fn parse(text: &str) -> Result<Value, String> {
                 error.column()
             )
         })?
+    } else if text.trim_start().starts_with("//") {
+        return Err("JSON does not allow comments. Remove the line that starts with //.".into());
     } else {
-        parse_yaml(text.replace("\r\n", "\n").replace('\r', "\n"))?
+        parse_yaml(text.replace("\r\n", "\n").replace('\r', "\n"), dialect)?
     };
     check_depth(tree::depth(&root))?;
     Ok(root)
@@ -46,14 +53,17 @@ fn check_depth(depth: usize) -> Result<(), String> {
     Ok(())
 }
 
-fn parse_yaml(mut text: String) -> Result<Value, String> {
+fn parse_yaml(mut text: String, dialect: Dialect) -> Result<Value, String> {
     // The parser would treat it as the end of the input.
     if text.contains('\0') {
         return Err("The template contains a NUL character. Save it as UTF-8.".into());
     }
     let mut parsed_bytes = 0;
     loop {
-        let mut builder = Builder::default();
+        let mut builder = Builder {
+            dialect,
+            ..Builder::default()
+        };
         let Some(error) = builder.read(&text)? else {
             return Ok(builder.root.unwrap_or_default());
         };
@@ -111,12 +121,14 @@ fn quoted_line_breaks(chars: impl Iterator<Item = char>) -> Option<usize> {
 struct Collection {
     /// In a mapping, keys and values alternate.
     items: Vec<Value>,
+    is_mapping: bool,
     anchor: usize,
     function: Option<String>,
 }
 
 #[derive(Default)]
 struct Builder {
+    dialect: Dialect,
     open: Vec<Collection>,
     anchors: BTreeMap<usize, Value>,
     bytes: usize,
@@ -138,6 +150,7 @@ impl Builder {
     }
 
     fn accept(&mut self, event: Event<'_>) -> Result<(), String> {
+        let is_mapping = matches!(event, Event::MappingStart(..) | Event::MappingEnd);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
                 if style == ScalarStyle::Plain && has_misplaced_nbsp(&text) {
@@ -147,8 +160,20 @@ impl Builder {
                     Some(tag) => tag.is_yaml_core_schema() && tag.suffix != "str",
                     None => style == ScalarStyle::Plain,
                 };
+                let is_key = self
+                    .open
+                    .last()
+                    .is_some_and(|parent| parent.is_mapping && parent.items.len() % 2 == 0);
                 let value = if is_typed {
-                    plain_scalar(&text)
+                    // A key such as `ON` or `3.10` retains its text.
+                    scalar::resolve(
+                        &text,
+                        if is_key {
+                            Dialect::Legacy
+                        } else {
+                            self.dialect
+                        },
+                    )
                 } else {
                     text.into()
                 };
@@ -157,6 +182,7 @@ impl Builder {
             Event::SequenceStart(anchor, tag) | Event::MappingStart(anchor, tag) => {
                 self.open.push(Collection {
                     items: Vec::new(),
+                    is_mapping,
                     anchor,
                     function: function(tag.as_deref()),
                 });
@@ -167,11 +193,12 @@ impl Builder {
                     items,
                     anchor,
                     function,
+                    ..
                 }) = self.open.pop()
                 else {
                     return Ok(());
                 };
-                let value = if matches!(event, Event::MappingEnd) {
+                let value = if is_mapping {
                     mapping(items)?
                 } else {
                     items.into()
@@ -244,22 +271,6 @@ fn function(tag: Option<&Tag>) -> Option<String> {
     })
 }
 
-/// A number remains a string if conversion would change its text, as with the account `012345678901` or the version `3.10`.
-fn plain_scalar(text: &str) -> Value {
-    match text {
-        "" | "~" | "null" | "Null" | "NULL" => Value::Null,
-        "true" | "True" | "TRUE" => true.into(),
-        "false" | "False" | "FALSE" => false.into(),
-        _ => {
-            let number = text
-                .parse::<Number>()
-                .ok()
-                .filter(|number| number.to_string() == text);
-            number.map_or_else(|| text.into(), Value::Number)
-        }
-    }
-}
-
 fn mapping(items: Vec<Value>) -> Result<Value, String> {
     let mut members = Map::new();
     let mut items = items.into_iter();
@@ -299,7 +310,7 @@ mod tests {
             ),
             (
                 "[012, 3.10, 2012-10-17, 5, '5', True, no]",
-                json!(["012", "3.10", "2012-10-17", 5, "5", true, "no"]),
+                json!([10, 3.1, "2012-10-17", 5, "5", true, false]),
             ),
             (
                 "- &a {x: 1, y: 1}\n- {y: 2, <<: *a}",

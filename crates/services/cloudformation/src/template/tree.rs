@@ -78,3 +78,40 @@ pub(crate) fn is_equivalent(a: &Value, b: &Value) -> bool {
             .zip(children(b))
             .all(|(a, b)| is_equivalent(a, b))
 }
+
+/// Replaces each `${name}` of a `Fn::Sub` string for which `replacement` returns a text.
+pub(crate) fn replace_variables(
+    text: &str,
+    replacement: &mut dyn FnMut(&str) -> Option<String>,
+) -> String {
+    let mut parts = text.split("${");
+    let mut output = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        match part
+            .split_once('}')
+            .and_then(|(name, rest)| Some((replacement(name)?, rest)))
+        {
+            Some((replaced, rest)) => output.extend([replaced.as_str(), rest]),
+            None => output.extend(["${", part]),
+        }
+    }
+    output
+}
+
+pub(crate) fn is_intrinsic(value: &Value) -> bool {
+    value.as_object().is_some_and(|fields| {
+        fields.len() == 1
+            && fields
+                .keys()
+                .all(|key| key == "Ref" || key.starts_with("Fn::"))
+    })
+}
+
+/// The string in either form of an `Fn::Sub` argument.
+pub(crate) fn sub_format(argument: &mut Value) -> Option<&mut String> {
+    match argument {
+        Value::String(format) => Some(format),
+        Value::Array(parts) => sub_format(parts.first_mut()?),
+        _ => None,
+    }
+}

@@ -10,6 +10,7 @@ use crate::model::{Deployment, Requester, Stack};
 use crate::plan::definition::scope;
 use crate::registry::Registry;
 use crate::shapes::StackStatus;
+use crate::state::State;
 use crate::store::stacks::lease_key;
 use crate::store::table::Store;
 use crate::template::evaluate::Scope;
@@ -23,6 +24,7 @@ pub(super) struct Phase<'a> {
     pub(super) host: &'a Host,
     pub(super) store: &'a Store,
     pub(super) registry: &'a Registry,
+    pub(super) state: &'a State,
     pub(super) journal: &'a Journal,
     /// The stack at the start of the phase.
     pub(super) stack: &'a Stack,
@@ -50,7 +52,7 @@ impl Phase<'_> {
             .await?;
         let parse = || {
             scope(
-                Template::read(syntax::parse(&text)?)?,
+                Template::read(syntax::parse_as(&text, deployment.dialect)?)?,
                 &self.stack.id,
                 deployment,
             )

@@ -6,6 +6,7 @@ mod create;
 mod custom;
 mod delete;
 mod journal;
+mod nested;
 pub(crate) mod notifications;
 mod phases;
 mod policies;

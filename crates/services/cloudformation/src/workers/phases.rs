@@ -12,7 +12,7 @@ use levada_types::boxed;
 
 use super::context::Phase;
 use super::journal::Journal;
-use super::{apply, delete};
+use super::{apply, delete, nested};
 use crate::errors::{is_ambiguous, reason};
 use crate::model::{Event, Requester, Stack};
 use crate::shapes::{ExecutionStatus, OnFailure, Output, StackStatus as Status};
@@ -77,6 +77,7 @@ async fn execute(
         host,
         store: &Store::of(host),
         registry: &state.registry,
+        state,
         journal,
         stack,
         requester: requester
@@ -97,6 +98,13 @@ async fn execute(
         (Status::UpdateRollbackInProgress, Some(previous)) => apply::run(&phase, previous).await,
         (Status::UpdateRollbackInProgress, None) => {
             Err(invalid("The stack has no previous template."))
+        }
+        (Status::UpdateCompleteCleanupInProgress, _) => {
+            let deleted = delete::run(&phase).await;
+            match nested::commit_all(&phase).await {
+                Err(failure) if deleted.is_ok() || is_ambiguous(&failure) => Err(failure),
+                _ => deleted.map(|()| Vec::new()),
+            }
         }
         _ => delete::run(&phase).await.map(|()| Vec::new()),
     }
@@ -163,6 +171,11 @@ fn advance(stack: &mut Stack, mut outcome: Outcome, now_ms: u64) -> Event {
         }
         if let Ok(outputs) = &outcome {
             stack.outputs.clone_from(outputs);
+            if stack.operation.is_provisional {
+                stack.operation.requester = Requester::default();
+                let warning = stack.deployment.warning.clone();
+                return stack.enter(Status::UpdateComplete, warning.as_deref());
+            }
             stack.committed = stack.operation.number;
         }
         for change_set in &mut stack.change_sets {
@@ -172,6 +185,12 @@ fn advance(stack: &mut Stack, mut outcome: Outcome, now_ms: u64) -> Event {
                 ExecutionStatus::ExecuteFailed
             };
         }
+    }
+    // A provisional update has replaced the outputs.
+    if let (Status::UpdateRollbackInProgress, Some(_), Ok(outputs)) =
+        (stack.status, &stack.nesting, &outcome)
+    {
+        stack.outputs.clone_from(outputs);
     }
     let status = next_status(stack.status, outcome.is_ok(), stack.operation.on_failure);
     let mut reason = outcome.err();

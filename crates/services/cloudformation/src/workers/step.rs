@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 
 use super::context::Phase;
 use super::custom::CustomResource;
+use super::nested::NestedStack;
 use crate::errors::reason;
-use crate::model::{Event, Instance, digest};
+use crate::model::{Event, Instance, STACK_TYPE, digest};
 use crate::registry::is_custom;
 use crate::session::StackSession;
 use crate::shapes::ResourceStatus;
@@ -67,6 +68,9 @@ impl<'a> Step<'a> {
         let type_name = &self.instance.type_name;
         match self.phase.registry.get(type_name) {
             Some(provider) => provider.parse(properties),
+            None if type_name == STACK_TYPE => {
+                Ok(Box::new(NestedStack::new(self.phase, properties)?))
+            }
             None if is_custom(type_name) => Ok(Box::new(CustomResource::new(
                 self.phase, type_name, properties,
             )?)),
@@ -74,6 +78,10 @@ impl<'a> Step<'a> {
                 "Resource type {type_name} is not supported."
             ))),
         }
+    }
+
+    pub(super) fn is_nested_stack(&self) -> bool {
+        self.instance.type_name == STACK_TYPE
     }
 
     /// Sets the status. The next save stores it with its event.

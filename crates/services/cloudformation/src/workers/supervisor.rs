@@ -28,7 +28,7 @@ const WRITE_DRAIN_TIME: Duration = Duration::from_secs(11);
 // The difference allows for nodes whose cluster times differ.
 const _: () =
     assert!(WRITE_EXPIRY_MS < (LEASE_TIME.as_secs() + WRITE_DRAIN_TIME.as_secs()) * 1_000);
-/// Operations that one node runs at a time. Further ones wait, or move to another node.
+/// Operations that one node runs at a time, for each level of nesting. Further ones wait, or move to another node.
 const OPERATIONS_MAX: usize = 64;
 /// The share of one account, whose custom resources can wait for an hour.
 const ACCOUNT_OPERATIONS_MAX: usize = 16;
@@ -53,17 +53,20 @@ pub(crate) async fn supervise(host: &Arc<Host>, state: &Arc<State>) -> Infallibl
                 };
                 let is_available = lease.node == store.0.node().0
                     || scanned >= since + LEASE_TIME + WRITE_DRAIN_TIME;
-                let account = lease.stack.account;
+                // A parent waits for its nested stacks, so a limit that they shared could cause a deadlock.
+                let share = (lease.stack.account, lease.depth);
                 let of_account = operations
                     .handles()
-                    .filter(|owner| **owner == account)
+                    .filter(|other| **other == share)
                     .count();
-                if is_available
-                    && operations.handles().len() < OPERATIONS_MAX
-                    && of_account < ACCOUNT_OPERATIONS_MAX
+                let of_depth = operations
+                    .handles()
+                    .filter(|(_, depth)| *depth == lease.depth)
+                    .count();
+                if is_available && of_depth < OPERATIONS_MAX && of_account < ACCOUNT_OPERATIONS_MAX
                 {
                     let input = (host.clone(), state.clone(), lease, bytes);
-                    operations.start(key, account, input, |(host, state, lease, stored)| {
+                    operations.start(key, share, input, |(host, state, lease, stored)| {
                         run(host, state, lease, stored)
                     });
                 }

@@ -19,7 +19,8 @@ pub(super) async fn run(step: &mut Step<'_>, definition: Definition) {
         instance.status,
         Status::CreateComplete | Status::UpdateComplete
     ) && instance.attempted.is_none();
-    if is_settled && instance.definition == definition {
+    // A nested stack's template can change while its URL does not.
+    if is_settled && instance.definition == definition && !step.is_nested_stack() {
         return;
     }
     step.enter(Status::UpdateInProgress, None);
@@ -37,6 +38,11 @@ async fn attempt(step: &mut Step<'_>, definition: &Definition) -> Result<(), Fai
         step.instance.definition.properties.clone(),
         &definition.properties,
     );
+    if step.is_nested_stack() {
+        step.save().await?;
+        step.instance.physical = Some(configure(step, &old, new).await?);
+        return Ok(());
+    }
     let is_custom = is_custom(&step.instance.type_name);
     if is_custom && old.get("ServiceToken") != new.get("ServiceToken") {
         return Err(invalid("Modifying service token is not allowed."));

@@ -190,11 +190,32 @@ impl Table {
     }
 }
 
+/// A table with a generated name is replaced if an attribute of its primary key changes its type.
+fn changed_key_type(old: &Value, new: &Value) -> Option<&'static str> {
+    const ATTRIBUTES: &str = "AttributeDefinitions";
+    let keys = |table: &Value| {
+        let attributes = Vec::<Attribute>::deserialize(table.get(ATTRIBUTES)?).ok()?;
+        let keys = Vec::<KeyElement>::deserialize(table.get("KeySchema")?).ok()?;
+        let type_of = |key: &KeyElement| {
+            Some(
+                attributes
+                    .iter()
+                    .find(|attribute| attribute.attribute_name == key.attribute_name)?
+                    .attribute_type
+                    .clone(),
+            )
+        };
+        keys.iter().map(type_of).collect::<Option<Vec<_>>>()
+    };
+    (new.get("TableName").is_none() && keys(old)? != keys(new)?).then_some(ATTRIBUTES)
+}
+
 impl ResourceType for Table {
     const SCHEMA: Schema = Schema {
         name_property: Some("TableName"),
         tags_property: Some("Tags"),
         replacing: &["KeySchema"],
+        replacing_change: changed_key_type,
         ignored: &[
             "ContributorInsightsSpecification",
             "OnDemandThroughput",

@@ -27,6 +27,8 @@ from support.programs import eventually
 
 INVALID = "InvalidParameterValueException"
 TRUSTED_ORIGIN = "https://app.example"
+# A sandbox has its own process IDs.
+HOST_PIDS = "--sandbox=off"
 NODE = {"Runtime": "nodejs22.x"}
 
 
@@ -198,7 +200,7 @@ def test_a_missing_host_or_interpreter_is_explained(tenant, tmp_path):
 def test_idle_processes_exit_and_credentials_are_replaced(tenant):
     api, start_host = tenant
     name = deploy(api, returning("os.getpid(), os.environ['AWS_SECRET_ACCESS_KEY']"))
-    with start_host("--idle-timeout=1", "--recycle-after=3"):
+    with start_host(HOST_PIDS, "--idle-timeout=1", "--recycle-after=3"):
         pid, secret = invoke(api, name)
         eventually(lambda: not is_running(pid))
         eventually(lambda: invoke(api, name)[1] != secret)
@@ -207,7 +209,7 @@ def test_idle_processes_exit_and_credentials_are_replaced(tenant):
 def test_functions_share_the_process_limit(tenant):
     api, start_host = tenant
     names = [deploy(api, returning("os.getpid()")) for _ in range(2)]
-    with start_host("--max-processes=1"), ThreadPoolExecutor(6) as threads:
+    with start_host(HOST_PIDS, "--max-processes=1"), ThreadPoolExecutor(6) as threads:
         pids = set(threads.map(lambda name: invoke(api, name), names * 3))
         eventually(lambda: sum(map(is_running, pids)) == 1)
         pid = invoke(api, names[0])

@@ -4,9 +4,12 @@ import contextlib
 import io
 import json
 import os
+import subprocess
 import sys
 import zipfile
 from pathlib import Path
+
+import pytest
 
 from support.functions import wanted
 from support.guarded import fresh, policy
@@ -77,3 +80,10 @@ def execution_role(iam, *managed_policies, service="lambda.amazonaws.com"):
     for name in managed_policies:
         iam.attach_role_policy(RoleName=role["RoleName"], PolicyArn=f"arn:aws:iam::aws:policy/{name}")
     return role["Arn"]
+
+
+def require_sandbox():
+    """Skips a test on a machine that forbids user namespaces."""
+    probe = subprocess.run("bwrap --unshare-user --unshare-pid --ro-bind / / --proc /proc true".split(), capture_output=True, text=True)
+    if probe.returncode:
+        pytest.skip(f"bubblewrap does not work here: {probe.stderr}")

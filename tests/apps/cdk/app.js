@@ -4,13 +4,20 @@ const events = require("aws-cdk-lib/aws-events");
 const targets = require("aws-cdk-lib/aws-events-targets");
 const lambda = require("aws-cdk-lib/aws-lambda");
 const s3 = require("aws-cdk-lib/aws-s3");
+const deployment = require("aws-cdk-lib/aws-s3-deployment");
 const notifications = require("aws-cdk-lib/aws-s3-notifications");
 const sqs = require("aws-cdk-lib/aws-sqs");
 
 const stack = new cdk.Stack(new cdk.App(), "Uploads");
-const bucket = new s3.Bucket(stack, "Documents", { removalPolicy: cdk.RemovalPolicy.DESTROY });
-const bus = new events.EventBus(stack, "Bus");
+const bucket = new s3.Bucket(stack, "Documents", { removalPolicy: cdk.RemovalPolicy.DESTROY, autoDeleteObjects: true });
+const bus = new events.EventBus(new cdk.NestedStack(stack, "Shared"), "Bus");
 const results = new sqs.Queue(stack, "Results");
+
+new deployment.BucketDeployment(stack, "Sources", {
+  sources: [deployment.Source.asset("counter")],
+  destinationBucket: bucket,
+  destinationKeyPrefix: "sources",
+});
 
 const counter = new lambda.Function(stack, "Counter", {
   runtime: lambda.Runtime.PYTHON_3_12,

@@ -1,4 +1,4 @@
-"""The CDK bootstraps a node and deploys an application with a bucket notification."""
+"""The CDK bootstraps a node and deploys an application with a bucket notification, a bucket deployment and a nested stack."""
 
 import shutil
 from pathlib import Path
@@ -6,13 +6,17 @@ from pathlib import Path
 import pytest
 from support.aws import receive_all
 from support.deployment_tools import hosting_node, run_documented
+from support.hosted import require_sandbox
 from support.keys import client
 
 HERE = Path(__file__).parent
 
 
 @pytest.fixture(params=["open", "enforce"])
-def node(request):
+def node(request, monkeypatch):
+    # The function that empties the bucket imports the S3 client.
+    monkeypatch.setenv("NODE_PATH", str(HERE / "node_modules"))
+    require_sandbox()
     with hosting_node(request.param) as node:
         yield node
 
@@ -24,6 +28,8 @@ def test_create_update_and_delete(node, tmp_path):
     def upload(key):
         (stack,) = stacks.describe_stacks(StackName="Uploads")["Stacks"]
         outputs = {output["OutputKey"]: output["OutputValue"] for output in stack["Outputs"]}
+        source = s3.get_object(Bucket=outputs["BucketName"], Key="sources/counter.py")
+        assert source["Body"].read() == (app / "counter/counter.py").read_bytes()
         s3.put_object(Bucket=outputs["BucketName"], Key=key, Body=b"one two three")
         messages = receive_all(sqs, outputs["QueueUrl"], 1, timeout_s=120)
         s3.delete_object(Bucket=outputs["BucketName"], Key=key)

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use levada_runner::{HostConfig, RunError, SESSION_USE_SECS_MAX};
+use levada_runner::{HostConfig, RunError, SESSION_USE_SECS_MAX, SandboxMode};
 use tokio::sync::oneshot;
 
 use super::processes::{launcher, parse_concurrency};
@@ -17,7 +17,7 @@ Examples:
   levada functions host --profile team-a --endpoint http://node1:4566 --endpoint http://node2:4566
 
 The host serves all regions of the account that its credentials belong to.
-Functions are not sandboxed: they can access the same files and networks as this command.";
+Functions can access the same networks as this command. Without a sandbox, they can also access its files.";
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -49,6 +49,15 @@ pub(crate) struct Options {
     /// Do not download an AWS SDK that a function imports and this machine lacks.
     #[arg(long)]
     no_download: bool,
+    /// Run functions under bubblewrap: auto (if it works on this machine), required or off.
+    #[arg(long, value_name = "MODE", default_value = "auto")]
+    sandbox: SandboxMode,
+    /// A path that sandboxes must not expose, for `levada serve --run-functions`.
+    #[arg(long, hide = true)]
+    hide: Vec<PathBuf>,
+    /// Run code from local directories, for `levada serve --dev`.
+    #[arg(long, hide = true)]
+    hot_reload: bool,
     /// Exit immediately when standard input closes, for `levada serve --run-functions`.
     #[arg(long, hide = true)]
     exit_with_stdin: bool,
@@ -62,6 +71,9 @@ pub(super) fn run(options: Options, shutdown_max: Duration) -> Result<(), RunErr
         launcher: launcher(),
         cache: options.cache.unwrap_or_else(default_cache),
         downloads_sdks: !options.no_download,
+        sandbox: options.sandbox,
+        hidden: options.hide,
+        hot_reloads: options.hot_reload,
         concurrency: options.concurrency,
         processes_max: options.max_processes,
         idle_timeout: Duration::from_secs(options.idle_timeout),

@@ -73,9 +73,12 @@ class RuntimeApi {
 function patchConsole() {
   // Output must be in the pipe before the response is sent.
   for (const stream of [process.stdout, process.stderr]) Reflect.get(stream, "_handle")?.setBlocking(true);
-  for (const method of ["log", "trace", "debug", "info", "warn", "error", "fatal"]) {
+  const levels = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
+  const threshold = levels.indexOf(env.AWS_LAMBDA_LOG_LEVEL?.toUpperCase());
+  for (const method of ["log", ...levels.map((level) => level.toLowerCase())]) {
     const level = method === "log" ? "INFO" : method.toUpperCase();
     Reflect.set(console, method, (/** @type {unknown[]} */ ...values) => {
+      if (levels.indexOf(level) < threshold) return;
       const text = format(...values).replace(/\r?\n/g, "\r");
       process.stdout.write(`${new Date().toISOString()}\t${requestId}\t${level}\t${text}\n`);
     });
@@ -107,6 +110,23 @@ function redirectStackResponses() {
   Module.syncBuiltinESMExports();
 }
 
+let hasImportHook = false;
+
+/** Lets `import` find the packages of layers. The hook starts a thread, which most CommonJS functions do not need. */
+function registerImportHook() {
+  if (!hasImportHook) Module.register?.("./node_resolve.mjs", pathToFileURL(__filename));
+  hasImportHook = true;
+}
+
+/** Registers the hook when a CommonJS file may import a package. The AWS SDK imports only its own dependencies. */
+function watchDynamicImports() {
+  const compile = Module.prototype._compile;
+  Module.prototype._compile = function (/** @type {string} */ source, /** @type {string} */ file, /** @type {unknown[]} */ ...rest) {
+    if (!hasImportHook && !/node_modules\/@(aws|smithy)/.test(file) && /\bimport\((?!["']node:)/.test(source)) registerImportHook();
+    return compile.call(this, source, file, ...rest);
+  };
+}
+
 /** @param {string} file @returns {boolean} Whether the nearest package.json declares ES modules. */
 function isInModulePackage(file) {
   const directory = path.dirname(file);
@@ -116,11 +136,11 @@ function isInModulePackage(file) {
 
 /** @param {string} name @returns {Promise<any>} */
 async function loadModule(name) {
-  const candidates = [".js", ".mjs", ".cjs"].map((extension) => path.resolve(name + extension));
+  const stems = [name.replace(/^\/opt(?=\/)/, env.LAMBDA_LAYERS_ROOT).replace(/^\/var\/task(?=\/)/, env.LAMBDA_TASK_ROOT), name];
+  const candidates = stems.flatMap((stem) => [".js", ".mjs", ".cjs"].map((extension) => path.resolve(stem + extension)));
   const file = candidates.find((candidate) => fs.existsSync(candidate)) ?? require.resolve(name);
   const isEsm = file.endsWith(".mjs") || (file.endsWith(".js") && isInModulePackage(file));
-  // The hook starts a thread, which most CommonJS functions do not need.
-  if (isEsm || fs.readFileSync(file).includes("import(")) Module.register?.("./node_resolve.mjs", pathToFileURL(__filename));
+  if (isEsm) registerImportHook();
   return isEsm ? import(pathToFileURL(file).href) : require(file);
 }
 
@@ -184,13 +204,17 @@ function invoke(handler, { headers, body }) {
 
 /** Logs an error and returns its payload. @param {string} title @param {unknown} error */
 function describeError(title, error) {
-  const payload = JSON.stringify(
+  const payload =
     error instanceof Error
       ? { errorType: error.name, errorMessage: error.message, trace: String(error.stack).split("\n") }
-      : { errorType: typeof error, errorMessage: String(error), trace: [] },
-  );
-  console.error(`${title} \t${payload}`);
-  return payload;
+      : { errorType: typeof error, errorMessage: String(error), trace: [] };
+  try {
+    console.error(`${title} \t${JSON.stringify({ ...payload, ...(typeof error === "object" && error) })}`);
+  } catch {
+    // Its properties are circular or contain a BigInt.
+    console.error(`${title} \t${JSON.stringify(payload)}`, error);
+  }
+  return JSON.stringify(payload);
 }
 
 let isCrashing = false;
@@ -206,6 +230,7 @@ function crash(error) {
 async function main() {
   patchConsole();
   redirectLayerPaths();
+  watchDynamicImports();
   redirectStackResponses();
   process.on("uncaughtException", crash);
   process.on("unhandledRejection", (reason) => crash(new RuntimeFault("UnhandledPromiseRejection", reason)));

@@ -9,6 +9,7 @@ import importlib
 import json
 import logging
 import os
+import site
 import socket
 import sys
 import time
@@ -117,23 +118,41 @@ def load_handler(name: str) -> Callable[[object, LambdaContext], object]:
     return handler
 
 
-def encode_decimal(value: object) -> int | float:
-    """Encodes the type in which boto3 returns DynamoDB's numbers."""
-    from decimal import Decimal
-
-    if not isinstance(value, Decimal):
-        raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
-    return int(value) if value == value.to_integral_value() else float(value)
+ENCODER = json.JSONEncoder(ensure_ascii=False)
 
 
-ENCODER = json.JSONEncoder(default=encode_decimal, ensure_ascii=False)
+def encode_json(value: object) -> str:
+    """Encodes as AWS does: bytes as text, named tuples as objects, and decimals with all their digits."""
+    if isinstance(value, str):
+        return ENCODER.encode(value)
+    if type(value) is int:
+        return repr(value)
+    if isinstance(value, bytes):
+        return ENCODER.encode(value.decode())
+    if isinstance(value, dict):
+        return "{" + ", ".join([f"{encode_key(key)}: {encode_json(item)}" for key, item in value.items()]) + "}"
+    if callable(as_dict := getattr(value, "_asdict", None)):
+        return encode_json(as_dict())
+    if isinstance(value, (list, tuple)):
+        return "[" + ", ".join(map(encode_json, value)) + "]"
+    if (decimal := sys.modules.get("decimal")) and isinstance(value, decimal.Decimal):
+        return "NaN" if value.is_nan() else str(value)
+    return ENCODER.encode(value)
+
+
+def encode_key(key: object) -> str:
+    if isinstance(key, (str, bytes)):
+        return encode_json(key)
+    if key is None or isinstance(key, (int, float)):
+        return f'"{encode_json(key)}"'
+    raise TypeError(f"keys must be str, int, float, bool or None, not {type(key).__name__}")
 
 
 def encode_response(value: object) -> bytes:
     if isinstance(value, bytes):
         return value
     try:
-        return ENCODER.encode(value).encode(errors="backslashreplace")
+        return encode_json(value).encode(errors="backslashreplace")
     except Exception as error:
         raise RuntimeFault("MarshalError", f"Unable to marshal response: {error}") from None
 
@@ -149,9 +168,15 @@ def report_error(error: Exception, request_id: str) -> bytes:
 
 def main() -> None:
     sys.path[:0] = sys.argv[1:]
+    for directory in dict.fromkeys(sys.argv[1:]):
+        if directory.endswith("site-packages"):
+            site.addsitedir(directory)  # Processes its .pth files.
     del sys.argv[1:]
     api, log_handler = RuntimeApi(), LogHandler()
     logging.getLogger().addHandler(log_handler)
+    level = logging.getLevelName(os.environ.get("AWS_LAMBDA_LOG_LEVEL", "").upper().replace("TRACE", "NOTSET"))
+    if isinstance(level, int):
+        logging.getLogger().setLevel(level)
     try:
         handler = load_handler(os.environ["_HANDLER"])
     except Exception as error:

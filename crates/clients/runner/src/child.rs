@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::api::{self, Api, Asked, FunctionResult, Reply};
 use crate::function::{Function, log_stream_name};
+use crate::host::sandbox::Sandbox;
 use crate::limits::{ANSWER_BYTES_MAX, CHILD_END_MAX, INTERPRETER_ALLOWANCE_MB, START_QUIET_MAX};
 use crate::log::Log;
 use crate::memory::Watched;
@@ -115,7 +116,20 @@ impl Child {
             function.task_root.as_deref(),
         );
         let variables = function.variables(api.address(), &stream);
-        let (process, pipe) = Process::start(&function.command, variables, task_root)?;
+        let (process, pipe) = match &function.sandbox {
+            Some(sandbox) => {
+                let home = function
+                    .home
+                    .as_deref()
+                    .ok_or(std::io::Error::from(std::io::ErrorKind::NotFound))?;
+                Process::start(
+                    &sandbox.wrap(&function.command, &variables, home)?,
+                    [],
+                    Some(home),
+                )?
+            }
+            None => Process::start(&function.command, variables, task_root)?,
+        };
         let allowance_mb = task_root.map_or(0, |_| INTERPRETER_ALLOWANCE_MB);
         let memory = function
             .memory
@@ -275,6 +289,7 @@ impl Child {
                 // What it has started would keep its connections open.
                 self.process.kill();
                 self.log.catch_up();
+                let status = if self.function.sandbox.is_some() { status.map(Sandbox::function_status) } else { status };
                 Turn::Ended(status.map_or_else(Ending::Start, Ending::Exit))
             }
             () = self.memory.over() => {

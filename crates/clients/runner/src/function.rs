@@ -8,6 +8,8 @@ use std::sync::Arc;
 use levada_types::hex;
 
 use crate::environment::is_configurable;
+use crate::host::paths::TASK_ROOT;
+use crate::host::sandbox::Sandbox;
 use crate::log_shipper::LogBuffer;
 use crate::memory::Memory;
 use crate::node::requests::Known;
@@ -35,6 +37,9 @@ pub(crate) struct Function {
     pub(crate) digest: String,
     /// The unpacked code of a hosted function. `None` under `levada functions run`.
     pub(crate) task_root: Option<PathBuf>,
+    /// The private directory of a hosted process.
+    pub(crate) home: Option<PathBuf>,
+    pub(crate) sandbox: Option<Sandbox>,
     /// `None` if the node is too old to store logs.
     pub(crate) log_group: Option<String>,
     /// `None` if logs are not stored.
@@ -102,10 +107,14 @@ impl Function {
     /// What a child finds in its environment besides the supervisor's own: what was configured, then what AWS sets, which the
     /// runtime clients want and cannot be configured otherwise.
     pub(crate) fn variables(&self, api: SocketAddr, log_stream: &str) -> Vec<(String, String)> {
-        let directory = self
-            .task_root
-            .clone()
-            .unwrap_or_else(|| std::env::current_dir().unwrap_or_default());
+        let (directory, home) = match (&self.sandbox, &self.task_root) {
+            (Some(_), _) => (TASK_ROOT.into(), Some("/tmp".into())),
+            (None, Some(root)) => (root.clone(), self.home.clone()),
+            (None, None) => (std::env::current_dir().unwrap_or_default(), None),
+        };
+        let homes = home.iter().flat_map(|home: &PathBuf| {
+            ["HOME", "TMPDIR"].map(|name| (name.to_owned(), home.display().to_string()))
+        });
         let ours = [
             ("AWS_LAMBDA_RUNTIME_API", api.to_string()),
             ("AWS_LAMBDA_FUNCTION_NAME", self.name.clone()),
@@ -132,10 +141,8 @@ impl Function {
                 || (is_plain_handler(handler) && std::env::var_os("_HANDLER").is_none())
         });
         let handler = handler.map(|handler| ("_HANDLER".to_owned(), handler));
-        self.inherited
-            .iter()
-            .chain(&self.environment)
-            .cloned()
+        homes
+            .chain(self.inherited.iter().chain(&self.environment).cloned())
             .chain(ours)
             .chain(handler)
             .collect()

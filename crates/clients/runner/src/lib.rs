@@ -29,7 +29,7 @@ mod slot;
 mod tests;
 
 pub use child::Ending;
-pub use host::{HostConfig, host};
+pub use host::{HostConfig, SandboxMode, host};
 pub use levada_wire::lambda::SESSION_USE_SECS_MAX;
 pub use limits::CONCURRENCY_MAX;
 pub use node::requests::{Source, SourceError};

@@ -62,8 +62,8 @@ pub(crate) const MEMORY_LOOK_SHARE: u32 = 50;
 
 /// The last bytes of an invocation's log, which its caller can ask for.
 pub(crate) const LOG_TAIL_BYTES: usize = 4 * 1024;
-/// Bytes of a line of a child's log. The rest of a longer one is left out.
-pub(crate) const LINE_BYTES_MAX: usize = 64 * 1024;
+/// Bytes of a line of a child's log, which fits a log event. The rest of a longer one is left out.
+pub(crate) const LINE_BYTES_MAX: usize = 1_000 * 1024;
 /// Bytes of log that are read at once, so that a child that never stops writing does not hold up its own answer.
 pub(crate) const LOG_READ_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes that wait for a standard output that takes nothing. Beyond it lines are left out, and counted.

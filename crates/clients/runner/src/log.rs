@@ -261,8 +261,8 @@ mod tests {
     async fn a_line_without_end_is_cut_with_a_word() {
         let (mut log, mut writer) = log();
         log.begin("START");
-        for _ in 0..3 {
-            writer.write_all(&vec![b'x'; LINE_BYTES_MAX / 2]).unwrap();
+        for _ in 0..48 {
+            writer.write_all(&vec![b'x'; LINE_BYTES_MAX / 32]).unwrap();
             log.read();
         }
         writer.write_all(b"\nnext\n").unwrap();

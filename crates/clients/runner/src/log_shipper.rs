@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
 use tokio::sync::Notify;
@@ -10,9 +10,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::limits::{
-    LINE_BYTES_MAX, LOG_BATCH_BYTES_MAX, LOG_BATCH_DELAY, LOG_BUFFER_BYTES_MAX, LOG_FLUSH_MAX,
-};
+use crate::limits::{LINE_BYTES_MAX, LOG_BATCH_BYTES_MAX, LOG_BATCH_DELAY, LOG_BUFFER_BYTES_MAX};
 use crate::node::Line;
 use crate::node::requests::Served;
 use crate::output::Output;
@@ -167,9 +165,9 @@ impl LogShipper {
     }
 
     /// Sends the remaining lines, unless no node responds in time.
-    pub(crate) async fn finish(self) {
+    pub(crate) async fn finish(self, time_max: Duration) {
         self.closing.cancel();
-        let _ = timeout(LOG_FLUSH_MAX, self.task).await;
+        let _ = timeout(time_max, self.task).await;
     }
 }
 

@@ -31,9 +31,22 @@ pub(crate) struct Watched {
 impl Watched {
     /// Looks at the child itself, for one whose first events are over before anybody looks.
     pub(crate) fn look_once(&self) {
-        let stat = fs::read(format!("/proc/{}/stat", self.group)).unwrap_or_default();
-        let found = group_and_pages(&String::from_utf8_lossy(&stat));
-        self.seen(found.map_or(0, |(_, pages)| pages * page_bytes()));
+        // In a sandbox, the runtime is a grandchild.
+        let first_child = |pid: &i32| {
+            fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"))
+                .ok()?
+                .split(' ')
+                .next()?
+                .parse()
+                .ok()
+        };
+        let pages = std::iter::successors(Some(self.group), first_child)
+            .take(3)
+            .filter_map(|pid| {
+                let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+                Some(group_and_pages(&String::from_utf8_lossy(&stat))?.1)
+            });
+        self.seen(pages.sum::<u64>() * page_bytes());
     }
 
     /// Something runs in it from now on.

@@ -196,7 +196,7 @@ pub(crate) async fn supervise(
         tokio::select! {
             ended = slots.join_next() => match ended {
                 None => {
-                    shipper.finish().await;
+                    shipper.finish(crate::limits::LOG_FLUSH_MAX).await;
                     return Ok(());
                 }
                 Some(Ok(Ok(()))) => {}
@@ -262,6 +262,8 @@ async fn register(
         has_handler_argument,
         digest: String::new(),
         task_root: None,
+        home: None,
+        sandbox: None,
         log_group: None,
         logs: config.stores_logs.then(Arc::default),
         output: output.clone(),

@@ -13,7 +13,10 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::error::StartError;
+use super::hot_reload::LocalCode;
 use super::machine::Machine;
+use super::paths::Paths;
+use super::placement;
 use super::runtime::Layout;
 use super::sdk::{self, Imports};
 use super::unzip::unzip;
@@ -42,6 +45,8 @@ struct Unpacked {
     directory: TempDir,
     bytes: u64,
     imports: Imports,
+    /// Replaces the directory.
+    local: Option<LocalCode>,
 }
 
 /// By the hashes of the packages.
@@ -55,7 +60,8 @@ pub(super) struct Deployment {
     created_at: SystemTime,
     endpoint: String,
     is_retired: AtomicBool,
-    _code: [Arc<Unpacked>; 2],
+    code: Arc<Unpacked>,
+    _layers: Arc<Unpacked>,
 }
 
 impl Deployment {
@@ -66,6 +72,17 @@ impl Deployment {
 
     pub(super) fn is_retired(&self) -> bool {
         self.is_retired.load(Ordering::Relaxed)
+    }
+
+    /// Retires the deployment if its code is a local directory that has changed.
+    pub(super) async fn retire_if_changed(&self) -> bool {
+        if let Some(local) = self.code.local.clone()
+            && local.has_changed().await
+        {
+            self.retire();
+            return true;
+        }
+        false
     }
 
     fn age(&self) -> Duration {
@@ -186,36 +203,55 @@ impl Deployments {
             .unpack(&version, layers, UNZIPPED_BYTES_MAX - code.bytes, cache)
             .await?;
 
+        let paths = Paths {
+            task: code
+                .local
+                .as_ref()
+                .map_or(&code.directory.path, |local| &local.path)
+                .clone(),
+            layers: layers.directory.path.clone(),
+            clients: machine.workspace.clients.clone(),
+            sdks: machine.workspace.sdks.clone(),
+        };
         let layout = Layout {
             runtime: &runtime,
-            task: &code.directory.path,
-            layers: &layers.directory.path,
-            clients: &machine.workspace.root,
+            task: &paths.task,
+            layers: &paths.layers,
+            clients: &paths.clients,
         };
-        let launch = match interpreter {
+        let launch = match interpreter.as_deref() {
             None => layout.custom(settings.handler.as_deref().unwrap_or_default())?,
             Some(interpreter) => {
                 let (mut libraries, imports) = (
-                    layout.libraries(&interpreter),
+                    layout.libraries(interpreter),
                     &code.imports | &layers.imports,
                 );
                 match machine
                     .sdks
-                    .provide(&machine.workspace, &interpreter, &imports, &libraries)
+                    .provide(&machine.workspace, interpreter, &imports, &libraries)
                     .await
                 {
                     Ok(sdk) => libraries.extend(sdk),
                     Err(notice) => notices.push(notice),
                 }
                 notices.extend(interpreter.mismatch(&runtime));
-                layout.managed(&interpreter, libraries, settings.memory_mb)
+                layout.managed(interpreter, libraries, settings.memory_mb)
             }
         };
-        let variables = launch.variables.into_iter().chain(sdk_variables);
-        let function = Function {
+        // Python would reuse the bytecode of a file that changed within the same second.
+        let reload_variable = code
+            .local
+            .as_ref()
+            .map(|_| ("PYTHONDONTWRITEBYTECODE", "1".to_owned()));
+        let variables = launch
+            .variables
+            .into_iter()
+            .chain(sdk_variables)
+            .chain(reload_variable);
+        let mut function = Function {
             name: self.served.name.clone(),
             version: settings.version.unwrap_or(version),
-            command: [machine.config.launcher.clone(), launch.command].concat(),
+            command: launch.command,
             region: self.nodes.client(0).region().to_owned(),
             memory_mb: settings.memory_mb,
             inherited: variables
@@ -225,19 +261,31 @@ impl Deployments {
             handler: settings.handler,
             has_handler_argument: false,
             digest: settings.digest,
-            task_root: Some(code.directory.path.clone()),
+            task_root: Some(paths.task.clone()),
+            home: None,
+            sandbox: machine
+                .sandboxes
+                .create(interpreter.as_deref(), &paths)
+                .await?,
             log_group: settings.log_group,
             logs: Some(Arc::clone(&self.logs)),
             output: machine.output.labeled(&self.served.name),
             memory: Arc::clone(&machine.memory),
         };
+        placement::adapt(
+            &mut function,
+            &paths,
+            interpreter.is_some(),
+            &machine.config.launcher,
+        );
         Ok(Deployment {
             function,
             notices,
             created_at,
             endpoint,
             is_retired: AtomicBool::new(false),
-            _code: [code, layers],
+            code,
+            _layers: layers,
         })
     }
 
@@ -259,10 +307,8 @@ impl Deployments {
             ("AWS_EC2_METADATA_DISABLED", "true".to_owned()),
         ];
         if let Some(path) = &self.machine.ca_bundle {
-            variables.extend(
-                ["AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS", "SSL_CERT_FILE"]
-                    .map(|name| (name, path.display().to_string())),
-            );
+            variables
+                .extend(placement::CA_VARIABLES.map(|name| (name, path.display().to_string())));
         }
         variables
     }
@@ -278,7 +324,7 @@ impl Deployments {
         if let Some(unpacked) = cache
             .get(&hashes)
             .and_then(Weak::upgrade)
-            .filter(|unpacked| unpacked.bytes <= bytes_max)
+            .filter(|unpacked| unpacked.bytes <= bytes_max && unpacked.local.is_none())
         {
             return Ok(unpacked);
         }
@@ -292,10 +338,18 @@ impl Deployments {
             zips.push(self.line().persist(&request).await?.body);
         }
         let directory = self.machine.workspace.temporary()?;
+        let hot_reloads = self.machine.config.hot_reloads;
         let unpacking = tokio::task::spawn_blocking(move || -> io::Result<Unpacked> {
+            let bytes = unzip(&zips, &directory.path, bytes_max)?;
+            let local = if hot_reloads {
+                LocalCode::of(&directory.path)?
+            } else {
+                None
+            };
             Ok(Unpacked {
-                bytes: unzip(&zips, &directory.path, bytes_max)?,
-                imports: sdk::scan(&directory.path)?,
+                imports: sdk::scan(local.as_ref().map_or(&directory.path, |local| &local.path))?,
+                bytes,
+                local,
                 directory,
             })
         });

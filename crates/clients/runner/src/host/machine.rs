@@ -4,13 +4,14 @@ use std::ffi::OsString;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use levada_client::Client;
 use tokio::sync::Semaphore;
 
 use super::interpreter::Interpreters;
+use super::sandbox::{SandboxMode, Sandboxes};
 use super::sdk::Sdks;
 use super::workspace::Workspace;
 use crate::limits::DOWNLOADS_MAX;
@@ -28,6 +29,12 @@ pub struct HostConfig {
     pub cache: PathBuf,
     /// Whether to download an AWS SDK that a function imports and the machine lacks.
     pub downloads_sdks: bool,
+    /// Whether functions run in a sandbox.
+    pub sandbox: SandboxMode,
+    /// Paths that a sandbox hides even if they are inside a mounted directory.
+    pub hidden: Vec<PathBuf>,
+    /// Whether a package can refer to a local directory.
+    pub hot_reloads: bool,
     /// Concurrent invocations of one function.
     pub concurrency: usize,
     /// Processes of all functions.
@@ -45,10 +52,12 @@ pub(super) struct Machine {
     pub(super) workspace: Workspace,
     pub(super) interpreters: Interpreters,
     pub(super) sdks: Sdks,
+    pub(super) sandboxes: Sandboxes,
     /// Limits the packages in memory.
     pub(super) downloads: Semaphore,
     /// The certificates that functions need to trust the nodes, if the system's do not suffice.
     pub(super) ca_bundle: Option<PathBuf>,
+    pub(super) is_stopping: AtomicBool,
     failovers: AtomicUsize,
 }
 
@@ -64,9 +73,15 @@ impl Machine {
         Ok(Self {
             ca_bundle: workspace.write_ca_bundle(&certificates)?,
             sdks: Sdks::new(config.downloads_sdks, output.clone()),
+            sandboxes: Sandboxes::new(
+                config.sandbox,
+                config.hidden.iter().chain([&config.cache]).cloned(),
+                output.clone(),
+            ),
             interpreters: Interpreters::default(),
             downloads: Semaphore::new(DOWNLOADS_MAX),
             memory: Arc::default(),
+            is_stopping: AtomicBool::new(false),
             failovers: AtomicUsize::new(0),
             workspace,
             config,

@@ -5,10 +5,14 @@
 
 mod deployment;
 mod error;
+mod hot_reload;
 mod interpreter;
 mod machine;
+pub(crate) mod paths;
+mod placement;
 mod pool;
 mod runtime;
+pub(crate) mod sandbox;
 mod sdk;
 mod unzip;
 mod worker;
@@ -16,6 +20,7 @@ mod workspace;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use levada_client::{Error, Request, Signals};
 use serde::Deserialize;
@@ -34,6 +39,7 @@ use crate::pause::Pause;
 use crate::run::RunError;
 
 pub use self::machine::HostConfig;
+pub use self::sandbox::SandboxMode;
 
 #[derive(Deserialize)]
 struct Listing {
@@ -49,6 +55,7 @@ pub async fn host(config: HostConfig) -> Result<(), RunError> {
     let output = Output::standard();
     let pool = Arc::new(Pool::new(config.processes_max, config.idle_timeout));
     let machine = Arc::new(Machine::open(config, output.clone())?);
+    machine.sandboxes.system(None).await?;
     let mut host = Host {
         nodes: Nodes::new(&machine.config.clients, output.clone()),
         machine: Arc::clone(&machine),
@@ -162,6 +169,7 @@ impl Host {
     }
 
     async fn drain(&mut self) {
+        self.machine.is_stopping.store(true, Ordering::Relaxed);
         self.workers.clear();
         // If this fails, the host's lease expires instead.
         let _ = timeout(CONNECT_MAX, self.list("", true)).await;

@@ -106,9 +106,7 @@ impl Pool {
         permit: OwnedSemaphorePermit,
     ) -> Result<Instance, StartError> {
         let mut function = deployment.function.clone();
-        function.inherited.extend(
-            ["HOME", "TMPDIR"].map(|name| (name.to_owned(), home.path.display().to_string())),
-        );
+        function.home = Some(home.path.clone());
         let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
         let mut child = Child::start(Arc::new(function), number).await?;
         for notice in &deployment.notices {
@@ -141,6 +139,13 @@ impl Pool {
             error.kind
         ));
         error.log = Some(log.tail());
+        if error.kind.ends_with("ImportModuleError")
+            && ["'aws-sdk", "'@aws-sdk/"]
+                .iter()
+                .any(|name| error.message.contains(name))
+        {
+            error.message += "\nThe function host provides only the version 3 clients of Levada's services. Bundle any other AWS SDK package with the function.";
+        }
         let causes = [
             "ImportModuleError",
             "UserCodeSyntaxError",

@@ -28,30 +28,8 @@ const PYTHON_MODULES: [&str; 6] = [
     "urllib3",
 ];
 /// The clients of the services that functions commonly use here, and their utilities.
-const NODE_PACKAGES: [&str; 21] = [
-    "@aws-sdk/client-cloudformation",
-    "@aws-sdk/client-cloudwatch",
-    "@aws-sdk/client-cloudwatch-logs",
-    "@aws-sdk/client-dynamodb",
-    "@aws-sdk/client-eventbridge",
-    "@aws-sdk/client-firehose",
-    "@aws-sdk/client-iam",
-    "@aws-sdk/client-kinesis",
-    "@aws-sdk/client-kms",
-    "@aws-sdk/client-lambda",
-    "@aws-sdk/client-s3",
-    // CDK's provider framework always imports it.
-    "@aws-sdk/client-sfn",
-    "@aws-sdk/client-sns",
-    "@aws-sdk/client-sqs",
-    "@aws-sdk/client-ssm",
-    "@aws-sdk/client-sts",
-    "@aws-sdk/credential-providers",
-    "@aws-sdk/lib-dynamodb",
-    "@aws-sdk/lib-storage",
-    "@aws-sdk/s3-request-presigner",
-    "@aws-sdk/util-dynamodb",
-];
+/// CDK's provider framework always imports `client-sfn`. The development image includes the same list.
+const NODE_PACKAGES: &str = include_str!("../../runtimes/node_sdk.txt");
 
 /// The SDK packages that some code imports.
 pub(super) type Imports = BTreeSet<(Language, &'static str)>;
@@ -100,7 +78,7 @@ fn scan_node(source: &[u8], imports: &mut Imports) {
         let before = before.trim_ascii_end();
         let is_import = before.ends_with(b"(") || before.ends_with(b"from");
         let is_computed = rest.starts_with(b"@aws-sdk/client-${");
-        for package in NODE_PACKAGES {
+        for package in NODE_PACKAGES.lines() {
             let is_match =
                 rest.starts_with(package.as_bytes()) && rest.get(package.len()) == Some(quote);
             if is_computed || (is_import && is_match) {
@@ -231,7 +209,7 @@ async fn install(
     let staged = workspace.temporary()?;
     let (tool, mut command) = if interpreter.language == Language::Node {
         let mut npm = Command::new("npm");
-        npm.arg("install").args(NODE_PACKAGES);
+        npm.arg("install").args(NODE_PACKAGES.lines());
         npm.args([
             "--ignore-scripts",
             "--no-audit",
@@ -249,7 +227,6 @@ async fn install(
             "install",
             "boto3>=1.28,<2",
             "--only-binary=:all:",
-            "--no-compile",
             "--retries=1",
             "-qq",
             "--target",
@@ -297,7 +274,7 @@ mod tests {
         );
         assert_eq!(
             found(scan_node, "name = `@aws-sdk/client-${service}`").len(),
-            NODE_PACKAGES.len()
+            NODE_PACKAGES.lines().count()
         );
     }
 }

@@ -12,6 +12,9 @@ use levada_wire::lambda::package::{
 };
 use zip::ZipArchive;
 
+const FILE_TYPE_MASK: u32 = 0o170_000;
+const DIRECTORY_TYPE: u32 = 0o040_000;
+
 /// Unpacks zip files into an empty directory. Later files replace earlier ones. Returns the bytes written.
 pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u64> {
     let (mut written, mut links) = (0, BTreeMap::new());
@@ -35,11 +38,17 @@ pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u
             if written > bytes_max {
                 return Err(too_large());
             }
-            if entry.is_dir() || parts.is_empty() {
-                fs::create_dir_all(path)?;
+            let has_directory_mode = entry
+                .unix_mode()
+                .is_some_and(|mode| mode & FILE_TYPE_MASK == DIRECTORY_TYPE);
+            if entry.is_dir()
+                || parts.is_empty()
+                || (entry.size() == 0 && (has_directory_mode || path.is_dir()))
+            {
+                create_directory(&path)?;
                 continue;
             }
-            fs::create_dir_all(path.parent().unwrap_or(root))?;
+            create_directory(path.parent().unwrap_or(root))?;
             if entry.is_symlink() {
                 let target = io::read_to_string(entry.take(PATH_BYTES_MAX as u64 + 1))?;
                 if !is_contained_link(&parts, &target) {
@@ -66,6 +75,18 @@ pub(super) fn unzip(zips: &[Bytes], root: &Path, bytes_max: u64) -> io::Result<u
         symlink(target, path)?;
     }
     Ok(written)
+}
+
+/// Some tools omit the final slash of a directory's entry, which has then been unpacked as an empty file.
+fn create_directory(path: &Path) -> io::Result<()> {
+    fs::create_dir_all(path).or_else(|error| {
+        let is_empty_file = |path: &&Path| {
+            path.metadata()
+                .is_ok_and(|file| file.is_file() && file.len() == 0)
+        };
+        fs::remove_file(path.ancestors().find(is_empty_file).ok_or(error)?)?;
+        fs::create_dir_all(path)
+    })
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::HeaderValue;
@@ -14,13 +15,16 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::deployment::Deployments;
+use super::deployment::{Deployment, Deployments};
 use super::error::StartError;
 use super::machine::Machine;
 use super::pool::{Instance, Pool};
 use crate::child::{self, Invoked};
 use crate::function::log_stream_name;
-use crate::limits::{CALL_PAUSE_MAX, CALL_PAUSE_MIN, EMPTY_WAIT_MIN, LEAVE_MAX, LOG_TAIL_BYTES};
+use crate::limits::{
+    CALL_MAX, CALL_PAUSE_MAX, CALL_PAUSE_MIN, EMPTY_WAIT_MIN, LEAVE_MAX, LOG_FLUSH_MAX,
+    LOG_TAIL_BYTES,
+};
 use crate::log_shipper::{LogShipper, LogStream};
 use crate::node::exchange::Exchange;
 use crate::node::requests::{self, Done, Event};
@@ -100,7 +104,11 @@ impl Worker {
             never = self.maintain(preloads) => match never {},
         }
         self.deployments.evict(Duration::ZERO);
-        shipper.finish().await;
+        // A deleted function's logs get more time, because they delay no shutdown.
+        let is_stopping = machine.is_stopping.load(Ordering::Relaxed);
+        shipper
+            .finish(if is_stopping { LOG_FLUSH_MAX } else { CALL_MAX })
+            .await;
     }
 
     async fn maintain(&self, preloads: bool) -> Infallible {
@@ -190,18 +198,22 @@ impl Worker {
             .config_tag
             .split_once(':')
             .unwrap_or_else(|| (qualifier().unwrap_or(LATEST), ""));
-        let deployment = match self.deployments.cached(digest) {
-            Some(deployment) => deployment,
-            None => {
-                // Spawned, so that a slow download continues after this invocation has timed out.
-                let loading =
-                    Arc::clone(&self.deployments).load(version.to_owned(), digest.to_owned());
-                tokio::spawn(loading).await.map_err(io::Error::from)??
-            }
-        };
+        let mut deployment = self.deployment(version, digest).await?;
+        if deployment.retire_if_changed().await {
+            deployment = self.deployment(version, digest).await?;
+        }
         self.pool
             .acquire(deployment, &self.deployments.machine.workspace)
             .await
+    }
+
+    async fn deployment(&self, version: &str, digest: &str) -> Result<Arc<Deployment>, StartError> {
+        if let Some(deployment) = self.deployments.cached(digest) {
+            return Ok(deployment);
+        }
+        // Spawned, so that a slow download continues after this invocation has timed out.
+        let loading = Arc::clone(&self.deployments).load(version.to_owned(), digest.to_owned());
+        tokio::spawn(loading).await.map_err(io::Error::from)?
     }
 
     fn fail(&self, event: Event, StartError { kind, message, log }: StartError) -> Done {

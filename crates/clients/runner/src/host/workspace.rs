@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use levada_types::hex;
 
 const JAVA_RUNTIME: &[u8] = include_bytes!("../../runtimes/java_runtime.jar");
-const FILES: [(&str, &[u8]); 5] = [
+const FILES: [(&str, &[u8]); 4] = [
     (
         "python_runtime.py",
         include_bytes!("../../runtimes/python_runtime.py"),
@@ -25,14 +25,13 @@ const FILES: [(&str, &[u8]); 5] = [
         include_bytes!("../../runtimes/node_resolve.mjs"),
     ),
     ("java_runtime.jar", JAVA_RUNTIME),
-    // Otherwise the manifest of a project that contains the cache would determine the module type of functions.
-    ("package.json", b"{}"),
 ];
 const ID_BYTES: usize = 8;
 
 pub(super) struct Workspace {
     /// Contains the runtime clients and all temporary directories.
-    pub(super) root: PathBuf,
+    root: PathBuf,
+    pub(super) clients: PathBuf,
     pub(super) sdks: PathBuf,
     _lock: File,
 }
@@ -55,11 +54,15 @@ impl Workspace {
         let root = create_private(&hosts.join(random_name()))?;
         let lock = File::open(&root)?;
         lock.lock()?;
+        // Otherwise the manifest of a project that contains the cache would determine the module type of functions.
+        fs::write(root.join("package.json"), "{}")?;
+        let clients = create_private(&root.join("runtime"))?;
         for (name, content) in FILES {
-            fs::write(root.join(name), content)?;
+            fs::write(clients.join(name), content)?;
         }
         Ok(Self {
             root,
+            clients,
             sdks: create_private(&cache.join("sdk"))?,
             _lock: lock,
         })
@@ -82,7 +85,7 @@ impl Workspace {
                 lines.join("\n")
             );
         }
-        let path = self.root.join("ca-bundle.pem");
+        let path = self.clients.join("ca-bundle.pem");
         fs::write(&path, pem)?;
         Ok(Some(path))
     }

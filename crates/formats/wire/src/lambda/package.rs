@@ -11,6 +11,9 @@ pub const ENTRIES_MAX: usize = 100_000;
 /// Bytes of an entry's name or a link's target: `PATH_MAX` on macOS.
 pub const PATH_BYTES_MAX: usize = 1_024;
 
+/// With `--dev`, the only file of a package whose code is a local directory. It contains the directory's path.
+pub const HOT_RELOAD_FILE: &str = ".levada-hot-reload";
+
 /// The disk space of a directory.
 const DIRECTORY_BYTES: u64 = 4_096;
 

@@ -17,9 +17,24 @@ pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Resul
     if input.timestamps.len() != input.messages.len() {
         return Err(invalid("Each message needs one timestamp."));
     }
-    let resolved = call
+    let recent = call.dispatcher.recent();
+    let (resolved, creates_group) = match call
         .resolve(&FunctionRef::new(&key, Some(&input.version)))
-        .await?;
+        .await
+    {
+        Ok(resolved) => {
+            recent.remember(&resolved, true);
+            (resolved, true)
+        }
+        Err(Failure::Aws(error)) if error.status == 404 => {
+            let deleted = recent
+                .get(&key, &input.version)
+                .ok_or(Failure::Aws(error))?;
+            // A group that was deleted with its function must not reappear.
+            (deleted.resolved, !deleted.has_logged)
+        }
+        Err(failure) => return Err(failure),
+    };
     let (function, is_hosted) = (resolved.snapshot(), input.is_hosted == Some(true));
     let group = function.log_group();
     let writer = if is_hosted {
@@ -42,7 +57,7 @@ pub(super) async fn put(call: &Call<'_>, input: PutFunctionLogsRequest) -> Resul
         .collect();
     let write = LogWrite {
         group,
-        creates_group: true,
+        creates_group,
         retention_days: (!is_hosted).then_some(SUPERVISOR_RETENTION_DAYS),
         stream: input.stream,
         function: Some(key.name),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use levada_broker::Admission;
 use levada_host::Failure;
+use levada_identity::AuthMode;
 use tokio::time::{Instant, sleep};
 
 use crate::actions::call::Call;
@@ -21,7 +22,7 @@ use crate::packages::legacy::PackageKey;
 use crate::packages::store;
 use crate::shapes::{
     CodeDownload, GetHostedFunctionRequest, GetHostedPackageRequest, HostedFunction,
-    HostedFunctionList, HostedFunctionSummary, ListHostedFunctionsRequest,
+    HostedFunctionList, HostedFunctionSummary, ListHostedFunctionsRequest, LogFormat,
 };
 
 const LEASE_MS: u64 = 60_000;
@@ -100,14 +101,28 @@ pub(super) async fn get(
 ) -> Result<HostedFunction, Failure> {
     let resolved = resolve(call, &input.function_name, &input.version).await?;
     let function = resolved.snapshot();
-    let settings = registration(call.host, &resolved, WorkerKind::Host);
+    let mut settings = registration(call.host, &resolved, WorkerKind::Host);
+    if let Some(logging) = function
+        .settings
+        .logging_config
+        .as_ref()
+        .filter(|logging| logging.log_format == Some(LogFormat::Json))
+    {
+        let level = logging
+            .application_log_level
+            .map_or("INFO", |level| level.name());
+        settings
+            .environment
+            .insert("AWS_LAMBDA_LOG_LEVEL".to_owned(), level.to_owned());
+    }
+    call.dispatcher.recent().remember(&resolved, false);
     let session = execution_role::session(call.host, &resolved).await?;
     let (mut layers, mut notices) = (Vec::new(), Vec::new());
     for arn in function.settings.layers.iter().flatten() {
         match layer_hash(call, function, arn) {
             Some(sha256) => layers.push(sha256),
             None => notices.push(format!(
-                "The layer {arn} is not available. Publish its content as a layer in this account."
+                "The layer {arn} is not available. Publish its content as a layer of the same name in this account, and then set the function's layers again."
             )),
         }
     }
@@ -135,7 +150,16 @@ fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String>
         .and_then(|hashes| hashes.get(arn));
     // Earlier releases recorded no hashes.
     recorded.cloned().or_else(|| {
-        let (layer, number) = layers::own_version(call, arn)?;
+        let Some((layer, number)) = layers::own_version(call, arn) else {
+            // The layer was published after the function, so nobody has been authorized to use it.
+            let is_allowed = call.host.identity().mode() != AuthMode::Enforce;
+            return Some(
+                layers::stand_in(call, arn)
+                    .filter(|_| is_allowed)?
+                    .1
+                    .code_sha256,
+            );
+        };
         let version: LayerVersion = call.broker.document(&layer.version_row(number))?;
         (version.code_bytes > 0).then_some(version.code_sha256)
     })

@@ -385,7 +385,20 @@ pub(super) async fn get_policy(
     })
 }
 
-/// Validates a function's layers and records their sizes and hashes. Those of other accounts, such as AWS's, are not looked up.
+/// For a layer of another account, the latest version of the caller's layer with the same name, and its ARN.
+pub(super) fn stand_in(call: &Call<'_>, arn: &str) -> Option<(String, LayerVersion)> {
+    if own_version(call, arn).is_some() {
+        return None;
+    }
+    let layer = call.key(split_version(arn).0.rsplit_once(':')?.1);
+    let versions = rows_under::<LayerVersion>(call.broker, &layer).into_iter();
+    let latest = versions
+        .filter(|version| version.code_bytes > 0)
+        .max_by_key(|version| version.number)?;
+    Some((version_arn(&layer, latest.number), latest))
+}
+
+/// Validates a function's layers and records their sizes and hashes.
 pub(super) async fn resolve(
     call: &Call<'_>,
     settings: &mut FunctionSettings,
@@ -414,6 +427,11 @@ pub(super) async fn resolve(
                 version.ok_or_else(|| invalid(format!("Layer version {arn} does not exist.")))?;
             size = version.code_bytes;
             hashes.extend((size > 0).then(|| (arn.clone(), version.code_sha256)));
+        } else if let Some((local_arn, version)) = stand_in(call, arn)
+            && call.auth.layer(&local_arn).is_ok()
+        {
+            size = version.code_bytes;
+            hashes.insert(arn.clone(), version.code_sha256);
         }
         if let Some(other) = seen.insert(layer_arn, arn) {
             return Err(invalid(format!(

@@ -21,6 +21,7 @@ use crate::dispatch::peer::{self, Request, Response};
 use crate::dispatch::pool::{
     HOSTED, Interruption, Job, Poll, PollRejected, Pool, RunResult, Status,
 };
+use crate::dispatch::recent::RecentVersions;
 use crate::limits::{
     FIRST_WORKER_WAIT_MAX, POLL_TIMEOUT, RESERVED_WAIT_MAX, TIMEOUT_GRACE, WORKER_WAIT_MAX,
 };
@@ -73,6 +74,7 @@ struct Pools {
     by_function: Mutex<HashMap<String, Arc<Pool>>>,
     host: OnceLock<Weak<Host>>,
     catalog_lease: CatalogLease,
+    recent: RecentVersions,
 }
 
 impl std::fmt::Debug for Dispatcher {
@@ -82,6 +84,10 @@ impl std::fmt::Debug for Dispatcher {
 }
 
 impl Dispatcher {
+    pub(crate) fn recent(&self) -> &RecentVersions {
+        &self.pools.recent
+    }
+
     /// Creates the dispatcher and registers its RPC handler.
     pub(crate) fn new(broker: Broker) -> Self {
         let dispatcher = Self {

@@ -7,3 +7,4 @@ mod metrics;
 pub(crate) mod outcome;
 pub(crate) mod peer;
 pub(crate) mod pool;
+pub(crate) mod recent;

@@ -58,6 +58,7 @@ pub(crate) enum Routing {
 }
 
 /// An existing function, and the version that a qualifier selects.
+#[derive(Clone)]
 pub(crate) struct Resolved {
     pub(crate) target: FunctionRef,
     pub(crate) function: Function,

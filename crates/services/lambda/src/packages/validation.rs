@@ -6,7 +6,7 @@ use levada_host::Failure;
 use levada_wire::lambda::package::{
     Directories, ENTRIES_MAX, PATH_BYTES_MAX, UNZIPPED_BYTES_MAX, entry_path, is_contained_link,
 };
-use zip::ZipArchive;
+use zip::{CompressionMethod, ZipArchive};
 
 use crate::error::invalid;
 
@@ -46,6 +46,14 @@ pub fn check(zip: &[u8]) -> Result<(), Failure> {
                 "The zip entry '{name:.200}' has an invalid path or points outside the package."
             ))
         };
+        if !matches!(
+            entry.compression(),
+            CompressionMethod::Stored | CompressionMethod::Deflated
+        ) {
+            return Err(invalid(format!(
+                "The zip entry '{name:.200}' uses an unsupported compression method. Compress the package with Deflate."
+            )));
+        }
         let path = entry_path(&name).ok_or_else(escapes)?;
         bytes = entry
             .size()

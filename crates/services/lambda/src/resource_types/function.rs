@@ -105,7 +105,7 @@ impl Function {
         let files = self
             .inline_files()
             .ok_or_else(|| invalid(INLINE_RUNTIMES))?;
-        let package = inline_code::package(&files)
+        let package = crate::packages::builder::package(&files)
             .map_err(|error| invalid(format!("Failed to package Code.ZipFile: {error}")))?;
         Ok(with(
             json!(self.code),
@@ -192,6 +192,15 @@ impl ResourceType for Function {
     fn check(&self, findings: &mut Findings) {
         let logging = self.logging_config.as_ref();
         let logs_json = logging.is_some_and(|config| config.log_format.as_deref() == Some("JSON"));
+        if let Some(runtime) = self
+            .runtime
+            .as_ref()
+            .filter(|name| name.starts_with("dotnet") || name.starts_with("ruby"))
+        {
+            findings.ignored.push(format!(
+                "Runtime (the function host cannot run {runtime:.30}; use `levada functions run`)"
+            ));
+        }
         // These have no effect. They are still stored, so that a stack can publish a version in which only they changed.
         for (name, is_set) in [
             ("EphemeralStorage", self.ephemeral_storage.is_some()),

@@ -78,6 +78,7 @@ COMMANDS = {
     "streams list": "clicks",
     "streams peek clicks": "home",
     "streams show clicks": "shardId-",
+    "reset": "serve --dev",
     "tiering status": "Tiered storage is off",
     "topics list": "news",
     "topics show news": "news",

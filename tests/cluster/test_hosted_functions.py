@@ -71,7 +71,8 @@ def test_functions_survive_a_node_failure_and_a_restore(tmp_path):
         name = deploy(api, returning("os.getpid(), os.getppid()"), Role=role)
         levada("backup", tmp_path / "backup", endpoint=last.endpoint, environment=KEYS)
 
-    with restored(tmp_path / "backup", environment=ENFORCE | RUN_FUNCTIONS) as node:
+    # A sandbox would have its own process IDs.
+    with restored(tmp_path / "backup", environment=ENFORCE | RUN_FUNCTIONS | {"LEVADA_FUNCTION_SANDBOX": "off"}) as node:
         wait_for_host(node)
         pids = invoke(root(node, "lambda"), name)
     # Killing the node stops its host and the function.
@@ -97,7 +98,7 @@ def test_a_host_on_a_lagging_node_runs_updated_code(tmp_path):
 @pytest.mark.slow
 def test_an_event_runs_once_after_a_long_cold_start(tmp_path):
     runs, started = tmp_path / "runs", tmp_path / "started"
-    with small_cluster() as cluster, FunctionHost(tmp_path, cluster.endpoints, "--max-processes=1"):
+    with small_cluster() as cluster, FunctionHost(tmp_path, cluster.endpoints, "--max-processes=1", "--sandbox=off"):
         api = root(cluster.nodes[0], "lambda")
         blocker = deploy(api, returning(f"os.mkdir('{started}'), time.sleep(75)", "os, time"), Timeout=120)
         name = deploy(api, returning(f"open('{runs}', 'a').write(event)"), Timeout=5)

@@ -21,6 +21,7 @@ mod master_keys;
 mod place;
 mod quotas;
 mod recover;
+mod reset;
 mod s3;
 mod serve;
 mod sql;
@@ -71,6 +72,11 @@ enum Command {
     /// SIGTERM or SIGINT starts a graceful shutdown; a second signal stops the node immediately.
     #[command(after_help = serve::EXAMPLES)]
     Serve(serve::Options),
+    /// Delete all data of a node that runs with --dev, and wait until it is ready again.
+    #[command(
+        after_help = "Examples:\n  levada reset\n  levada reset --endpoint http://127.0.0.1:4567"
+    )]
+    Reset(connection::NodeArgs),
     /// Inspect and manage a cluster.
     #[command(subcommand)]
     Cluster(cluster::Command),
@@ -167,6 +173,7 @@ Examples:
 fn main() -> ExitCode {
     let outcome = match Cli::parse().command {
         Command::Serve(options) => return serve::run(options),
+        Command::Reset(node) => run(reset::run(node)),
         Command::Cluster(command) => run(cluster::run(command)),
         Command::Auth(command) => run(auth::run(command)),
         Command::Iam(command) => run(iam::run(command)),

@@ -13,6 +13,7 @@ use crate::{failed, run_with};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   levada serve
+  levada serve --dev
   levada serve --run-functions
   levada serve --port 4567 --data ./second
   levada serve --config /etc/levada.toml
@@ -39,7 +40,7 @@ pub(crate) struct Options {
     /// Port to listen on; overrides only the port of the listen address.
     #[arg(long, short, value_name = "PORT")]
     port: Option<u16>,
-    /// Data directory [default: ./levada-data]
+    /// Data directory [default: ./levada-data, or a temporary directory with --dev]
     #[arg(long, alias = "data-dir", value_name = "DIR")]
     data: Option<String>,
     /// Address to listen on for HTTPS requests when TLS is configured [default: the host of
@@ -65,9 +66,13 @@ pub(crate) struct Options {
     /// Deploy this CloudFormation or SAM template before reporting ready. The stack is named after the file.
     #[arg(long, value_name = "FILE")]
     template: Option<String>,
-    /// Run uploaded Lambda functions on this machine, by starting `levada functions host` for the default account. Functions are not sandboxed.
+    /// Run uploaded Lambda functions on this machine, by starting `levada functions host` for the default account. Functions are sandboxed only where bubblewrap works.
     #[arg(long)]
     run_functions: bool,
+    /// Run a disposable single node for development and tests. Every start and `levada reset` deletes its data. It runs functions
+    /// unless other machines can reach it.
+    #[arg(long)]
+    dev: bool,
 }
 
 impl Options {
@@ -117,7 +122,12 @@ impl Options {
 /// Runs a node until it is told to stop.
 pub(crate) fn run(options: Options) -> ExitCode {
     let variable = |name: &str| std::env::var(name).ok();
-    let config = Config::load_with(options.config.as_deref(), variable, &options.spoken());
+    let load = if options.dev {
+        Config::load_dev
+    } else {
+        Config::load_with
+    };
+    let config = load(options.config.as_deref(), variable, &options.spoken());
     let started = config.and_then(|config| {
         levada_server::start_logs(&config.log)?;
         levada_server::warn_of_unknown_variables();

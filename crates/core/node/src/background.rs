@@ -29,6 +29,8 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RELEASE_EVERY: Duration = Duration::from_millis(250);
 /// Pause between two attempts to catch up with a partition's leader after a start.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
+/// The first pause is short, because a single node elects itself within milliseconds.
+const CATCH_UP_PAUSE_MIN: Duration = Duration::from_millis(2);
 
 /// Starts all tasks. `caught_up` is set when this node holds what the others had acknowledged when it started.
 pub(crate) fn start(
@@ -101,6 +103,7 @@ async fn beat(router: Router) {
 /// Sets `caught_up` when this node holds what the others had acknowledged when it started: until then no other node
 /// should be stopped for an upgrade.
 async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOptions) {
+    let mut pause = CATCH_UP_PAUSE_MIN;
     // One partition after the other: each request costs its leader a round trip to the other members, which may be
     // busy. A node without a copy waits for that first; the group's voters and learners show when it has one.
     for route in router.routes() {
@@ -112,7 +115,8 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
             if has_copy && is_healthy && router.catch_up(&group).await.is_ok() {
                 break;
             }
-            tokio::time::sleep(CATCH_UP_PAUSE).await;
+            tokio::time::sleep(pause).await;
+            pause = CATCH_UP_PAUSE.min(2 * pause);
         }
     }
     while missing_replicas(&router) > 0 {

@@ -84,7 +84,7 @@ impl Default for Environment {
         Self {
             host: Host::default(),
             transport: None,
-            open_stores: Arc::new(open_on_disk),
+            open_stores: Arc::new(|paths| open_on_disk(paths, LogOptions::default().prefill_bytes)),
             space: Arc::new(Space::of),
             master_keys: None,
             tier: None,
@@ -93,11 +93,27 @@ impl Default for Environment {
     }
 }
 
-fn open_on_disk(paths: &StorePaths) -> Result<Stores, StartError> {
+impl Environment {
+    /// For a short-lived node, which does not prepare log files in advance.
+    pub fn disposable() -> Self {
+        Self {
+            open_stores: Arc::new(|paths| open_on_disk(paths, 0)),
+            ..Self::default()
+        }
+    }
+}
+
+fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartError> {
     let seal = || paths.seal.clone();
     Ok(Stores {
         log: open_when_free(&paths.log, |path| {
-            LogStore::open(path, LogOptions::sealed_with(seal()))
+            LogStore::open(
+                path,
+                LogOptions {
+                    prefill_bytes,
+                    ..LogOptions::sealed_with(seal())
+                },
+            )
         })?,
         blocks: open_when_free(&paths.blocks, |path| {
             BlockStore::open(path, BlockOptions::sealed_with(seal()))

@@ -35,6 +35,10 @@ pub struct Options {
     pub start_wait_max: Duration,
     /// The sampling rate of accounts that have not set one.
     pub trace_rate: Rate,
+    /// Whether the node runs with `--dev`.
+    pub is_dev: bool,
+    /// Whether the node starts a function host for the default account.
+    pub runs_functions: bool,
 }
 
 impl Default for Options {
@@ -52,6 +56,8 @@ impl Default for Options {
             exposure: None,
             start_wait_max: Duration::ZERO,
             trace_rate: Rate::OFF,
+            is_dev: false,
+            runs_functions: false,
         }
     }
 }

@@ -15,17 +15,31 @@ use crate::front::Gateway;
 impl Gateway {
     /// Rejects a deployment that a web page may have sent.
     pub(crate) fn check_deployment(&self, head: &Parts, action: &str) -> Result<(), AwsError> {
-        // A reachable node runs code only under `enforce`, where a page would need an access key.
-        if self.options.auth.is_reachable
+        // Without --dev, a reachable node runs code only under `enforce`, where a page would need an access key.
+        if (self.options.auth.is_reachable && !self.options.shared.is_dev)
             || self
                 .identity()
                 .is_ok_and(|identity| identity.mode() == AuthMode::Enforce)
         {
             return Ok(());
         }
+        self.reject_web_pages(
+            head,
+            action,
+            "can deploy code without authentication (see `levada auth mode enforce`)",
+        )
+    }
+
+    /// Rejects a request from any web page, including the configured origins. `risk` describes the action.
+    pub(crate) fn reject_web_pages(
+        &self,
+        head: &Parts,
+        action: &str,
+        risk: &str,
+    ) -> Result<(), AwsError> {
         if is_browser(head) {
             return Err(AwsError::access_denied(format!(
-                "{action} can deploy code, so web pages cannot call it without authentication. Use the AWS CLI or an SDK, or run `levada auth mode enforce`."
+                "{action} {risk}, so web pages cannot call it. Use a command-line tool or an SDK."
             )));
         }
         let header = head.headers.get(HOST).and_then(|host| host.to_str().ok());

@@ -14,7 +14,7 @@ use levada_wire::{BODY_BYTES_MAX, s3};
 use crate::api_call::{self, Client};
 use crate::connection::Connection;
 use crate::front::Gateway;
-use crate::{admin_access, affinity, browsers, console, endpoints, streams};
+use crate::{admin_access, affinity, browsers, console, endpoints, reset, streams};
 
 /// Handles one request.
 pub(crate) async fn handle(
@@ -81,6 +81,16 @@ async fn dispatch(
         return Box::pin(api_call::s3::handle(gateway, client, head, body)).await;
     }
     let source = (peer, client.terms.is_tls);
+    if reset::is_for(gateway, &head) {
+        return Box::pin(reset::handle(
+            gateway,
+            source,
+            &head,
+            body,
+            client.body_room,
+        ))
+        .await;
+    }
     if is_read_only(&head.method)
         && let Some(view) = Box::pin(admin_access::view(gateway, source, &head)).await
     {

@@ -26,6 +26,8 @@ pub struct Gateway {
     host: SetOnce<Arc<Host>>,
     /// Memory budgets and the shutdown signal, to be shared with the [`Host`].
     pub process: Process,
+    /// Notified when a client requests the reset of a development node.
+    pub reset_requested: tokio::sync::Notify,
     pub(crate) audit: Option<Arc<Audit>>,
     /// Proves that a caller can read the node's data directory.
     operator_token: OnceLock<String>,
@@ -60,6 +62,7 @@ impl Gateway {
             apis,
             host: SetOnce::new(),
             process: Process::default(),
+            reset_requested: tokio::sync::Notify::new(),
             operator_token: OnceLock::new(),
             admin,
             metrics,

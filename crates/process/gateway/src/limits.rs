@@ -53,3 +53,6 @@ pub const SWEEP_PERIOD: Duration = Duration::from_secs(1);
 
 /// Pause after the system refused to accept a connection (no descriptors left), so as not to spin.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// Time for requests to finish before a development node is reset.
+pub const RESET_DRAIN_MAX: Duration = Duration::from_secs(2);

@@ -34,7 +34,7 @@ use crate::tls::Tls;
 use crate::watched_io::WatchedIo;
 
 /// How often a draining listener looks whether its connections have ended.
-const DRAIN_POLL: Duration = Duration::from_millis(10);
+const DRAIN_POLL: Duration = Duration::from_millis(2);
 
 /// The open ports.
 #[derive(Debug)]
@@ -67,24 +67,7 @@ impl std::fmt::Debug for Port {
 /// Opens the port of plain text and begins to answer.
 #[boxed]
 pub async fn listen(address: SocketAddr, gateway: Arc<Gateway>) -> io::Result<Listening> {
-    let listener = TcpListener::bind(address).await?;
-    let local_address = listener.local_addr()?;
-    let port = Arc::new(Port {
-        gateway,
-        connections: Connections::new(),
-        draining: AtomicBool::new(false),
-        handshakes: Places::new(HANDSHAKES_MAX),
-        for_health: Places::new(HEALTH_CONNECTIONS_MAX),
-        http: http_builder(),
-    });
-    let accepting = tokio::spawn(accept(listener, Arc::clone(&port), None));
-    let sweeping = tokio::spawn(sweep(Arc::clone(&port)));
-    Ok(Listening {
-        local_address,
-        port,
-        accepting: vec![accepting],
-        sweeping,
-    })
+    Listening::start(TcpListener::bind(address).await?, gateway)
 }
 
 fn http_builder() -> auto::Builder<Streams> {
@@ -105,6 +88,27 @@ fn http_builder() -> auto::Builder<Streams> {
 }
 
 impl Listening {
+    /// Serves plain HTTP on an open socket.
+    pub fn start(listener: TcpListener, gateway: Arc<Gateway>) -> io::Result<Self> {
+        let local_address = listener.local_addr()?;
+        let port = Arc::new(Port {
+            gateway,
+            connections: Connections::new(),
+            draining: AtomicBool::new(false),
+            handshakes: Places::new(HANDSHAKES_MAX),
+            for_health: Places::new(HEALTH_CONNECTIONS_MAX),
+            http: http_builder(),
+        });
+        let accepting = tokio::spawn(accept(listener, Arc::clone(&port), None));
+        let sweeping = tokio::spawn(sweep(Arc::clone(&port)));
+        Ok(Self {
+            local_address,
+            port,
+            accepting: vec![accepting],
+            sweeping,
+        })
+    }
+
     /// Opens a port of TLS beside it; says where. Both share the bounds, and end together.
     #[boxed]
     pub async fn listen_tls(

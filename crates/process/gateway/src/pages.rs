@@ -64,7 +64,7 @@ impl Gateway {
             ("/health/serving", _) => (self.admin.serving(), "serving\n"),
             ("/health/ready", Some("then=serving")) => (self.admin.ready_then_serving(), "ready\n"),
             ("/health/ready", _) => (self.admin.ready(), "ready\n"),
-            _ => return None,
+            _ => return crate::emulators::health(self, path, query),
         };
         Some(match state {
             Ok(()) => response::page(StatusCode::OK, TEXT, text),

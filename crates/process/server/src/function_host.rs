@@ -9,7 +9,7 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use levada_host::Host;
-use levada_host::web::hostnames::host_of;
+use rustix::fs::{Access, access};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::time::sleep;
@@ -28,6 +28,14 @@ const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// Runs the host, if one is configured, until the future is dropped. Returns only if the node must not run code, with the reason.
 pub(crate) async fn run(host: &Host, config: &Config, http: SocketAddr) -> String {
+    if let Some(exposure) = config
+        .exposure()
+        .filter(|_| config.dev.is_enabled() && !config.run_functions)
+    {
+        warn!(
+            "functions do not run, because {exposure}; if only trusted clients can reach it, set LEVADA_DEV_ALLOW_REMOTE_CODE=true"
+        );
+    }
     if !config.run_functions || config.pause_workers {
         return std::future::pending().await;
     }
@@ -61,12 +69,21 @@ async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<
         let name = name.as_encoded_bytes();
         !name.starts_with(b"LEVADA_") && !name.starts_with(b"AWS_")
     });
+    // A development node uses the user's cache, so that downloaded SDKs outlive its directory.
+    let has_user_cache = config.dev.is_enabled()
+        && std::env::var_os("HOME").is_some_and(|home| access(home, Access::WRITE_OK).is_ok());
+    let cache = (!has_user_cache).then(|| config.persistent_dir().join(DIRECTORY));
+    let hidden = [config.persistent_dir()]
+        .into_iter()
+        .chain(config.tls.iter().map(|tls| &*tls.key));
     let mut child = Command::new(std::env::current_exe()?)
         .args(["functions", "host", "--exit-with-stdin", "--endpoint"])
         .arg(format!("http://{}", connect_address(http)))
         .args((!config.download_sdks).then_some("--no-download"))
-        .arg("--cache")
-        .arg(&directory)
+        .args(["--sandbox", config.function_sandbox])
+        .args(hidden.flat_map(|path| [Path::new("--hide"), path]))
+        .args(config.dev.is_enabled().then_some("--hot-reload"))
+        .args(cache.iter().flat_map(|path| [Path::new("--cache"), path]))
         .env_clear()
         .envs(inherited)
         .env("AWS_SHARED_CREDENTIALS_FILE", &credentials)
@@ -90,7 +107,7 @@ async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<
     child.wait().await
 }
 
-fn connect_address(listen: SocketAddr) -> SocketAddr {
+pub(crate) fn connect_address(listen: SocketAddr) -> SocketAddr {
     match listen.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => (Ipv4Addr::LOCALHOST, listen.port()).into(),
         IpAddr::V6(ip) if ip.is_unspecified() => (Ipv6Addr::LOCALHOST, listen.port()).into(),
@@ -125,28 +142,4 @@ async fn write_credentials(host: &Host, path: &Path) -> io::Result<()> {
     }
     files::create(&staged, &text, 0o600)?;
     std::fs::rename(staged, path)
-}
-
-/// Why callers other than this machine's programs can reach the node, if they can.
-pub(crate) fn exposure(config: &Config) -> Option<&'static str> {
-    if config.is_reachable {
-        Some("other machines can reach the node")
-    } else if !config.public_url.as_deref().is_none_or(is_loopback_url) {
-        Some("public_url indicates that other machines can reach the node")
-    } else if "*"
-        .parse()
-        .is_ok_and(|any| config.cors_origins.contains(&any))
-    {
-        // Any site could replace a package or a template in a bucket.
-        Some("http.cors_origins lets every web site call the node")
-    } else {
-        None
-    }
-}
-
-fn is_loopback_url(url: &str) -> bool {
-    let host = host_of(url.split_once("://").map_or(url, |(_, rest)| rest));
-    matches!(host.as_str(), "localhost" | "localhost.localstack.cloud")
-        || host.ends_with(".localhost")
-        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }

@@ -16,6 +16,7 @@ pub use levada_cluster::master;
 pub use levada_gateway::{BACKUP_TOKEN, OPERATOR_TOKEN};
 
 mod console;
+mod dev;
 pub mod doctor;
 mod files;
 mod function_host;
@@ -30,6 +31,7 @@ mod quotas;
 mod resource_types;
 mod serve;
 mod services;
+mod startup;
 mod status;
 mod templates;
 mod tiering;

@@ -26,7 +26,8 @@ pub(crate) struct Pages {
     host: OnceLock<Arc<Host>>,
     /// Set once the auth mode is confirmed and the initial root key exists.
     admits_callers: AtomicBool,
-    is_template_pending: AtomicBool,
+    /// The reason for not being ready until the configured resources exist.
+    startup_step: RwLock<Option<&'static str>>,
     stopping: AtomicBool,
     was_ready: AtomicBool,
     requests: Arc<RequestMetrics>,
@@ -44,13 +45,14 @@ impl Pages {
         requests: Arc<RequestMetrics>,
         config: &Config,
         master_keys: Option<MasterKeys>,
+        startup_step: Option<&'static str>,
     ) -> Self {
         Self {
             node: RwLock::new(None),
             start_phase: RwLock::new(StartPhase::Loading),
             host: OnceLock::new(),
             admits_callers: AtomicBool::new(false),
-            is_template_pending: AtomicBool::new(false),
+            startup_step: RwLock::new(startup_step),
             stopping: AtomicBool::new(false),
             was_ready: AtomicBool::new(false),
             requests,
@@ -126,20 +128,24 @@ impl Pages {
             .map_or(AuthMode::Enforce, |host| host.identity().mode())
     }
 
-    pub(crate) fn set_template_pending(&self, is_pending: bool) {
-        self.is_template_pending.store(is_pending, Ordering::SeqCst);
+    pub(crate) fn finish_startup(&self) {
+        *self
+            .startup_step
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Readiness, regardless of the startup template.
+    /// Readiness, regardless of the startup template and scripts.
     pub(crate) fn can_serve(&self) -> Result<(), String> {
         self.check(Node::ready)
     }
 
-    fn check_template(&self) -> Result<(), String> {
-        if self.is_template_pending.load(Ordering::SeqCst) {
-            return Err("deploying the startup template".to_owned());
-        }
-        Ok(())
+    fn check_startup(&self) -> Result<(), String> {
+        let step = *self
+            .startup_step
+            .read()
+            .unwrap_or_else(PoisonError::into_inner);
+        step.map_or(Ok(()), |step| Err(step.to_owned()))
     }
 
     fn check(&self, probe: fn(&Node) -> Result<(), String>) -> Result<(), String> {
@@ -221,14 +227,14 @@ impl Admin for Pages {
 
     fn ready(&self) -> Result<(), String> {
         self.can_serve()?;
-        self.check_template()?;
+        self.check_startup()?;
         self.was_ready.store(true, Ordering::SeqCst);
         Ok(())
     }
 
     fn serving(&self) -> Result<(), String> {
         self.check(Node::serving)?;
-        self.check_template()
+        self.check_startup()
     }
 
     fn ready_then_serving(&self) -> Result<(), String> {

@@ -1,7 +1,7 @@
 //! The life of the process: start, ready, stop.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use std::{fmt, io};
@@ -12,6 +12,7 @@ use futures::future::{OptionFuture, join_all};
 use levada_broker::tier::TierOptions;
 use levada_cloudformation::CloudFormation;
 use levada_cluster::master::MasterKeys;
+use levada_gateway::limits::RESET_DRAIN_MAX;
 use levada_gateway::{Admin as _, Gateway, GatewayOptions, Listening, ModeSetting, RequestMetrics};
 use levada_host::{Host, Options};
 use levada_identity::Identity;
@@ -24,13 +25,15 @@ use tracing::{info, warn};
 
 use crate::config::Config;
 use crate::console::Console;
+use crate::dev::directory::DevDirectory;
+use crate::dev::restart;
 use crate::pages::Pages;
 use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::resource_types::resource_types;
 use crate::tls::{self, TlsStartError};
 use crate::trace::otlp::Exporter;
 use crate::transports::{Transports, TransportsError};
-use crate::{auth, doctor, function_host, greeting, process, services, templates};
+use crate::{auth, doctor, function_host, greeting, process, services, startup};
 
 /// Time for requests under way, once the process was told to stop.
 const DRAIN_MAX: Duration = Duration::from_secs(4);
@@ -69,9 +72,9 @@ pub enum ServeError {
     /// `run_functions` is set on a node that must not run code.
     #[error("cannot use --run-functions. {0}")]
     RunFunctions(String),
-    /// The startup template was not deployed.
+    /// The development directory, the startup template or an init script failed.
     #[error("{0}")]
-    Template(String),
+    Startup(String),
     /// There is no key for signatures.
     #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_sns::SigningError),
@@ -138,11 +141,13 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let begun = Instant::now();
     let mut signals = Signals::new()?;
     process::raise_file_limit();
+    let _directory = DevDirectory::prepare(&config).map_err(ServeError::Startup)?;
     let requests = Arc::new(RequestMetrics::new(&services::apis()));
     let pages = Arc::new(Pages::new(
         Arc::clone(&requests),
         &config,
         master_keys.clone(),
+        startup::pending_step(&config),
     ));
     let (gateway, audit_records) = Gateway::new(
         gateway_options(&config),
@@ -163,20 +168,12 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         .map(|tiering| tiering.open(&config.s3));
     let tier = tier.transpose().map_err(ServeError::Tiering)?;
     let ways = Transports::open(&config).await?;
-    let listening = levada_gateway::listen(config.http_listen, Arc::clone(&gateway)).await;
-    let mut listening =
-        listening.map_err(|error| cannot_listen(config.http_listen, error, "--listen"))?;
-    if let (Some(certificate), Some(tls)) = (&certificate, &config.tls) {
-        let address = tls.listen;
-        let opened = listening.listen_tls(address, Arc::clone(certificate)).await;
-        let opened = opened.map_err(|error| cannot_listen(address, error, "--tls-listen"))?;
-        info!(https = %opened, certificate = %tls.certificate.display(), "TLS");
-    }
+    let (listening, reset_socket) = listen(&config, &gateway, certificate.as_ref()).await?;
     let peers = config.peers.as_ref().map_or("none", |peers| &peers.address);
     let http = listening.local_address();
     info!(%http, peers, data_dir = %config.data_dir.display(), "started");
     let following = tls::follow(certificate)?;
-    let environment = environment(peer_tls.clone(), master_keys, tier, pages.clone());
+    let environment = environment(&config, peer_tls.clone(), master_keys, tier, pages.clone());
     let mut running = Box::pin(run(
         &pages,
         &gateway,
@@ -199,6 +196,17 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
                 }
             }
             return Err(failed);
+        }
+        Some(socket) = gateway.reset_requested.notified().map(|()| reset_socket) => {
+            info!("resetting");
+            drop(running);
+            listening.stop(RESET_DRAIN_MAX).await;
+            // Executing the program would discard a signal that arrived meanwhile.
+            return tokio::select! {
+                biased;
+                _ = signals.next() => Ok(Ending::Graceful),
+                error = restart::execute(socket) => Err(error.into()),
+            };
         }
         name = signals.next() => name,
     };
@@ -223,6 +231,30 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         }
     }
     Ok(ending)
+}
+
+/// Opens the ports. With `--dev`, also returns a handle that keeps the HTTP port open across a reset.
+async fn listen(
+    config: &Config,
+    gateway: &Arc<Gateway>,
+    certificate: Option<&Arc<levada_gateway::Tls>>,
+) -> Result<(Listening, Option<TcpListener>), ServeError> {
+    let socket = restart::bind(config.http_listen).await;
+    let socket = socket.map_err(|error| cannot_listen(config.http_listen, error, "--listen"))?;
+    let retained = config
+        .dev
+        .is_enabled()
+        .then(|| socket.try_clone())
+        .transpose()?;
+    let mut listening = Listening::start(socket.try_into()?, Arc::clone(gateway))?;
+    if let (Some(certificate), Some(tls)) = (certificate, &config.tls) {
+        let opened = listening
+            .listen_tls(tls.listen, Arc::clone(certificate))
+            .await;
+        let opened = opened.map_err(|error| cannot_listen(tls.listen, error, "--tls-listen"))?;
+        info!(https = %opened, certificate = %tls.certificate.display(), "TLS");
+    }
+    Ok((listening, retained))
 }
 
 fn cannot_listen(address: SocketAddr, error: io::Error, setting: &'static str) -> ServeError {
@@ -261,7 +293,8 @@ async fn run(
     let clock = node.replicas().clock().clone();
     // Neither requests nor workers may act on a wall clock that no other member has confirmed.
     let has_time = async move { clock.wait_until_known().await };
-    let signer = match NodeSigner::open(&config.data_dir, std::time::SystemTime::now()).await {
+    let signer = match NodeSigner::open(config.persistent_dir(), std::time::SystemTime::now()).await
+    {
         Ok(signer) => signer,
         Err(e) => return e.into(),
     };
@@ -273,7 +306,6 @@ async fn run(
         config.account,
     );
     let stacks = Arc::new(CloudFormation::new(&resource_types()));
-    pages.set_template_pending(config.template.is_some());
     let services = services::build(services::Setup {
         config,
         node: &node,
@@ -337,7 +369,7 @@ async fn run(
     tokio::select! {
         farewell = removed => ServeError::Removed(farewell),
         reason = function_host::run(&host, config, http) => ServeError::RunFunctions(reason),
-        Err(reason) = templates::deploy(&stacks, &host, pages, config, http) => ServeError::Template(reason),
+        Err(reason) = startup::run(&stacks, &host, pages, config, http) => ServeError::Startup(reason),
         (.., never) = serving => match never {},
     }
 }
@@ -365,6 +397,7 @@ async fn say_if_it_waits<T>(config: &Config, pages: &Pages, start: impl Future<O
 
 /// Where the node runs: on this machine, over TLS to its peers and on encrypted files, if that is set.
 fn environment(
+    config: &Config,
     peer_tls: Option<Arc<PeerTlsFiles>>,
     master_keys: Option<MasterKeys>,
     tier: Option<TierOptions>,
@@ -375,7 +408,11 @@ fn environment(
         master_keys,
         tier,
         on_start_phase: Arc::new(move |phase| pages.set_start_phase(phase)),
-        ..Environment::default()
+        ..if config.dev.is_enabled() {
+            Environment::disposable()
+        } else {
+            Environment::default()
+        }
     }
 }
 
@@ -425,7 +462,11 @@ async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr,
             auth::keep(host).await;
         }
     };
-    let services = host.services().map(|service| service.on_ready(host));
+    // With --dev, the queues were declared before the init scripts, which may have changed them.
+    let services = host
+        .services()
+        .filter(|service| !config.dev.is_enabled() || service.api().signing_name != "sqs");
+    let services = services.map(|service| service.on_ready(host));
     tokio::join!(store_mode, join_all(services));
 }
 
@@ -490,9 +531,11 @@ fn gateway_options(config: &Config) -> GatewayOptions {
             audit_stream: config.audit_stream.clone(),
             kinesis_limits: config.kinesis_limits,
             has_master_key: config.encryption.is_some(),
-            exposure: function_host::exposure(config),
+            exposure: config.exposure(),
             start_wait_max: START_WAIT_MAX,
             trace_rate: config.trace.rate,
+            is_dev: config.dev.is_enabled(),
+            runs_functions: config.run_functions && !config.pause_workers,
         },
         cors_origins: config.cors_origins.clone(),
         auth: mode_setting(config),

@@ -57,7 +57,7 @@ fn stack_name(path: &Path) -> String {
     )
 }
 
-/// Deploys the configured template, if any, and then lets the node report ready.
+/// Deploys the configured template, if any.
 pub(crate) async fn deploy(
     stacks: &CloudFormation,
     host: &Host,
@@ -70,7 +70,6 @@ pub(crate) async fn deploy(
     };
     if config.pause_workers {
         warn!("the template is not deployed, because workers are paused");
-        pages.set_template_pending(false);
         return Ok(());
     }
     let (text, stack) = (read(path)?, stack_name(path));
@@ -96,6 +95,5 @@ pub(crate) async fn deploy(
     })? {
         warn!(stack, "{warning}");
     }
-    pages.set_template_pending(false);
     Ok(())
 }

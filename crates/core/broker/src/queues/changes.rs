@@ -163,16 +163,22 @@ impl Broker {
             Ok(catalog_outcome::Kind::Queue(row)) => row,
             other => return unexpected(other),
         };
-        let purges = row.partitions.iter().map(|partition| {
+        let partitions: Vec<_> = row.partitions.into_iter().map(PartitionId).collect();
+        self.purge_parts(queue, &partitions).await.map(Ok)
+    }
+
+    /// Deletes all messages in some parts of a queue, regardless of earlier purges.
+    #[boxed]
+    pub async fn purge_parts(
+        &self,
+        queue: &Arc<Queue>,
+        partitions: &[PartitionId],
+    ) -> Result<(), RouteError> {
+        let purges = partitions.iter().map(|partition| {
             let purge = proto::Purge { queue: queue.id.0 };
-            self.on_queue(
-                queue.as_ref(),
-                PartitionId(*partition),
-                command::Kind::Purge(purge),
-            )
+            self.on_queue(queue.as_ref(), *partition, command::Kind::Purge(purge))
         });
-        futures::future::try_join_all(purges).await?;
-        Ok(Ok(()))
+        futures::future::try_join_all(purges).await.map(drop)
     }
 
     /// Counts over all parts, as their leaders know them.

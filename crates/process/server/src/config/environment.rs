@@ -153,6 +153,14 @@ pub(super) fn overlay(
         &mut file.download_sdks,
         values::flag,
     )?;
+    of.set(
+        "LEVADA_FUNCTION_SANDBOX",
+        &mut file.function_sandbox,
+        values::text,
+    )?;
+    of.set("LEVADA_DEV_INIT_DIR", &mut file.dev.init_dir, values::path)?;
+    let remote_code = &mut file.dev.allow_remote_code;
+    of.set("LEVADA_DEV_ALLOW_REMOTE_CODE", remote_code, values::flag)?;
     let console = &mut file.console;
     of.set("LEVADA_CONSOLE_ENABLED", &mut console.enabled, values::flag)?;
     of.set("LEVADA_CONSOLE_CHANGES", &mut console.changes, values::flag)?;

@@ -33,6 +33,8 @@ pub(super) struct File {
     pub(super) template: Option<PathBuf>,
     pub(super) run_functions: Option<bool>,
     pub(super) download_sdks: Option<bool>,
+    pub(super) function_sandbox: Option<String>,
+    pub(super) dev: super::dev::Table,
     pub(super) root: Root,
     pub(super) http: Http,
     pub(super) peers: Peers,

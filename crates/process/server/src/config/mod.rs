@@ -3,8 +3,10 @@
 //! `docs/reference/settings.md` describes every key. Errors report the line number and the expected value.
 
 mod delivery;
+mod dev;
 mod encryption;
 mod environment;
+mod exposure;
 mod file;
 mod listen;
 mod read;
@@ -31,6 +33,8 @@ use levada_types::{AccountId, Region};
 use thiserror::Error;
 
 pub use delivery::{Delivery, Mail, Secret, Sms, SmsBody};
+pub use dev::Dev;
+pub(crate) use dev::TEMPORARY_PREFIX;
 pub use encryption::{Encryption, MasterKeySource};
 pub use environment::{Spoken, unknown_variables, variables};
 use listen::Listen;
@@ -118,6 +122,10 @@ pub struct Config {
     pub run_functions: bool,
     /// Whether that host downloads an AWS SDK that the machine lacks.
     pub download_sdks: bool,
+    /// That host's `--sandbox` option.
+    pub function_sandbox: &'static str,
+    /// Development mode.
+    pub dev: Dev,
     /// Whether people get a console, and by what right.
     pub console: Console,
     /// Under which master key the node's data is encrypted, if it is.
@@ -266,14 +274,46 @@ impl Config {
         variable: impl Fn(&str) -> Option<String>,
         options: &[Spoken],
     ) -> Result<Self, ConfigError> {
-        let mut file = match path {
-            Some(path) => read::read(path)?,
-            None => file::File::default(),
-        };
-        environment::overlay(&mut file, &variable)?;
-        environment::overlay_options(&mut file, options)?;
-        complete(file, &variable)
+        complete(layered(path, &variable, options)?, &variable)
     }
+
+    /// Like [`Self::load_with`], for `--dev`.
+    pub fn load_dev(
+        path: Option<&Path>,
+        variable: impl Fn(&str) -> Option<String>,
+        options: &[Spoken],
+    ) -> Result<Self, ConfigError> {
+        dev::complete(layered(path, &variable, options)?, &variable)
+    }
+
+    /// The directory for keys and caches, which a reset retains.
+    pub(crate) fn persistent_dir(&self) -> &Path {
+        self.dev.directory.as_ref().unwrap_or(&self.data_dir)
+    }
+}
+
+/// The file, overridden by the environment and then by the options.
+fn layered(
+    path: Option<&Path>,
+    variable: &impl Fn(&str) -> Option<String>,
+    options: &[Spoken],
+) -> Result<file::File, ConfigError> {
+    let mut file = path.map(read::read).transpose()?.unwrap_or_default();
+    environment::overlay(&mut file, variable)?;
+    environment::overlay_options(&mut file, options)?;
+    Ok(file)
+}
+
+fn sandbox_mode(text: Option<&str>) -> Result<&'static str, ConfigError> {
+    let text = text.unwrap_or("auto");
+    let mode = ["auto", "required", "off"]
+        .into_iter()
+        .find(|mode| mode.eq_ignore_ascii_case(text));
+    mode.ok_or_else(|| {
+        ConfigError::Together(format!(
+            "function_sandbox is {text:?}: expected auto, required or off"
+        ))
+    })
 }
 
 /// Fills in the defaults and checks what holds between settings.
@@ -327,6 +367,8 @@ fn complete(
         template: file.template,
         run_functions: file.run_functions.unwrap_or(false),
         download_sdks: file.download_sdks.unwrap_or(true),
+        function_sandbox: sandbox_mode(file.function_sandbox.as_deref())?,
+        dev: file.dev.into(),
         pause_workers: file.pause_workers.unwrap_or(false),
         console: Console {
             enabled: file.console.enabled.unwrap_or(true),

@@ -5,7 +5,7 @@ use levada_host::Failure;
 use levada_host::buckets::{BucketActor, ObjectLocation};
 use levada_host::web::memory::{Full, reserve_working};
 use levada_wire::AwsError;
-use levada_wire::lambda::package::ZIP_BYTES_MAX;
+use levada_wire::lambda::package::{HOT_RELOAD_FILE, ZIP_BYTES_MAX};
 use tokio::sync::SemaphorePermit;
 
 use crate::actions::call::Call;
@@ -13,8 +13,11 @@ use crate::error::{invalid, not_found};
 use crate::format::to_json;
 use crate::model::version::Resolved;
 use crate::packages::legacy::{self, PackageKey};
-use crate::packages::{store, validation};
-use crate::shapes::{CodeDownload, ErrorKind, FunctionCode, GetFunctionRequest};
+use crate::packages::{builder, store, validation};
+use crate::shapes::{Action, CodeDownload, ErrorKind, FunctionCode, GetFunctionRequest};
+
+/// With `--dev`, a key in this bucket is the path of a local directory, as in LocalStack.
+const HOT_RELOAD_BUCKET: &str = "hot-reload";
 
 /// A validated package of the caller's account.
 pub(super) struct Package {
@@ -44,6 +47,11 @@ impl Package {
                 return Err(invalid(
                     "Please do not provide other FunctionCode parameters when providing a ZipFile.",
                 ));
+            }
+            (None, Some(bucket), Some(path))
+                if call.host.options.is_dev && bucket == HOT_RELOAD_BUCKET =>
+            {
+                (hot_reload_package(call, path)?, None)
             }
             (None, Some(bucket), Some(key)) => {
                 let memory = reserve_memory().await?;
@@ -106,6 +114,16 @@ impl Package {
         }
         Ok(())
     }
+}
+
+fn hot_reload_package(call: &Call<'_>, path: &str) -> Result<Bytes, Failure> {
+    if !path.starts_with('/') || call.action == Action::PublishLayerVersion {
+        return Err(invalid(
+            "With the bucket hot-reload, S3Key must be the absolute path of a function's directory. Layers cannot be reloaded.",
+        ));
+    }
+    let zip = builder::package(&[(HOT_RELOAD_FILE, path)]);
+    Ok(zip.map_err(|_| AwsError::internal_failure())?.into())
 }
 
 async fn fetch(call: &Call<'_>, location: ObjectLocation<'_>) -> Result<Bytes, Failure> {

@@ -326,9 +326,16 @@ impl Dispatcher {
     /// Whether a function has uploaded code that neither a host nor a supervisor is expected to run.
     fn lacks_host(&self, key: &str) -> bool {
         let function = self.broker.document::<Function>(key);
+        // The node's own host has no lease while it is starting.
+        let host = self.pools.host.get().and_then(Weak::upgrade);
+        let hosted = host
+            .filter(|host| host.options.runs_functions)
+            .map(|host| host.options.default_account);
         function.is_some_and(|function| function.code_bytes > 0 && !function.is_supervised)
-            && ResourceKey::parse(key)
-                .is_some_and(|key| HostLease::remaining_ms(&self.broker, key.account) == 0)
+            && ResourceKey::parse(key).is_some_and(|key| {
+                Some(key.account) != hosted
+                    && HostLease::remaining_ms(&self.broker, key.account) == 0
+            })
     }
 
     async fn handle_peer(&self, body: Bytes) -> Bytes {

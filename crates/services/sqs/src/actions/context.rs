@@ -33,7 +33,14 @@ impl Context<'_> {
             region,
             account,
             name,
-        } = queue_url::parse(url)?;
+        } = queue_url::parse(url).or_else(|error| {
+            let own = |name| queue_url::Named {
+                region: None,
+                account: self.caller.account,
+                name,
+            };
+            queue_url::elasticmq_name(url).map(own).ok_or(error)
+        })?;
         let region = region.as_ref().unwrap_or(&self.caller.region);
         if self.host.options.check_region(region).is_err() {
             return Err(SqsError::queue_does_not_exist().into());

@@ -73,6 +73,18 @@ pub fn bare_name(url: &str) -> Option<QueueName> {
     url.parse().ok()
 }
 
+/// The name in ElasticMQ's form of a URL, `http://host/queue/<name>`, which identifies one of the caller's queues.
+pub fn elasticmq_name(url: &str) -> Option<QueueName> {
+    let path = match url.split_once("://") {
+        Some((_, rest)) => rest.split_once('/')?.1,
+        None => url.strip_prefix('/')?,
+    };
+    path.strip_prefix(WITH_REGION)?
+        .trim_end_matches('/')
+        .parse()
+        .ok()
+}
+
 /// What `url` names is not here.
 pub fn invalid_address(url: &str) -> SqsError {
     SqsError::new(

@@ -1,0 +1,54 @@
+//! Creates the configured resources before the node reports ready.
+
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use levada_cloudformation::CloudFormation;
+use levada_host::Host;
+
+use crate::config::Config;
+use crate::dev::init_scripts;
+use crate::function_host::connect_address;
+use crate::pages::Pages;
+use crate::templates;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The reason for not being ready until [`run`] has finished.
+pub(crate) fn pending_step(config: &Config) -> Option<&'static str> {
+    match config.template {
+        _ if config.dev.is_enabled() => Some("creating the configured resources"),
+        Some(_) => Some("deploying the startup template"),
+        None => None,
+    }
+}
+
+pub(crate) async fn run(
+    stacks: &CloudFormation,
+    host: &Host,
+    pages: &Pages,
+    config: &Config,
+    http: SocketAddr,
+) -> Result<(), String> {
+    templates::deploy(stacks, host, pages, config, http).await?;
+    if config.dev.is_enabled() {
+        while pages.can_serve().is_err() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        // Scripts and tests expect the declared queues to exist.
+        for sqs in host
+            .services()
+            .filter(|service| service.api().signing_name == "sqs")
+        {
+            sqs.on_ready(host).await;
+        }
+        init_scripts::run(config, &format!("http://{}", connect_address(http))).await?;
+    }
+    pages.finish_startup();
+    if config.dev.is_enabled() {
+        // Testcontainers waits for this line. A closed output does not stop the node.
+        let _ = writeln!(std::io::stdout(), "Ready.");
+    }
+    Ok(())
+}

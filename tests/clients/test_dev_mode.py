@@ -1,0 +1,173 @@
+"""`levada serve --dev`, and the paths of LocalStack and ElasticMQ."""
+
+import re
+import subprocess
+from contextlib import ExitStack
+
+import pytest
+import requests
+from support.aws import receive_one, refused
+from support.backups import small_cluster
+from support.boto import client
+from support.hosted import PATH, deploy, invoke, returning
+from support.keys import ROOT as ROOT_KEY
+from support.nodes import ROOT, binary, free_ports
+from support.operate import levada
+from support.programs import Program, eventually
+
+REACHABLE = {"LEVADA_HTTP_LISTEN": "0.0.0.0", "LEVADA_AUTH": "open"}
+HOSTING = "hosting the functions"
+
+
+@pytest.fixture
+def serve(tmp_path):
+    def start(*options, until="Ready.\n", **variables):
+        [port] = free_ports(1)
+        environment = {"PATH": PATH, "TMPDIR": str(tmp_path), "LEVADA_DOWNLOAD_SDKS": "false"} | variables
+        node = Program([binary(), "serve", f"--port={port}", *options], tmp_path / f"{port}.log", env=environment, cwd=tmp_path)
+        node.endpoint = f"http://127.0.0.1:{port}"
+        stack.callback(lambda: print(node.log()))
+        stack.callback(node.kill)
+        node.says(until)
+        return node
+
+    with ExitStack() as stack:
+        yield start
+
+
+def scripts(directory, files):
+    for name, text in files.items():
+        (directory / "init" / name).parent.mkdir(exist_ok=True, parents=True)
+        (directory / "init" / name).write_text(text)
+    return {"LEVADA_DEV_INIT_DIR": str(directory / "init")}
+
+
+def queue_names(sqs):
+    return [url.rsplit("/")[-1] for url in sqs.list_queues().get("QueueUrls", [])]
+
+
+def test_the_guide(serve, tmp_path):
+    node = serve("--dev")
+    commands = re.findall(r"^```sh\n(.*?)^```$", (ROOT / "docs/guides/development.md").read_text(), re.M | re.S)
+    script = "".join(commands).replace("http://127.0.0.1:4566", node.endpoint)
+    subprocess.run(["bash", "-euc", script], cwd=tmp_path, env={"PATH": f"{binary().parent}:{PATH}"}, check=True)
+    assert [(tmp_path / name).read_text() for name in ("first.json", "second.json")] == ['"hello"', '"howdy"']
+    assert client("lambda", node.endpoint).list_functions()["Functions"] == []
+    assert list(tmp_path.glob("levada-dev-*"))
+    node.process.terminate()
+    node.ends()
+    assert not list(tmp_path.glob("levada-dev-*"))
+
+
+def test_a_reset_restores_only_the_configured_resources(serve, tmp_path):
+    (tmp_path / "levada.toml").write_text('[[queues]]\nname = "declared"')
+    send = 'curl -sf "$AWS_ENDPOINT_URL/queue/declared?Action=SendMessage&MessageBody=seed"'
+    node = serve("--dev", "--config=levada.toml", **scripts(tmp_path, {"seed.sh": send}))
+    for path in ("_levada/reset", "_localstack/state/reset"):
+        sqs, api, s3 = client("sqs", node.endpoint), client("lambda", node.endpoint), client("s3", node.endpoint, "111122223333")
+        assert (queue_names(sqs), s3.list_buckets()["Buckets"]) == (["declared"], [])
+        assert receive_one(sqs, "declared")["Body"] == "seed"
+        assert invoke(api, deploy(api, returning(repr(path)), "same")) == path
+        sqs.create_queue(QueueName="added")
+        s3.create_bucket(Bucket="added")
+        assert requests.post(f"{node.endpoint}/{path}").status_code == 200
+        assert queue_names(sqs) == ["declared"]
+
+
+def test_purges_need_no_wait(serve):
+    sqs = client("sqs", serve("--dev").endpoint)
+    url = sqs.create_queue(QueueName="q")["QueueUrl"]
+    for _ in range(2):
+        sqs.send_message(QueueUrl=url, MessageBody="x")
+        sqs.purge_queue(QueueUrl=url)
+        assert not sqs.receive_message(QueueUrl=url).get("Messages")
+
+
+def test_readiness_waits_for_the_init_scripts(serve, tmp_path):
+    settings = scripts(tmp_path, {
+        "2 b.py": "print('step 2')",
+        "1.sh": "echo step 1; until [[ -e proceed ]]; do sleep 0.05; done",
+        "0/3.SH": "echo step 3",
+        "..data/1.sh": "false",
+        "notes.txt": "false",
+    })
+    node = serve("--dev", until="step 1", **settings)
+    for status in (503, 200):
+        for path in ("health/ready", "health", "_localstack/health"):
+            response = requests.get(f"{node.endpoint}/{path}")
+            assert response.status_code == status
+        assert '"sqs": "running"' in response.text
+        assert requests.get(f"{node.endpoint}/_localstack/init/ready").json()["completed"] == (status == 200)
+        (tmp_path / "proceed").touch()
+        node.says("Ready.")
+    assert re.findall(r"step \d|Ready", node.log()) == ["step 1", "step 2", "step 3", "Ready"]
+
+
+@pytest.mark.parametrize(("script", "output"), [("#!/bin/sh -e\necho no such queue >&2; false; true", "no such queue"), ("true\r\n", "LF line")])
+def test_a_failing_script_fails_the_start(serve, tmp_path, script, output):
+    node = serve("--dev", until="a.sh failed", **scripts(tmp_path, {"a.sh": script}))
+    assert node.process.wait() == 1
+    assert output in node.log() and "Ready." not in node.log()
+
+
+def test_disposable_and_durable_data_are_never_mixed(serve):
+    serve("--data=durable", until="INFO ready").kill()
+    serve("--dev", "--data=disposable")
+    peers = {"LEVADA_PEERS_LISTEN": "127.0.0.1:7100", "LEVADA_PEERS_MEMBERS": "127.0.0.1:7100"}
+    for options, variables, error in [
+        ("--dev --data=durable", {}, "did not create"),
+        ("--dev --data=disposable", {}, "another node"),
+        ("--data=disposable", {}, "belongs to"),
+        ("--data=disposable/node", {}, "belongs to"),
+        ("--dev", peers, "single node"),
+        ("--run-functions", REACHABLE | {"LEVADA_DEV_ALLOW_REMOTE_CODE": "true"}, "require --dev"),
+        ("--dev --run-functions", REACHABLE, "Refusing to run uploaded code"),
+    ]:
+        assert serve(*options.split(), until=error, **variables).process.wait() == 1
+
+
+def test_the_directory_of_a_killed_node_is_deleted_by_the_next(serve, tmp_path):
+    serve("--dev", LEVADA_RUN_FUNCTIONS="false").kill()
+    running = {f"levada-dev-{serve('--dev').process.pid}" for _ in range(2)}
+    assert {path.name for path in tmp_path.glob("levada-dev-*")} == running
+
+
+def test_nothing_exists_without_the_flag(tmp_path):
+    with small_cluster() as cluster:
+        [endpoint] = cluster.endpoints
+        sqs = client("sqs", endpoint)
+        sqs.create_queue(QueueName="retained")
+        assert "--dev" in levada("reset", endpoint=endpoint, check=False).stderr
+        assert not requests.post(f"{endpoint}/_localstack/state/reset").ok
+        assert queue_names(sqs) == ["retained"]
+        with refused("InvalidParameterValueException", "NoSuchBucket"):
+            deploy(client("lambda", endpoint), {}, Code={"S3Bucket": "hot-reload", "S3Key": str(tmp_path)})
+
+
+def test_a_reachable_node_runs_code_only_on_request_and_never_for_web_pages(serve):
+    node = serve("--dev", **REACHABLE)
+    eventually(lambda: "LEVADA_DEV_ALLOW_REMOTE_CODE" in node.log())
+    assert HOSTING not in node.log()
+    node = serve("--dev", **REACHABLE, LEVADA_DEV_ALLOW_REMOTE_CODE="true", LEVADA_HTTP_CORS_ORIGINS="https://app.example")
+    api = client("lambda", node.endpoint)
+    name = deploy(api, returning("1"))
+    for headers in [{"Origin": "https://app.example"}, {"Origin": "http://localhost:3000"}, {"Host": "rebound.example"}]:
+        for path in ("_levada/reset", "2015-03-31/functions"):
+            assert requests.post(f"{node.endpoint}/{path}", json={}, headers=headers).status_code == 403
+    assert requests.get(f"{node.endpoint}/_levada/reset").ok
+    assert invoke(api, name) == 1
+
+
+def test_a_reset_requires_an_operator_under_enforce(serve):
+    node = serve("--dev", LEVADA_AUTH="enforce", LEVADA_ROOT_ACCESS_KEY=ROOT_KEY[0], LEVADA_ROOT_SECRET_KEY=ROOT_KEY[1])
+    assert requests.post(f"{node.endpoint}/_levada/reset").status_code == 403
+    levada("reset", endpoint=node.endpoint, environment={"AWS_ACCESS_KEY_ID": ROOT_KEY[0], "AWS_SECRET_ACCESS_KEY": ROOT_KEY[1]})
+    node.says("Ready.", times=2)
+
+
+def test_an_elasticmq_url_identifies_the_callers_queue(endpoint, sqs, queue):
+    url = f"{endpoint}/queue/{queue.rsplit('/')[-1]}"
+    sqs.send_message(QueueUrl=url, MessageBody="x")
+    assert receive_one(sqs, queue)["Body"] == "x"
+    with refused("AWS.SimpleQueueService.NonExistentQueue"):
+        client("sqs", endpoint, "111122223333").send_message(QueueUrl=url, MessageBody="x")

@@ -96,7 +96,7 @@ def test_unmodelled_errors_have_their_older_code_in_the_header(endpoint, queue):
 
 @pytest.mark.parametrize(
     ("service", "action"),
-    [("logs", "describe_metric_filters"), ("dynamodb", "list_backups"), ("lambda", "list_capacity_providers")],
+    [("logs", "describe_export_tasks"), ("dynamodb", "list_backups"), ("lambda", "list_capacity_providers")],
 )
 def test_an_unsupported_action_is_explained(endpoint, service, action):
     with refused("UnknownOperationException", f"Levada does not support this {service} action.", status=None):

@@ -496,7 +496,10 @@ def test_dynamodb(node, stack, kind):
         **extra,
     )
     first = stack.deploy("Table.Arn")
-    stack.edit("Table", **schema("id", key_type="N"))
+    # Only a new type of the primary key replaces the table.
+    changed = schema("id", "old")
+    changed["AttributeDefinitions"][1]["AttributeType"] = "N"
+    stack.edit("Table", **changed)
     stack.deploy(rolls_back=True)
     stack.edit("Table", **schema("id", "one", "two"), remove=["SSESpecification"])
     table = api.describe_table(TableName=stack.deploy()["Table"])["Table"]

@@ -44,7 +44,7 @@ class Application:
         self.api.create_event_source_mapping(FunctionName=self.name, EventSourceArn=arn_of(self.sqs, self.source), BatchSize=1)
 
     def host(self):
-        return FunctionHost(self.directory, self.cluster.endpoints, "--concurrency=8")
+        return FunctionHost(self.directory, self.cluster.endpoints, "--concurrency=8", "--sandbox=off")
 
     def started(self):
         return sorted((self.directory / "started").read_text().split())
@@ -145,7 +145,7 @@ def test_the_work_of_a_crashed_host_is_retried(app):
 
 
 def test_a_cold_start_does_not_use_up_the_visibility_timeout(tmp_path):
-    with small_cluster() as cluster, FunctionHost(tmp_path, cluster.endpoints):
+    with small_cluster() as cluster, FunctionHost(tmp_path, cluster.endpoints, "--sandbox=off"):
         app = Application(cluster, tmp_path)
         app.finish()
         environment = {"Variables": {"DIRECTORY": str(tmp_path)}}

@@ -144,7 +144,8 @@ impl<'a> Transaction<'a> {
                 let found = self.values.get(T::KIND, &name);
                 let version = found.as_ref().map_or(0, |(_, version)| *version);
                 let place = (T::KIND, name.clone());
-                self.seen.borrow_mut().insert(place, version);
+                // A write can be derived from any read, so the first one determines its condition.
+                self.seen.borrow_mut().entry(place).or_insert(version);
                 found.map(|(value, _)| value)
             }
         };
@@ -262,4 +263,35 @@ pub(crate) fn page_of<'n>(
 ) -> Page<String> {
     let max = Some(paging.max());
     Page::of_sorted(names.cloned(), Paging { max, ..paging }, String::clone)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+    use crate::rows::Role;
+
+    /// Another writer changes the row after every read.
+    struct Contended(Cell<u64>);
+
+    impl Values for Contended {
+        fn get(&self, _: &str, _: &str) -> Option<(Bytes, u64)> {
+            Some((Bytes::from_static(b"{}"), self.0.replace(self.0.get() + 1)))
+        }
+
+        fn page(&self, _: &str, _: &str, _: Option<&str>, _: usize) -> Vec<(String, Bytes)> {
+            Vec::new()
+        }
+    }
+
+    #[test]
+    fn a_second_read_does_not_hide_a_concurrent_change() {
+        let values = Contended(Cell::new(1));
+        let mut transaction = Transaction::new(&values, AccountId::DEFAULT, 0);
+        transaction.find::<Role>("role");
+        transaction.find::<Role>("role");
+        transaction.remove::<Role>("role");
+        assert_eq!(transaction.into_writes()[0].if_version, Some(1));
+    }
 }

@@ -107,6 +107,7 @@ async fn run_once(host: &Host, config: &Config, http: SocketAddr) -> io::Result<
     child.wait().await
 }
 
+/// The address by which a program on this machine reaches a listener.
 pub(crate) fn connect_address(listen: SocketAddr) -> SocketAddr {
     match listen.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => (Ipv4Addr::LOCALHOST, listen.port()).into(),

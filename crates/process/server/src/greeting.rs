@@ -2,12 +2,13 @@
 //! writes the log to a file has the same in its lines.
 
 use std::io::{IsTerminal as _, Write as _};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 
 use levada_gateway::AuthMode;
 
 use crate::auth::ROOT_KEY_FILE;
 use crate::config::{Config, LogFormat};
+use crate::function_host::connect_address;
 
 /// Says it, if the log is for people and one of them looks at it.
 pub(crate) fn greet(config: &Config, http: SocketAddr, auth: AuthMode) {
@@ -19,7 +20,7 @@ pub(crate) fn greet(config: &Config, http: SocketAddr, auth: AuthMode) {
 }
 
 fn greeting(config: &Config, http: SocketAddr, auth: AuthMode) -> String {
-    let own = format!("http://{}", from_here(http));
+    let own = format!("http://{}", connect_address(http));
     let endpoint = config.public_url.as_ref().unwrap_or(&own);
     let data = std::path::absolute(&config.data_dir);
     let data = data.as_ref().unwrap_or(&config.data_dir).display();
@@ -61,16 +62,6 @@ Levada {version} is ready: SQS, SNS and Kinesis at {endpoint}
 ",
         version = env!("CARGO_PKG_VERSION"),
     )
-}
-
-/// The address by which a program on this machine reaches a listener.
-fn from_here(listener: SocketAddr) -> SocketAddr {
-    let ip = match listener.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
-    };
-    SocketAddr::new(ip, listener.port())
 }
 
 #[cfg(test)]

@@ -53,7 +53,8 @@ class HostedFunction(Functions):
         return self
 
     def _worker_arguments(self) -> list[str]:
-        return ["host", "--no-download", f"--cache={self.directory / 'host-cache'}", *self.worker_options]
+        # The function writes its results to the run's directory.
+        return ["host", "--sandbox=off", "--no-download", f"--cache={self.directory / 'host-cache'}", *self.worker_options]
 
     def _payload(self, source: str) -> dict[str, Any]:
         return {**super()._payload(source), "generation": self.generations[-1]}

@@ -31,6 +31,7 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
         // These are several times as large as the others, and every send would be moved about at their size.
         .boxed(".levada.v1.Command.kind.catalog")
         .boxed(".levada.v1.Outcome.kind.catalog")
+        .boxed(".levada.v1.StreamRow.table")
         .out_dir(&engine)
         .compile_fds(read("command")?)?;
     tonic_prost_build::configure()

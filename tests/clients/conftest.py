@@ -14,9 +14,11 @@ import pytest
 from support.aws import sqs_client
 from support.dynamodb import dynamodb_client, lease_table
 from support.functions import Running, lambda_client, wanted
+from support.guarded import guarded_cluster
 from support.kinesis import kinesis_client, wait_active
 from support.nodes import Cluster
 from support.sns import sns_client
+from support.tracing import Account
 
 NODES = int(os.environ.get("LEVADA_TEST_NODES", "1"))
 # Another server instead of processes of ours, to see what the suites themselves are worth.
@@ -70,6 +72,13 @@ def own_endpoint():
     """A separate node, for a module whose resources could affect other tests."""
     with Cluster(1, partitions=4) as cluster:
         yield cluster.endpoints[0]
+
+
+@pytest.fixture(scope="module")
+def root():
+    """The default account of a separate node that enforces permissions and runs functions."""
+    with guarded_cluster(LEVADA_PARTITIONS="4", LEVADA_RUN_FUNCTIONS="true", LEVADA_DOWNLOAD_SDKS="false") as cluster:
+        yield Account(cluster.nodes)
 
 
 @pytest.fixture

@@ -458,7 +458,9 @@ def things(nodes):
         },
         "dynamodb": {"TableName": "thing", "Key": {"k": {"S": "a"}}, "Item": {"k": {"S": "a"}}},
         "cloudwatch": {},
-        "events": {},
+        "events": {"ConnectionArn": f"arn:aws:events:us-east-1:{ACCOUNT}:connection/thing/1"},
+        "pipes": {"RoleArn": f"arn:aws:iam::{ACCOUNT}:role/thing", "resourceArn": f"arn:aws:pipes:us-east-1:{ACCOUNT}:pipe/thing"},
+        "scheduler": {"RoleArn": f"arn:aws:iam::{ACCOUNT}:role/thing", "ResourceArn": f"arn:aws:scheduler:us-east-1:{ACCOUNT}:schedule-group/thing"},
         "ssm": {},
         "firehose": {"CurrentDeliveryStreamVersionId": "1"},
         "glue": {"ResourceArn": "arn:aws:glue:us-east-1:000000000000:database/thing"},
@@ -479,6 +481,7 @@ BETTER = {
         "Threshold": 1,
         "ComparisonOperator": "GreaterThanThreshold",
     },
+    ("pipes", "CreatePipe"): {"Target": f"arn:aws:sqs:us-east-1:{ACCOUNT}:thing"},
     ("sns", "Subscribe"): {"Endpoint": f"arn:aws:sqs:us-east-1:{ACCOUNT}:thing"},
     ("dynamodb", "BatchWriteItem"): {"RequestItems": {"thing": [{"PutRequest": {"Item": {"k": {"S": "a"}}}}]}},
     ("dynamodb", "TransactWriteItems"): {"TransactItems": [{"Put": {"TableName": "thing", "Item": {"k": {"S": "a"}}}}]},
@@ -491,7 +494,7 @@ BETTER = {
 }
 
 
-@pytest.mark.parametrize("service", ["sqs", "sns", "kinesis", "dynamodb", "cloudwatch", "firehose", "events", "ssm", "glue", "iam"])
+@pytest.mark.parametrize("service", ["sqs", "sns", "kinesis", "dynamodb", "cloudwatch", "firehose", "events", "pipes", "scheduler", "ssm", "glue", "iam"])
 def test_whoever_has_no_permission_can_do_nothing(nodes, ada, things, service):
     """Every action of a service that is here refuses a user without policies, and for that reason."""
     caller = boto.client(service, nodes.nodes[0].endpoint, *ada[1], parameter_validation=False)

@@ -206,9 +206,12 @@ def test_the_lines_of_the_library_for_rust_are_those_of_its_example():
         assert wanted in source, wanted
 
 
-@pytest.mark.parametrize(("page", "output"), [("eventbridge.md", '"detail":{"total":250}'), ("parameters.md", "orders")])
-def test_the_first_example_of_a_service_page_prints_its_result(page, output, tmp_path):
-    assert output in run_example(blocks(ROOT / "docs/services" / page, "sh")[0], "sh", tmp_path)
+@pytest.mark.parametrize(
+    ("page", "output"),
+    [("eventbridge.md", '"detail":{"total":250}'), ("parameters.md", "orders"), ("pipes.md", "invoice for 1036"), ("scheduler.md", "payment is due")],
+)
+def test_the_examples_of_a_service_page_print_their_result(page, output, tmp_path):
+    assert output in run_example("".join(blocks(ROOT / "docs/services" / page, "sh")), "sh", tmp_path)
 
 
 def test_the_tracing_example_prints_its_steps(tmp_path):

@@ -304,6 +304,6 @@ def test_a_stack_updates_rules_and_bus_policies(events, sqs, make_queue, endpoin
         (sent,) = client("events", endpoint, OTHER).put_events(Entries=[entry])["Entries"]
         assert event_id(sqs, url) == sent["EventId"]
         assert client("ssm", endpoint).get_parameter(Name=name)["Parameter"]["Value"] == url
-    assert events.describe_rule(Name=name)["ScheduleExpression"] == "rate(2 days)"
+    assert client("scheduler", endpoint).get_schedule(Name=name)["ScheduleExpression"] == "rate(2 days)"
     delete(stacks, name)
     assert events.list_event_buses(NamePrefix=name)["EventBuses"] == events.list_rules(NamePrefix=name)["Rules"] == []

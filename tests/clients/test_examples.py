@@ -12,17 +12,21 @@ from support.tools import require
 
 
 @pytest.fixture(scope="module")
-def run():
+def cluster():
     cluster = Cluster(1)
     cluster.nodes[0].environment |= {"LEVADA_RUN_FUNCTIONS": "true", "LEVADA_DOWNLOAD_SDKS": "false"}
+    with cluster:
+        yield cluster
 
+
+@pytest.fixture
+def run(cluster):
     def run(name, timeout_s=120, **variables):
         environment = os.environ | variables | {"LEVADA_ENDPOINT": cluster.endpoints[0]}
         command = [sys.executable, "-uB", ROOT / "examples" / f"{name}.py"]
         return subprocess.check_output(command, env=environment, text=True, timeout=timeout_s).splitlines()
 
-    with cluster:
-        yield run
+    return run
 
 
 def documents(lines):
@@ -41,6 +45,17 @@ def test_upload_events(run):
 
 def test_topic_to_bucket(run):
     assert sorted(row["product"] for row in documents(run("topic_to_bucket"))) == ["eraser", "pencil", "ruler"]
+
+
+def test_table_to_topic(run):
+    assert documents(run("table_to_topic")) == [{"order": "1036", "was": "paid"}]
+
+
+def test_forwarding(run, cluster):
+    remotes = "[[" + (ROOT / "examples/forwarding.toml").read_text().partition("[[")[2]
+    with Cluster(1, extra_config=remotes.replace("http://127.0.0.1:4566", cluster.endpoints[0])) as edge:
+        problem, *sales = run("forwarding", EDGE_ENDPOINT=edge.endpoints[0])
+    assert "does not exist" in problem and sales == [f"central: sale {number}" for number in "123"]
 
 
 def test_large_payloads(run):

@@ -11,12 +11,15 @@ from contextlib import contextmanager
 
 import pytest
 from support import released
-from support.guarded import ACCOUNT
+from support.guarded import ACCOUNT, guarded_cluster
+from support.keys import ROOT
 from support.nodes import Cluster, binary
 from support.operate import eventually, levada
 from support.quotas import Tenant, throttled
+from support.remotes import remote_config
 from support.routes import (
-    Alarm, Bucket, Bus, DefaultBus, DeliveryStream, Endpoint, Function, LogGroup, Queue, Rule, Served, Server, Site, Stack, Stream, Topic,
+    Alarm, ApiDestination, Bucket, Bus, DefaultBus, DeliveryStream, Endpoint, Function, LogGroup, Pipe, Queue, Remote, RemoteStream, RemoteTopic,
+    Rule, Schedule, Served, Server, Site, Stack, Stream, StreamPipe, Table, TablePipe, Topic,
 )
 
 TARGETS = {
@@ -30,6 +33,15 @@ TARGETS = {
     Stack: [Topic],
     Queue: [Function],
     Stream: [Function],
+}
+# These require format 6. They run separately, because `levada doctor` lists at most 50 problems.
+NEWER_TARGETS = {
+    Rule: [ApiDestination],
+    Schedule: [Queue, Topic, Stream, DeliveryStream, Function, Bus],
+    Pipe: [Queue, Topic, Stream, DeliveryStream, Function, Bus, LogGroup, ApiDestination, Remote],
+    StreamPipe: [Queue, RemoteStream],
+    TablePipe: [Topic, RemoteTopic],
+    Table: [Stream, Function],
 }
 # As on AWS, these drop a record that is denied or whose target is missing. All others retry it.
 DROPPING = {(Topic, Queue), (Topic, Function), (Topic, Endpoint), (Stack, Topic)}
@@ -50,7 +62,7 @@ class Pair:
         self.cluster, self.kinds = cluster, (source, target)
         self.source, self.target, self.tokens = source(site), target(site), set()
         self.source.connect(self.target)
-        self.is_mapping = source in (Queue, Stream)
+        self.is_mapping = source in (Queue, Stream, Table) and target is Function
         self.fault, self.repair = None, lambda: None
 
     def send(self, padding=""):
@@ -90,8 +102,10 @@ class Pair:
         return sum(int(value) for node in self.cluster.nodes for value in re.findall(rf"(?m)^{pattern} (\d+)$", node.text("/metrics")))
 
     def attempts(self, result):
-        # Firehose interprets the responses of each kind of endpoint itself.
-        result = "failed" if result != "delivered" and self.kinds == (DeliveryStream, Endpoint) else result
+        # Firehose interprets the responses of each kind of endpoint itself. A synchronous invocation has one kind of error.
+        result = "failed" if result != "delivered" and self.kinds in ((DeliveryStream, Endpoint), (Pipe, Function)) else result
+        # Every error of a remote resource is an outage.
+        result = "unavailable" if result != "delivered" and isinstance(self.target, Remote) else result
         return self.metric(rf'levada_delivery_attempts_total\{{source="{self.source.service}",target="{self.target.service}",result="{result}"\}}')
 
     def dropped(self):
@@ -139,14 +153,15 @@ def each(items, step):
 
 
 @contextmanager
-def connected(program=None):
-    with Server() as server:
-        cluster = Cluster(3, extra_config=CONFIG.format(url=server.url))
+def connected(matrix, program=None):
+    with Server() as server, guarded_cluster(LEVADA_PARTITIONS="2", LEVADA_SQS_DELETED_NAME_WAIT_SECS="0") as central:
+        remotes = "" if program else remote_config("central", central.endpoints[0], ROOT)
+        cluster = Cluster(3, extra_config=CONFIG.format(url=server.url) + remotes)
         for node in cluster.nodes:
             node.binary = program or binary()
         with cluster:
-            site = Site(cluster.nodes[0], server)
-            kinds = [(source, target) for source, targets in TARGETS.items() for target in targets]
+            site = Site(cluster.nodes[0], server, Site(central.nodes[0], server))
+            kinds = [(source, target) for source, targets in matrix.items() for target in targets]
             yield cluster, each(kinds, lambda pair: Pair(cluster, site, *pair))
 
 
@@ -201,9 +216,10 @@ CONDITIONS = {
 
 
 @pytest.mark.parametrize("condition", CONDITIONS)
-def test_every_pair(condition):
+@pytest.mark.parametrize("matrix", [TARGETS, NEWER_TARGETS], ids=["notifications", "pipes"])
+def test_every_pair(condition, matrix):
     break_target, meanwhile = CONDITIONS[condition]
-    with connected() as (cluster, pairs):
+    with connected(matrix) as (cluster, pairs):
         if break_target:
             each(pairs, break_target)
         catch_up(cluster)
@@ -217,7 +233,14 @@ def test_every_pair(condition):
 
         each(broken, lambda pair: pair.repair())
         catch_up(cluster)
-        each(pairs, Pair.assert_delivered)
+        waiting = pairs
+        if meanwhile is fill_quota:
+            # A pipe's local copy of a stream record frees no storage, so it waits for the quota.
+            waiting = [pair for pair in pairs if isinstance(pair.source, (StreamPipe, TablePipe)) and not isinstance(pair.target, Remote)]
+            each([pair for pair in pairs if pair not in waiting], Pair.assert_delivered)
+            each(waiting, lambda pair: pair.wait(lambda: "stored_bytes" in pair.console_status(), "the quota was ignored"))
+            Tenant(cluster.nodes[0], ACCOUNT).limit(stored_bytes=10**9)
+        each(waiting, Pair.assert_delivered)
         # A restart resets the counters.
         each(broken if meanwhile is restart else pairs, lambda pair: pair.wait(lambda: pair.attempts("delivered"), "no metric"))
         report = doctor(cluster)
@@ -226,7 +249,7 @@ def test_every_pair(condition):
 
 @pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
 def test_records_that_the_last_release_left_waiting_are_delivered(released_binary):
-    with connected(released_binary) as (cluster, pairs):
+    with connected(TARGETS, released_binary) as (cluster, pairs):
         # That release ignores most denials, and drops a queue's copy at once.
         waiting = [pair for pair in pairs if isinstance(pair.target, Served) or pair.kinds not in DROPPING | {(Bucket, DefaultBus)}]
         each(waiting, lambda pair: pair.throttle() if isinstance(pair.target, Served) else pair.remove_target())

@@ -14,8 +14,11 @@ from support import boto
 from support.endpoints import HttpEndpoint, follow
 from support.functions import wanted
 from support.guarded import ACCOUNT, ROLE, fresh, may, may_not, policy
+from support.keys import ROOT
 from support.kinesis import wait_active
 from support.operate import eventually
+from support.pipes import api_destination, create_pipe, item, schedule, streamed_table
+from support.remotes import remote_arn
 
 NO_BUFFERING = {"IntervalInSeconds": 0, "SizeInMBs": 1}
 
@@ -48,11 +51,11 @@ class Server(HttpEndpoint):
 
 
 class Site:
-    """The clients of one node, and the server."""
+    """The clients of one node, the server, and the site of the remote endpoint."""
 
-    def __init__(self, node, server):
-        self.server = server
-        self.client = functools.cache(lambda service: boto.client(service, node.endpoint, retries={"total_max_attempts": 3}))
+    def __init__(self, node, server, remote=None):
+        self.server, self.remote = server, remote
+        self.client = functools.cache(lambda service: boto.client(service, node.endpoint, *ROOT, retries={"total_max_attempts": 3}))
 
 
 class Resource:
@@ -254,6 +257,15 @@ class Endpoint(Served):
         self.respond(403 if "Deny" in text else 200)
 
 
+class ApiDestination(Endpoint):
+    service = "events"
+
+    def create(self):
+        if ":api-destination/" not in self.arn:
+            self.arn = api_destination(self.api, f"{self.site.server.url}/{self.name}", name=self.name)
+        self.respond(200)
+
+
 class Function(Served):
     service, prefix = "lambda", "function:"
 
@@ -341,7 +353,8 @@ class Rule(Resource):
         self.arn = self.api.put_rule(Name=self.name, EventBusName=self.name, EventPattern='{"source": ["test"]}')["RuleArn"]
 
     def connect(self, target):
-        self.api.put_targets(Rule=self.name, EventBusName=self.name, Targets=[{"Id": "1", "Arn": target.arn}])
+        role = {"RoleArn": ROLE} if isinstance(target, ApiDestination) else {}
+        self.api.put_targets(Rule=self.name, EventBusName=self.name, Targets=[{"Id": "1", "Arn": target.arn, **role}])
 
     def send(self, text):
         entry = {"EventBusName": self.name, "Source": "test", "DetailType": "test", "Detail": json.dumps({"text": text})}
@@ -380,3 +393,83 @@ class Stack(Resource):
         eventually(lambda: self.api.describe_stacks(StackName=self.name)["Stacks"][0]["StackStatus"].endswith("COMPLETE"))
         change = {"Tags": [{"Key": "record", "Value": text}], "ClientRequestToken": text}
         self.api.update_stack(StackName=self.name, UsePreviousTemplate=True, NotificationARNs=[self.topic], **change)
+
+
+class Table(Resource):
+    service = "dynamodb"
+
+    def create(self):
+        _, self.arn = streamed_table(self.api, TableName=self.name)
+
+    def connect(self, target):
+        if isinstance(target, Stream):
+            self.api.enable_kinesis_streaming_destination(TableName=self.name, StreamArn=target.arn)
+        else:
+            target.api.create_event_source_mapping(FunctionName=target.name, EventSourceArn=self.arn, StartingPosition="TRIM_HORIZON")
+
+    def send(self, text):
+        self.api.put_item(TableName=self.name, Item=item(fresh(), text=text[:400_000]))
+
+
+class Schedule(Resource):
+    service = "scheduler"
+
+    def create(self):
+        self.api.create_schedule_group(Name=self.name)
+
+    def connect(self, target):
+        stream, bus = {"KinesisParameters": {"PartitionKey": "k"}}, {"EventBridgeParameters": {"Source": "test", "DetailType": "test"}}
+        self.request = functools.partial(schedule, target.arn, **{"kinesis": stream, "events": bus}.get(target.service, {}))
+        # The topology shows only pending schedules.
+        self.api.create_schedule(GroupName=self.name, **self.request("at(2100-01-01T00:00:00)"))
+
+    def send(self, text):
+        self.api.create_schedule(GroupName=self.name, **self.request(Input=json.dumps({"text": text[:250_000]})))
+
+
+class Remote:
+    """A resource of another cluster."""
+
+    service, kind = "remote", Queue
+
+    def __init__(self, site):
+        self.resource = self.kind(site.remote)
+        self.arn = remote_arn("central", self.resource.arn)
+
+    def __getattr__(self, name):
+        return getattr(self.resource, name)
+
+
+class RemoteTopic(Remote):
+    kind = Topic
+
+
+class RemoteStream(Remote):
+    kind = Stream
+
+    def deny(self, is_denied):
+        self.resource.action = "kinesis:PutRecords"
+        self.resource.deny(is_denied)
+
+
+class Pipe(Resource):
+    service, kind = "pipes", Queue
+
+    def create(self):
+        self.source = self.kind(self.site)
+        if self.kind is Queue:
+            self.source.api.set_queue_attributes(QueueUrl=self.source.url, Attributes={"VisibilityTimeout": "3"})
+
+    def connect(self, target):
+        create_pipe(self.api, self.source.arn, target.arn, Name=self.name)
+
+    def send(self, text):
+        self.source.send(text)
+
+
+class StreamPipe(Pipe):
+    kind = Stream
+
+
+class TablePipe(Pipe):
+    kind = Table

@@ -71,3 +71,11 @@ pub fn transformers(data: &[u8]) -> bool {
     let (text, event) = input.split_once('\0').unwrap_or((&input, ""));
     levada_events::fuzz_rule_setting(text, event)
 }
+
+/// The input of `CreateSchedule`, or a pipe's input template and a message body.
+pub fn schedules_and_pipes(data: &[u8]) -> bool {
+    match String::from_utf8_lossy(data).split_once('\0') {
+        Some((template, body)) => levada_pipes::fuzz_template(template, body),
+        None => levada_scheduler::fuzz_schedule(data),
+    }
+}

@@ -13,7 +13,7 @@ mod templates;
 mod uploads;
 
 pub use documents::{metric_math, policies, sql, text};
-pub use expressions::{patterns, transformers};
+pub use expressions::{patterns, schedules_and_pipes, transformers};
 pub use http_requests::{dynamodb, requests, signatures};
 pub use records::{agent, events, firehose, media};
 pub use stored::{backup_delta, tiered_object};

@@ -104,6 +104,7 @@ targets!(
     tiered_object,
     patterns,
     s3,
+    schedules_and_pipes,
     transformers,
     zips
 );

@@ -133,7 +133,7 @@ impl State {
         (status, String::new())
     }
 
-    /// Acts as a function or an endpoint.
+    /// Acts as a function, an endpoint or a remote queue.
     fn post(&mut self, flow: Flow, path: &str, body: &str) -> Response {
         let request: Value = serde_json::from_str(body).expect("workers post JSON");
         if let Some(token) = request["Token"].as_str() {
@@ -146,9 +146,10 @@ impl State {
         let mut failures = Vec::new();
         for item in request["Records"].as_array().into_iter().flatten() {
             // A handler of a FIFO queue stops at its first failure.
-            if self.fails() || (flow == Flow::FifoMapping && !failures.is_empty()) {
+            if self.fails() || (flow.is_ordered() && !failures.is_empty()) {
                 let id = item
                     .get("messageId")
+                    .or(item["dynamodb"].get("SequenceNumber"))
                     .unwrap_or(&item["kinesis"]["sequenceNumber"]);
                 failures.push(json!({ "itemIdentifier": id }));
                 let failed = records_in(&item.to_string());
@@ -158,7 +159,12 @@ impl State {
         self.ledger(flow).sequence.extend(&records);
         let accepted = records.into_iter().map(|record| (path.to_owned(), record));
         self.ledger(flow).accepted.extend(accepted);
-        let response = json!({ "requestId": request["requestId"], "batchItemFailures": failures, "state": {} });
+        let response = match request.get("Entries") {
+            Some(entries) => json!({ "Successful": entries }),
+            None => {
+                json!({ "requestId": request["requestId"], "batchItemFailures": failures, "state": {} })
+            }
+        };
         (StatusCode::OK, response.to_string())
     }
 }

@@ -18,6 +18,11 @@ pub(super) fn set_target(rule: &str, queue_arn: &str) -> Request {
     events("PutTargets", json!({ "Rule": rule, "Targets": [target] }))
 }
 
+pub(super) fn set_api_target(rule: &str, arn: &str) -> Request {
+    let target = json!({ "Id": "api", "Arn": arn, "RoleArn": super::resources::ROLE });
+    events("PutTargets", json!({ "Rule": rule, "Targets": [target] }))
+}
+
 pub(super) fn put(rule: &str, text: &str) -> Request {
     let detail = json!({ "text": text }).to_string();
     events(

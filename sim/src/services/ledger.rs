@@ -34,10 +34,16 @@ pub(super) enum Flow {
     BucketNotification,
     Schedule,
     Alarm,
+    OneTimeTimer,
+    TablePipe,
+    TableMapping,
+    /// A pipe from a FIFO queue to a remote endpoint.
+    Forwarding,
+    ApiDestination,
 }
 
 impl Flow {
-    pub(super) const ALL: [Self; 13] = [
+    pub(super) const ALL: [Self; 18] = [
         Self::DirectToBucket,
         Self::StreamToBucket,
         Self::DirectToEndpoint,
@@ -51,6 +57,11 @@ impl Flow {
         Self::BucketNotification,
         Self::Schedule,
         Self::Alarm,
+        Self::OneTimeTimer,
+        Self::TablePipe,
+        Self::TableMapping,
+        Self::Forwarding,
+        Self::ApiDestination,
     ];
 
     /// The name of the flow's resources.
@@ -89,16 +100,25 @@ impl Flow {
 
     /// Whether each record is a resource of its own, which always has the new target.
     pub(super) fn creates_resources(self) -> bool {
-        matches!(self, Self::Schedule | Self::Alarm)
+        matches!(self, Self::Schedule | Self::Alarm | Self::OneTimeTimer)
     }
 
     /// Whether the flow has a place for the records that its function or endpoint rejects.
     pub(super) fn has_poison(self) -> bool {
         !self.creates_resources()
+            && !self.is_ordered()
             && !matches!(
                 self,
-                Self::QueueMapping | Self::FifoMapping | Self::LogSubscription
+                Self::QueueMapping | Self::ApiDestination | Self::LogSubscription
             )
+    }
+
+    /// Whether the records of a group must arrive in order.
+    pub(super) fn is_ordered(self) -> bool {
+        matches!(
+            self,
+            Self::FifoMapping | Self::TablePipe | Self::TableMapping | Self::Forwarding
+        )
     }
 
     pub(super) fn reads_stream(self) -> bool {
@@ -207,7 +227,7 @@ impl Ledger {
                 "the queue has messages".to_owned(),
             );
         }
-        if flow == Flow::FifoMapping
+        if flow.is_ordered()
             && let Some(record) = self.overtaken()
         {
             return broken(

@@ -7,6 +7,7 @@ mod ledger;
 mod logs;
 pub(crate) mod node;
 mod notifications;
+mod pipes;
 mod resources;
 pub(crate) mod scale;
 pub(crate) mod scenario;

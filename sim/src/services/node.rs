@@ -55,6 +55,9 @@ impl Services {
         let services: Vec<Arc<dyn Service>> = vec![
             Arc::new(levada_sqs::Sqs::new(Vec::new())),
             Arc::new(levada_kinesis::Kinesis),
+            Arc::new(levada_dynamodb::DynamoDb),
+            Arc::new(levada_scheduler::Scheduler),
+            Arc::new(levada_pipes::Pipes),
             Arc::new(levada_lambda::Lambda::new(broker.clone())),
             Arc::new(levada_events::EventBridge::default()),
             Arc::new(levada_logs::Logs::default()),
@@ -88,6 +91,7 @@ impl Services {
         let options = Options {
             public_url: Some(URL.to_owned()),
             trace_rate: Rate::from_percent(50.0),
+            remotes: super::pipes::remotes(),
             ..Options::default()
         };
         let host = Host::new(

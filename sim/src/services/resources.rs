@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 use super::client::{Client, Request, firehose, kinesis, lambda, sns, sqs, text};
 use super::destinations::{Destinations, URL};
 use super::ledger::{Flow, GROUPS, RECORD_PREFIX};
-use super::{events, logs, notifications};
+use super::{events, logs, notifications, pipes};
 
 pub(super) const FUNCTIONS: &str = "/2015-03-31/functions";
 pub(super) const MAPPINGS: &str = "/2015-03-31/event-source-mappings";
-const ROLE: &str = "arn:aws:iam::000000000000:role/worker";
+pub(super) const ROLE: &str = "arn:aws:iam::000000000000:role/worker";
 
 pub(super) fn arn(service: &str, resource: &str) -> String {
     format!(
@@ -37,7 +37,11 @@ pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Vec<Request> {
         Flow::Schedule => return notifications::schedule(&resource, &text, &function),
         Flow::Alarm => return notifications::raise_alarm(&resource, &text, &function),
         Flow::BucketNotification => notifications::put_object(&name, &text),
-        Flow::FifoMapping => sqs(
+        Flow::OneTimeTimer => {
+            pipes::schedule_once(&resource, &text, &function, now_ms + record % 5 * 1_000)
+        }
+        Flow::TablePipe | Flow::TableMapping => pipes::put_item(&name, record % GROUPS, &text),
+        Flow::FifoMapping | Flow::Forwarding => sqs(
             "SendMessage",
             json!({
                 "QueueUrl": queue_url(&format!("{name}.fifo")), "MessageBody": text,
@@ -62,7 +66,7 @@ pub(super) fn put(flow: Flow, record: u64, now_ms: u64) -> Vec<Request> {
             text.into(),
         ),
         Flow::LogSubscription => logs::put(&name, record, &text, now_ms),
-        Flow::EventRule => events::put(&name, &text),
+        Flow::EventRule | Flow::ApiDestination => events::put(&name, &text),
         Flow::TopicPush => sns(
             "Publish",
             &[("TopicArn", &arn("sns", &name)), ("Message", &text)],
@@ -126,7 +130,22 @@ impl Client {
                 self.call(firehose("CreateDeliveryStream", input)).await;
                 return String::new();
             }
-            Flow::Schedule | Flow::Alarm => String::new(),
+            Flow::Schedule | Flow::Alarm | Flow::OneTimeTimer => String::new(),
+            Flow::TableMapping => {
+                let input = json!({ "EventSourceArn": self.create_table(&name).await, "StartingPosition": "TRIM_HORIZON" });
+                self.call(create_function(&flow.new_target())).await;
+                self.create_mapping(&old, input).await
+            }
+            Flow::TablePipe | Flow::Forwarding => {
+                self.create_pipe(flow).await;
+                String::new()
+            }
+            Flow::ApiDestination => {
+                let arn = self.create_api_destination(&name).await;
+                self.call(events::create_rule(&name)).await;
+                self.call(events::set_api_target(&name, &arn)).await;
+                String::new()
+            }
             Flow::BucketNotification => {
                 self.create_bucket(&name).await;
                 self.call(notifications::set_queue_policy(&old, "Deny"))
@@ -179,7 +198,12 @@ impl Client {
             Flow::DirectToBucket | Flow::StreamToBucket | Flow::DirectToEndpoint => {
                 return self.update_destination(flow, target).await;
             }
-            Flow::Schedule | Flow::Alarm => return,
+            Flow::Schedule | Flow::Alarm | Flow::OneTimeTimer => return,
+            Flow::TablePipe | Flow::Forwarding => pipes::put_pipe("PUT", flow, target, json!({})),
+            Flow::ApiDestination => events::events(
+                "UpdateApiDestination",
+                json!({ "Name": name, "InvocationEndpoint": format!("{URL}/{target}") }),
+            ),
             Flow::BucketNotification => {
                 if target == flow.new_target() {
                     self.call(notifications::set_queue_policy(&flow.old_target(), "Allow"))
@@ -192,7 +216,7 @@ impl Client {
                 &format!("{MAPPINGS}/{id}"),
                 json!({ "FunctionName": target }),
             ),
-            Flow::QueueMapping => {
+            Flow::QueueMapping | Flow::TableMapping => {
                 mapping["FunctionName"] = json!(target);
                 lambda("PUT", &format!("{MAPPINGS}/{id}"), mapping)
             }

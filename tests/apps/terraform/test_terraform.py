@@ -1,13 +1,21 @@
 """Each main.tf is applied, found unchanged, changed and destroyed."""
 
 import zipfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from support.nodes import Node
+from support.nodes import Cluster, Node
+from support.remotes import remote_config
 from support.terraform import Terraform
 
 HERE = Path(__file__).parent
+
+
+@pytest.fixture
+def node() -> Iterator[Node]:
+    with Cluster(1, partitions=2) as central, Cluster(1, extra_config=remote_config("central", central.endpoints[0])) as edge:
+        yield edge.nodes[0]
 
 
 def test_what_an_application_needs(node: Node, tmp_path: Path) -> None:
@@ -28,7 +36,7 @@ def test_what_an_application_needs(node: Node, tmp_path: Path) -> None:
     terraform.does("destroy", "-auto-approve")
 
 
-@pytest.mark.parametrize("module", ["buckets", "identities"])
+@pytest.mark.parametrize("module", ["buckets", "identities", "pipes"])
 def test_a_module_is_applied_changed_and_destroyed(node: Node, tmp_path: Path, module: str) -> None:
     configuration = (HERE / module / "main.tf").read_text().replace("http://127.0.0.1:4566", node.endpoint)
     (tmp_path / "main.tf").write_text(configuration)

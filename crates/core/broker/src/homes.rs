@@ -22,6 +22,8 @@ pub enum HomeKind {
     Metrics = 2,
     /// The senders of bucket notifications.
     Buckets = 6,
+    /// The rate limits of API destinations.
+    RateLimits = 7,
 }
 
 /// Who answers, once there is somebody.

@@ -29,6 +29,8 @@ pub enum Kind {
     LogGroup,
     Alarm,
     Stack,
+    Table,
+    ApiDestination,
     /// Any other destination, such as a URL or an email address.
     #[default]
     #[serde(other)]
@@ -42,7 +44,9 @@ impl Kind {
             Self::Bucket => "bucket",
             Self::EventBus => "event bus",
             Self::Rule => "rule",
-            Self::Schedule => "schedule",
+            Self::Schedule => "schedule group",
+            Self::Table => "table",
+            Self::ApiDestination => "API destination",
             Self::Pipe => "pipe",
             Self::Topic => "topic",
             Self::Queue => "queue",
@@ -113,7 +117,9 @@ impl Node {
     /// A node with only the information that its ARN or address contains.
     pub fn placeholder(id: &str) -> Self {
         let (kind, region, name) = match id.splitn(6, ':').collect::<Vec<_>>()[..] {
-            ["arn", _, service, region, _, resource] => {
+            ["arn", partition, service, region, _, resource]
+                if !partition.starts_with("aws-remote-") =>
+            {
                 let (kind, name) = match (service, resource.split_once([':', '/'])) {
                     ("sqs", None) => (Kind::Queue, resource),
                     ("sns", None) => (Kind::Topic, resource),
@@ -123,6 +129,10 @@ impl Node {
                     ("firehose", Some(("deliverystream", name))) => (Kind::DeliveryStream, name),
                     ("logs", Some(("log-group", name))) => (Kind::LogGroup, name),
                     ("events", Some(("event-bus", name))) => (Kind::EventBus, name),
+                    ("dynamodb", Some(("table", name))) => (Kind::Table, name),
+                    ("pipes", Some(("pipe", name))) => (Kind::Pipe, name),
+                    ("scheduler", Some(("schedule-group", name))) => (Kind::Schedule, name),
+                    ("events", Some(("api-destination", name))) => (Kind::ApiDestination, name),
                     ("events", Some(("rule", name))) => (Kind::Rule, name),
                     _ => (Kind::External, resource),
                 };

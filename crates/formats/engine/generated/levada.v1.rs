@@ -11,6 +11,53 @@ pub struct TableConfig {
     pub key: ::core::option::Option<KeySchema>,
     #[prost(message, repeated, tag = "4")]
     pub indexes: ::prost::alloc::vec::Vec<IndexConfig>,
+    #[prost(message, repeated, tag = "5")]
+    pub feeds: ::prost::alloc::vec::Vec<ChangeFeed>,
+}
+/// A shard in the table's partition that receives an ItemChange for each write.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeFeed {
+    /// 0 in a command: the catalog creates the stream
+    #[prost(uint64, tag = "1")]
+    pub stream: u64,
+    /// the stream's only shard
+    #[prost(uint64, tag = "2")]
+    pub log: u64,
+    #[prost(bool, tag = "3")]
+    pub has_old_image: bool,
+    #[prost(bool, tag = "4")]
+    pub has_new_image: bool,
+    /// the ARN of a Kinesis destination; empty for the table's own stream
+    #[prost(string, tag = "5")]
+    pub destination: ::prost::alloc::string::String,
+    /// the precision of times at that destination
+    #[prost(bool, tag = "6")]
+    pub has_microseconds: bool,
+}
+/// The origin of a stream that a table writes. It outlives the table.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TableSource {
+    #[prost(message, optional, tag = "1")]
+    pub feed: ::core::option::Option<ChangeFeed>,
+    #[prost(message, optional, tag = "2")]
+    pub key: ::core::option::Option<KeySchema>,
+    /// the feed or its table was removed
+    #[prost(bool, tag = "3")]
+    pub is_closed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ItemChange {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub keys: ::prost::bytes::Bytes,
+    /// empty if there is none, or the feed omits it
+    #[prost(bytes = "bytes", tag = "2")]
+    pub old_image: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub new_image: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "4")]
+    pub existed: bool,
+    #[prost(bool, tag = "5")]
+    pub exists: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeySchema {
@@ -207,6 +254,9 @@ pub struct WriteItems {
     /// 16 bytes that stand for what is asked
     #[prost(bytes = "bytes", tag = "3")]
     pub fingerprint: ::prost::bytes::Bytes,
+    /// a SpanContext for the records of change feeds
+    #[prost(bytes = "bytes", tag = "4")]
+    pub trace: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ItemWrite {
@@ -451,6 +501,8 @@ pub struct TableRow {
     /// the account of a blob store; empty for other tables
     #[prost(string, tag = "21")]
     pub blob_owner: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "22")]
+    pub feeds: ::prost::alloc::vec::Vec<ChangeFeed>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IndexRow {
@@ -496,6 +548,9 @@ pub struct Blob {
     pub modified_at: u64,
     #[prost(message, repeated, tag = "5")]
     pub chunks: ::prost::alloc::vec::Vec<BlobChunk>,
+    /// when its timer expires; 0 without a timer
+    #[prost(uint64, tag = "6")]
+    pub due_at: u64,
 }
 /// A record in the table's log.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -550,6 +605,8 @@ pub struct BlobWrite {
     /// deletes all blobs with this prefix
     #[prost(bool, tag = "6")]
     pub is_prefix: bool,
+    #[prost(uint64, tag = "7")]
+    pub due_at: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WriteBlobsOutcome {
@@ -560,6 +617,9 @@ pub struct WriteBlobsOutcome {
     pub is_full: bool,
     #[prost(uint64, tag = "3")]
     pub at: u64,
+    /// of the last blob, if its write sets a timer
+    #[prost(uint64, tag = "4")]
+    pub version: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListBlobs {
@@ -575,6 +635,9 @@ pub struct ListBlobs {
     pub delimiter: ::prost::alloc::string::String,
     #[prost(uint64, tag = "5")]
     pub count_max: u64,
+    /// unless 0, lists the blobs that are due by then instead, earliest first
+    #[prost(uint64, tag = "6")]
+    pub due_by: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BlobPage {
@@ -2259,6 +2322,9 @@ pub struct StreamRow {
     /// by number
     #[prost(message, repeated, tag = "24")]
     pub queues: ::prost::alloc::vec::Vec<StreamQueueRow>,
+    /// set for the stream of a change feed
+    #[prost(message, optional, boxed, tag = "25")]
+    pub table: ::core::option::Option<::prost::alloc::boxed::Box<TableSource>>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DayPeak {

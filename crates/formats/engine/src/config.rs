@@ -60,7 +60,7 @@ pub fn shard_config_of(stream: &proto::StreamRow, shard: &proto::ShardRow) -> pr
         log: shard.log,
         version: stream.shards_version,
         retention_ms: u64::from(stream.retention_hours) * 3_600_000,
-        closed: shard.end != 0 || is_replaced,
+        closed: shard.end != 0 || is_replaced || stream.is_closed_feed(),
         records_per_s: limit(limits::SHARD_RECORDS_PER_S),
         bytes_per_s: limit(limits::SHARD_BYTES_PER_S),
         queues: queues_on(stream, shard).collect(),
@@ -75,6 +75,7 @@ pub fn table_config_of(row: &proto::TableRow) -> proto::TableConfig {
         version: row.config_version,
         key: row.key.clone(),
         indexes: indexes.collect(),
+        feeds: row.feeds.clone(),
     }
 }
 

@@ -24,6 +24,9 @@ pub const FAN_OUT_FORMAT: u32 = 6;
 /// The first format whose records can have a trace context, and whose leaders list hidden messages.
 pub const TRACE_FORMAT: u32 = 6;
 
+/// The first format whose blobs can have timers, and whose tables can have change feeds.
+pub const TIMER_FORMAT: u32 = 6;
+
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Format(u32);

@@ -34,7 +34,8 @@ mod wanted;
 
 pub use blobs::{RETIRED_PREFIX, retired_key};
 pub use catalog::{
-    Catalog, Growth, IAM_KIND_PREFIX, MetadataUsage, Subscription, SubscriptionCounts, Value,
+    CHANGE_FEED_REGION, Catalog, Growth, IAM_KIND_PREFIX, MetadataUsage, Subscription,
+    SubscriptionCounts, Value,
 };
 pub use compatibility::{NotKnown, read_proposal};
 pub use config::{
@@ -43,8 +44,8 @@ pub use config::{
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
 pub use format::{
-    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, TRACE_FORMAT,
-    VALUES_FORMAT,
+    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, TIMER_FORMAT,
+    TRACE_FORMAT, VALUES_FORMAT,
 };
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};

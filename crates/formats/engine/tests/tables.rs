@@ -44,6 +44,12 @@ fn config(version: u64, with_index: bool) -> command::Kind {
         version,
         key: Some(key),
         indexes: if with_index { vec![index] } else { Vec::new() },
+        feeds: vec![proto::ChangeFeed {
+            stream: TABLE + 1,
+            log: TABLE + 2,
+            has_new_image: true,
+            ..Default::default()
+        }],
     };
     command::Kind::ConfigureTable(proto::ConfigureTable {
         config: Some(config),
@@ -368,6 +374,7 @@ fn a_token_is_used_once() {
             writes: vec![write(&Op::Count((0, 0)))],
             token: "token".into(),
             fingerprint: fingerprint.into(),
+            ..Default::default()
         })
     };
     let mut ask = |at, fingerprint| match node.one(t(at), count(fingerprint)) {

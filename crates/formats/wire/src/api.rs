@@ -5,7 +5,7 @@ use http::{Method, Uri};
 
 use crate::error::AwsError;
 use crate::footprint::Decoded;
-use crate::protocol::Encoded;
+use crate::protocol::{Encoded, Protocol};
 
 /// The default limit of a request body. A batch of 1 MiB in which every byte is escaped as `\u00XX` takes 6 MiB.
 pub const BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -91,6 +91,46 @@ pub struct Rest {
     pub audit_parameters: fn(&Method, &Uri) -> AuditParameters,
     /// Encodes an error.
     pub encode_error: fn(&AwsError) -> Encoded,
+}
+
+impl Rest {
+    /// The routes of a service without streaming, whose paths end in a resource's name or ARN.
+    pub const fn new(
+        owns_path: fn(&str) -> bool,
+        action: fn(&Method, &Uri) -> Option<usize>,
+    ) -> Self {
+        Self {
+            owns_path,
+            action,
+            opaque: &[],
+            is_streaming: |_, _| false,
+            unsigned_payload: &[],
+            audit_parameters: |_, uri| {
+                let name = uri
+                    .path()
+                    .trim_start_matches("/v1")
+                    .split('/')
+                    .nth(2)
+                    .unwrap_or_default();
+                vec![(
+                    "name",
+                    percent_encoding::percent_decode_str(name)
+                        .decode_utf8_lossy()
+                        .into_owned(),
+                )]
+            },
+            encode_error: |error| {
+                // Scheduler's model capitalizes the member, and that of Pipes does not.
+                let body = serde_json::json!({"Message": error.message, "message": error.message});
+                let mut encoded = Encoded::ok(Protocol::RestJson, body.to_string().into_bytes());
+                encoded.status = error.status;
+                encoded
+                    .headers
+                    .push(("x-amzn-errortype", error.bare_type().to_owned()));
+                encoded
+            },
+        }
+    }
 }
 
 /// The routes of S3, whose actions also depend on the host name and on headers.

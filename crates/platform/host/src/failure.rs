@@ -1,7 +1,7 @@
 //! Why an action gave no answer, and AWS's code for it.
 
 use http::StatusCode;
-use levada_broker::RouteError;
+use levada_broker::{DocumentError, RouteError};
 use levada_identity::{IdentityError, IdentityErrorKind as Kind};
 use levada_wire::dynamodb::DynamoDbError;
 use levada_wire::iam::IamErrorKind;
@@ -95,6 +95,15 @@ impl From<RouteError> for Failure {
 }
 
 impl Failure {
+    /// Converts the error of a catalog update. `full` creates the service's error for a full catalog.
+    pub fn of_document(error: DocumentError<AwsError>, full: fn(String) -> AwsError) -> Self {
+        match error {
+            DocumentError::Refused(error) => error.into(),
+            DocumentError::Route(error) => error.into(),
+            DocumentError::Full => full(error.to_string()).into(),
+        }
+    }
+
     /// Encodes the error response, and returns the error for metrics and the audit log.
     pub fn encode(self, route: &Route, request_id: &UuidText) -> (Encoded, AwsError) {
         if let Self::DynamoDb(error) = self {

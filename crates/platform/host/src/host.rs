@@ -288,6 +288,19 @@ impl Host {
         }
     }
 
+    /// Checks that every member supports a feature that was added with partition format 6.
+    ///
+    /// # Errors
+    /// The cluster was upgraded less than an hour ago.
+    pub fn check_upgraded(&self, feature: &str) -> Result<(), AwsError> {
+        if self.broker.format() >= levada_engine::TIMER_FORMAT {
+            return Ok(());
+        }
+        Err(AwsError::validation_exception(format!(
+            "{feature} are available one hour after all nodes have been upgraded."
+        )))
+    }
+
     /// Checks the KMS key that a resource names.
     ///
     /// # Errors

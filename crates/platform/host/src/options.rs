@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use levada_client::Credentials;
+use levada_outbound::{BadUrl, Endpoint};
 use levada_types::{AccountId, Region};
 
 use crate::auth::buckets::BucketRules;
@@ -39,6 +41,8 @@ pub struct Options {
     pub is_dev: bool,
     /// Whether the node starts a function host for the default account.
     pub runs_functions: bool,
+    /// The endpoints that pipes can forward to.
+    pub remotes: Vec<Remote>,
 }
 
 impl Default for Options {
@@ -58,6 +62,7 @@ impl Default for Options {
             trace_rate: Rate::OFF,
             is_dev: false,
             runs_functions: false,
+            remotes: Vec::new(),
         }
     }
 }
@@ -69,5 +74,33 @@ pub struct Token(pub String);
 impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("(secret)")
+    }
+}
+
+/// An endpoint that pipes can forward to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Remote {
+    /// Its name in ARNs.
+    pub name: String,
+    /// Its URL, which can contain `{service}` and `{region}`.
+    pub url: String,
+    /// The credentials that sign all requests.
+    pub credentials: Credentials,
+    /// The local accounts that may use it.
+    pub accounts: Vec<AccountId>,
+}
+
+impl Remote {
+    /// The URL for a service in a region.
+    ///
+    /// # Errors
+    /// It is not an HTTP URL.
+    pub fn endpoint(&self, service: &str, region: &str) -> Result<Endpoint, BadUrl> {
+        Endpoint::parse(
+            &self
+                .url
+                .replace("{service}", service)
+                .replace("{region}", region),
+        )
     }
 }

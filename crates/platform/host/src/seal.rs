@@ -34,6 +34,7 @@ pub enum Kind {
     Channels = 8,
     VideoSession = 9,
     VideoTracks = 10,
+    TableShardIterator = 11,
 }
 
 /// The key that seals a cluster's tokens.

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use levada_types::limits::TAGS_MAX;
 use levada_wire::{Api, Protocol};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
 use crate::auth::caller::{Caller, NamedTag};
@@ -96,6 +97,33 @@ pub enum TagChange {
     Add(Tags),
     /// Removes these keys.
     Remove(Vec<String>),
+}
+
+impl TagChange {
+    /// The request to a REST service's `/tags/ARN`. `body` encodes added tags, and `parameter` names a removed key.
+    pub fn rest_request(
+        &self,
+        arn: &str,
+        parameter: &str,
+        body: fn(&Tags) -> serde_json::Value,
+    ) -> Option<http::Request<Bytes>> {
+        let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
+        let path = format!("/tags/{}", encode(arn));
+        match self {
+            Self::Add(tags) => http::Request::post(path)
+                .body(body(tags).to_string().into())
+                .ok(),
+            Self::Remove(keys) => {
+                let query: Vec<_> = keys
+                    .iter()
+                    .map(|key| format!("{parameter}={}", encode(key)))
+                    .collect();
+                http::Request::delete(format!("{path}?{}", query.join("&")))
+                    .body(Bytes::new())
+                    .ok()
+            }
+        }
+    }
 }
 
 /// How a service with a JSON protocol names its tagging actions and their members.

@@ -3,11 +3,14 @@
 //! A [`Supervisor`] starts a [`Worker`] for each resource that the node owns, and [`run`] drives it. The worker reads a
 //! [`QueueSource`] or a [`ShardSource`], follows a [`RetryPolicy`], and needs a [`Settled`] to delete a message or advance a checkpoint.
 //!
+//! [`drain_queue`], [`drain_batches`], [`StreamReader`] and [`run_timers`] are complete workers that need only a handler.
+//!
 //! ADR 61 gives the reasons.
 
 mod commit;
 mod lease;
 mod limits;
+mod ordering;
 mod retry;
 mod source;
 mod supervisor;
@@ -18,13 +21,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub use commit::{Settled, delete};
 pub use lease::{LEASE, LEASE_RENEWAL, with_lease};
 pub use levada_broker::Shutdown;
-pub use limits::BatchLimit;
+pub use limits::{BatchLimit, Batching};
+pub use ordering::send_in_order;
 pub use retry::{Disposition, Failures, RetryPolicy};
+pub use source::batches::{BatchQueue, drain_batches};
+pub use source::expiry::ExpiredShards;
 pub use source::internal_queue::InternalQueue;
 pub use source::queue::{QueueHandler, QueueSource, drain_queue};
 pub use source::shard::{ClosedShards, STALE_READ_CANARY, ShardSource};
-pub use supervisor::{Supervisor, Updater, publish};
-pub use worker::{ConfigSource, Worker, run};
+pub use source::stream::{Pending, StreamHandler, StreamReader};
+pub use source::timers::{NextTimer, Timer, TimerHandler, Timers, run_timers};
+pub use supervisor::{Supervisor, Updater, publish, reconcile};
+pub use worker::{CatalogWatch, ConfigSource, Worker, run};
 
 /// Makes [`compute`] run jobs on the calling thread. Only the simulator, which has one thread, sets it.
 pub static COMPUTE_INLINE: AtomicBool = AtomicBool::new(false);

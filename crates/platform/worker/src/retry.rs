@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use levada_broker::DropReason;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::commit::Settled;
 
@@ -136,6 +136,41 @@ impl RetryPolicy {
                 Disposition::Settled,
             ),
         }
+    }
+
+    /// Sends items, and resends those with a retryable error until a limit is reached or `stop` completes. Returns the last
+    /// result of each item.
+    pub async fn run_each<I: Clone, T, E, F: Future<Output = Vec<Result<T, E>>>>(
+        self,
+        items: &[I],
+        send: impl Fn(Vec<I>) -> F,
+        is_retryable: impl Fn(&E) -> bool,
+        stop: impl Future<Output = ()>,
+    ) -> Vec<Result<T, E>> {
+        let (mut results, since, mut stop) = (
+            send(items.to_vec()).await,
+            Instant::now(),
+            std::pin::pin!(stop),
+        );
+        for count in 1.. {
+            let failed: Vec<_> = (0..results.len())
+                .filter(|index| results[*index].as_ref().is_err_and(&is_retryable))
+                .collect();
+            let (false, Ok(delay)) = (
+                failed.is_empty(),
+                self.next(Failures::new(count, since.elapsed())),
+            ) else {
+                break;
+            };
+            if timeout(delay, &mut stop).await.is_ok() {
+                break;
+            }
+            let retried = send(failed.iter().map(|index| items[*index].clone()).collect()).await;
+            for (index, result) in failed.into_iter().zip(retried) {
+                results[index] = result;
+            }
+        }
+        results
     }
 
     /// Repeats an operation in this task. The age counts from the first failure.

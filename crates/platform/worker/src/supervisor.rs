@@ -1,10 +1,36 @@
 //! Runs at most one worker for each resource that this node owns.
 
 use std::collections::{BTreeMap, HashMap};
+use std::convert::Infallible;
+use std::time::Duration;
 
 use levada_broker::Broker;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
+
+/// Limits the work that a frequently changing catalog causes.
+const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// The interval while the catalog and the leaders are unchanged.
+const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(5);
+
+/// Calls `start_missing` whenever the catalog or this node's leaderships change, or a worker has exited.
+pub async fn reconcile<K: Ord + Clone>(
+    broker: &Broker,
+    name: &'static str,
+    mut start_missing: impl FnMut(&mut Supervisor<K>),
+) -> Infallible {
+    let (mut rounds, mut workers) = (broker.catalog_rounds(), Supervisor::new(broker, name));
+    loop {
+        rounds.begin();
+        workers.reap();
+        start_missing(&mut workers);
+        tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
+        tokio::select! {
+            () = rounds.next(RECONCILE_INTERVAL_MAX) => {}
+            Some(_) = workers.exited() => {}
+        }
+    }
+}
 
 /// Workers by key. `H` is the owner's handle on one, such as the channel for its updates.
 ///

@@ -42,6 +42,7 @@ fn services(gateway: &Gateway) -> BTreeMap<&'static str, &'static str> {
     };
     let names = gateway.apis.iter().map(|api| match api.signing_name {
         "monitoring" => "cloudwatch",
+        "dynamodb" if api.action("ListStreams").is_some() => "dynamodbstreams",
         name => name,
     });
     names.map(|name| (name, state)).collect()

@@ -14,6 +14,8 @@ pub(crate) fn resource_types() -> Vec<Provider> {
         levada_analytics::RESOURCE_TYPES,
         levada_video::RESOURCE_TYPES,
         levada_events::RESOURCE_TYPES,
+        levada_scheduler::RESOURCE_TYPES,
+        levada_pipes::RESOURCE_TYPES,
         levada_ssm::RESOURCE_TYPES,
         levada_logs::RESOURCE_TYPES,
         levada_iam::RESOURCE_TYPES,

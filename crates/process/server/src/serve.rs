@@ -534,6 +534,7 @@ fn gateway_options(config: &Config) -> GatewayOptions {
             exposure: config.exposure(),
             start_wait_max: START_WAIT_MAX,
             trace_rate: config.trace.rate,
+            remotes: config.remotes.clone(),
             is_dev: config.dev.is_enabled(),
             runs_functions: config.run_functions && !config.pause_workers,
         },

@@ -32,7 +32,7 @@ impl Service for DynamoDb {
         let request = codec::Request::decode(codec::Action::ALL[request.action], &request.body)?;
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
-            let encoded = actions::call(cx.host, cx.caller, request).await?;
+            let encoded = actions::call(cx.host, cx.caller, cx.request_id, request).await?;
             let share = cx.room.wait_for(encoded.len()).await;
             Ok(Response::Reserved(
                 encoded,

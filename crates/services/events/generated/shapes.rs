@@ -8,13 +8,22 @@ use levada_shapes::runtime::Rename;
 use levada_shapes::{Bytes, Document, Timestamp, enumeration, errors, input, operations, structure};
 
 enumeration!(Action {
+    CreateApiDestination "CreateApiDestination"
+    CreateConnection "CreateConnection"
     CreateEventBus "CreateEventBus"
+    DeauthorizeConnection "DeauthorizeConnection"
+    DeleteApiDestination "DeleteApiDestination"
+    DeleteConnection "DeleteConnection"
     DeleteEventBus "DeleteEventBus"
     DeleteRule "DeleteRule"
+    DescribeApiDestination "DescribeApiDestination"
+    DescribeConnection "DescribeConnection"
     DescribeEventBus "DescribeEventBus"
     DescribeRule "DescribeRule"
     DisableRule "DisableRule"
     EnableRule "EnableRule"
+    ListApiDestinations "ListApiDestinations"
+    ListConnections "ListConnections"
     ListEventBuses "ListEventBuses"
     ListRuleNamesByTarget "ListRuleNamesByTarget"
     ListRules "ListRules"
@@ -29,18 +38,29 @@ enumeration!(Action {
     TagResource "TagResource"
     TestEventPattern "TestEventPattern"
     UntagResource "UntagResource"
+    UpdateApiDestination "UpdateApiDestination"
+    UpdateConnection "UpdateConnection"
     UpdateEventBus "UpdateEventBus"
 });
 
 operations! {
     schema::OPERATIONS;
+    CreateApiDestination(CreateApiDestinationRequest) -> CreateApiDestinationResponse,
+    CreateConnection(CreateConnectionRequest) -> UpdateConnectionResponse,
     CreateEventBus(CreateEventBusRequest) -> CreateEventBusResponse,
+    DeauthorizeConnection(DeauthorizeConnectionRequest) -> UpdateConnectionResponse,
+    DeleteApiDestination(DeleteApiDestinationRequest) -> DeleteApiDestinationResponse,
+    DeleteConnection(DeleteConnectionRequest) -> UpdateConnectionResponse,
     DeleteEventBus(DeleteEventBusRequest) -> (),
     DeleteRule(DeleteRuleRequest) -> (),
+    DescribeApiDestination(DescribeApiDestinationRequest) -> DescribeApiDestinationResponse,
+    DescribeConnection(DescribeConnectionRequest) -> DescribeConnectionResponse,
     DescribeEventBus(DescribeEventBusRequest) -> DescribeEventBusResponse,
     DescribeRule(DescribeRuleRequest) -> DescribeRuleResponse,
     DisableRule(DisableRuleRequest) -> (),
     EnableRule(EnableRuleRequest) -> (),
+    ListApiDestinations(ListApiDestinationsRequest) -> ListApiDestinationsResponse,
+    ListConnections(ListConnectionsRequest) -> ListConnectionsResponse,
     ListEventBuses(ListEventBusesRequest) -> ListEventBusesResponse,
     ListRuleNamesByTarget(ListRuleNamesByTargetRequest) -> ListRuleNamesByTargetResponse,
     ListRules(ListRulesRequest) -> ListRulesResponse,
@@ -55,11 +75,14 @@ operations! {
     TagResource(TagResourceRequest) -> TagResourceResponse,
     TestEventPattern(TestEventPatternRequest) -> TestEventPatternResponse,
     UntagResource(UntagResourceRequest) -> UntagResourceResponse,
+    UpdateApiDestination(UpdateApiDestinationRequest) -> CreateApiDestinationResponse,
+    UpdateConnection(UpdateConnectionRequest) -> UpdateConnectionResponse,
     UpdateEventBus(UpdateEventBusRequest) -> UpdateEventBusResponse,
     ;
 }
 
 errors! {
+    AccessDenied "AccessDeniedException" "AccessDeniedException" 400,
     ConcurrentModification "ConcurrentModificationException" "ConcurrentModificationException" 400,
     Internal "InternalException" "InternalException" 500,
     InvalidEventPattern "InvalidEventPatternException" "InvalidEventPatternException" 400,
@@ -71,11 +94,31 @@ errors! {
     ResourceAlreadyExists "ResourceAlreadyExistsException" "ResourceAlreadyExistsException" 400,
     ResourceNotFound "ResourceNotFoundException" "ResourceNotFoundException" 400,
     Serialization "com.amazon.coral.service#SerializationException" "MalformedInput" 400,
+    Throttling "ThrottlingException" "ThrottlingException" 400,
     Validation "com.amazon.coral.validate#ValidationException" "ValidationException" 400,
 }
 
 #[allow(dead_code)]
-const SENSITIVE: &[&str] = &[];
+const SENSITIVE: &[&str] = &["ApiKeyValue", "ClientSecret", "Password", "Value"];
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ApiDestination {
+    pub api_destination_arn: Option<String>,
+    pub name: Option<String>,
+    pub api_destination_state: Option<ApiDestinationState>,
+    pub connection_arn: Option<String>,
+    pub invocation_endpoint: Option<String>,
+    pub http_method: Option<ApiDestinationHttpMethod>,
+    pub invocation_rate_limit_per_second: Option<u32>,
+    pub creation_time: Option<Timestamp>,
+    pub last_modified_time: Option<Timestamp>,
+}
+structure!(ApiDestination { api_destination_arn "ApiDestinationArn" name "Name" api_destination_state "ApiDestinationState" connection_arn "ConnectionArn" invocation_endpoint "InvocationEndpoint" http_method "HttpMethod" invocation_rate_limit_per_second "InvocationRateLimitPerSecond" creation_time "CreationTime" last_modified_time "LastModifiedTime" });
+impl Eq for ApiDestination {}
+
+enumeration!(ApiDestinationHttpMethod { Post "POST" Get "GET" Head "HEAD" Options "OPTIONS" Put "PUT" Patch "PATCH" Delete "DELETE" });
+
+enumeration!(ApiDestinationState { Active "ACTIVE" Inactive "INACTIVE" });
 
 #[derive(Clone, Default)]
 pub(crate) struct Condition {
@@ -84,6 +127,179 @@ pub(crate) struct Condition {
     pub(crate) value: String,
 }
 input!(Condition { r#type "Type" key "Key" value "Value" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct Connection {
+    pub connection_arn: Option<String>,
+    pub name: Option<String>,
+    pub connection_state: Option<ConnectionState>,
+    pub state_reason: Option<String>,
+    pub authorization_type: Option<ConnectionAuthorizationType>,
+    pub creation_time: Option<Timestamp>,
+    pub last_modified_time: Option<Timestamp>,
+    pub last_authorized_time: Option<Timestamp>,
+}
+structure!(Connection { connection_arn "ConnectionArn" name "Name" connection_state "ConnectionState" state_reason "StateReason" authorization_type "AuthorizationType" creation_time "CreationTime" last_modified_time "LastModifiedTime" last_authorized_time "LastAuthorizedTime" });
+impl Eq for Connection {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionApiKeyAuthResponseParameters {
+    pub api_key_name: Option<String>,
+}
+structure!(ConnectionApiKeyAuthResponseParameters { api_key_name "ApiKeyName" });
+impl Eq for ConnectionApiKeyAuthResponseParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionAuthResponseParameters {
+    pub basic_auth_parameters: Option<ConnectionBasicAuthResponseParameters>,
+    pub o_auth_parameters: Option<ConnectionOAuthResponseParameters>,
+    pub api_key_auth_parameters: Option<ConnectionApiKeyAuthResponseParameters>,
+    pub invocation_http_parameters: Option<ConnectionHttpParameters>,
+}
+structure!(ConnectionAuthResponseParameters { basic_auth_parameters "BasicAuthParameters" o_auth_parameters "OAuthParameters" api_key_auth_parameters "ApiKeyAuthParameters" invocation_http_parameters "InvocationHttpParameters" });
+impl Eq for ConnectionAuthResponseParameters {}
+
+enumeration!(ConnectionAuthorizationType { Basic "BASIC" OauthClientCredentials "OAUTH_CLIENT_CREDENTIALS" ApiKey "API_KEY" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionBasicAuthResponseParameters {
+    pub username: Option<String>,
+}
+structure!(ConnectionBasicAuthResponseParameters { username "Username" });
+impl Eq for ConnectionBasicAuthResponseParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionBodyParameter {
+    pub key: Option<String>,
+    pub value: Option<String>,
+    pub is_value_secret: Option<bool>,
+}
+structure!(ConnectionBodyParameter { key "Key" value "Value" is_value_secret "IsValueSecret" });
+impl Eq for ConnectionBodyParameter {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionHeaderParameter {
+    pub key: Option<String>,
+    pub value: Option<String>,
+    pub is_value_secret: Option<bool>,
+}
+structure!(ConnectionHeaderParameter { key "Key" value "Value" is_value_secret "IsValueSecret" });
+impl Eq for ConnectionHeaderParameter {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionHttpParameters {
+    pub header_parameters: Option<Vec<ConnectionHeaderParameter>>,
+    pub query_string_parameters: Option<Vec<ConnectionQueryStringParameter>>,
+    pub body_parameters: Option<Vec<ConnectionBodyParameter>>,
+}
+structure!(ConnectionHttpParameters { header_parameters "HeaderParameters" query_string_parameters "QueryStringParameters" body_parameters "BodyParameters" });
+impl Eq for ConnectionHttpParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionOAuthClientResponseParameters {
+    pub client_id: Option<String>,
+}
+structure!(ConnectionOAuthClientResponseParameters { client_id "ClientID" });
+impl Eq for ConnectionOAuthClientResponseParameters {}
+
+enumeration!(ConnectionOAuthHttpMethod { Get "GET" Post "POST" Put "PUT" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionOAuthResponseParameters {
+    pub client_parameters: Option<ConnectionOAuthClientResponseParameters>,
+    pub authorization_endpoint: Option<String>,
+    pub http_method: Option<ConnectionOAuthHttpMethod>,
+    pub o_auth_http_parameters: Option<ConnectionHttpParameters>,
+}
+structure!(ConnectionOAuthResponseParameters { client_parameters "ClientParameters" authorization_endpoint "AuthorizationEndpoint" http_method "HttpMethod" o_auth_http_parameters "OAuthHttpParameters" });
+impl Eq for ConnectionOAuthResponseParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ConnectionQueryStringParameter {
+    pub key: Option<String>,
+    pub value: Option<String>,
+    pub is_value_secret: Option<bool>,
+}
+structure!(ConnectionQueryStringParameter { key "Key" value "Value" is_value_secret "IsValueSecret" });
+impl Eq for ConnectionQueryStringParameter {}
+
+enumeration!(ConnectionState { Creating "CREATING" Updating "UPDATING" Deleting "DELETING" Authorized "AUTHORIZED" Deauthorized "DEAUTHORIZED" Authorizing "AUTHORIZING" Deauthorizing "DEAUTHORIZING" Active "ACTIVE" FailedConnectivity "FAILED_CONNECTIVITY" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateApiDestinationRequest {
+    pub name: String,
+    pub description: Option<String>,
+    pub connection_arn: String,
+    pub invocation_endpoint: String,
+    pub http_method: ApiDestinationHttpMethod,
+    pub invocation_rate_limit_per_second: Option<u32>,
+}
+structure!(CreateApiDestinationRequest { name "Name" description "Description" connection_arn "ConnectionArn" invocation_endpoint "InvocationEndpoint" http_method "HttpMethod" invocation_rate_limit_per_second "InvocationRateLimitPerSecond" });
+impl Eq for CreateApiDestinationRequest {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateApiDestinationResponse {
+    pub api_destination_arn: Option<String>,
+    pub api_destination_state: Option<ApiDestinationState>,
+    pub creation_time: Option<Timestamp>,
+    pub last_modified_time: Option<Timestamp>,
+}
+structure!(CreateApiDestinationResponse { api_destination_arn "ApiDestinationArn" api_destination_state "ApiDestinationState" creation_time "CreationTime" last_modified_time "LastModifiedTime" });
+impl Eq for CreateApiDestinationResponse {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateConnectionApiKeyAuthRequestParameters {
+    pub api_key_name: String,
+    pub api_key_value: String,
+}
+structure!(CreateConnectionApiKeyAuthRequestParameters { api_key_name "ApiKeyName" api_key_value "ApiKeyValue" });
+impl Eq for CreateConnectionApiKeyAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateConnectionAuthRequestParameters {
+    pub basic_auth_parameters: Option<CreateConnectionBasicAuthRequestParameters>,
+    pub o_auth_parameters: Option<CreateConnectionOAuthRequestParameters>,
+    pub api_key_auth_parameters: Option<CreateConnectionApiKeyAuthRequestParameters>,
+    pub invocation_http_parameters: Option<ConnectionHttpParameters>,
+}
+structure!(CreateConnectionAuthRequestParameters { basic_auth_parameters "BasicAuthParameters" o_auth_parameters "OAuthParameters" api_key_auth_parameters "ApiKeyAuthParameters" invocation_http_parameters "InvocationHttpParameters" });
+impl Eq for CreateConnectionAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateConnectionBasicAuthRequestParameters {
+    pub username: String,
+    pub password: String,
+}
+structure!(CreateConnectionBasicAuthRequestParameters { username "Username" password "Password" });
+impl Eq for CreateConnectionBasicAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateConnectionOAuthClientRequestParameters {
+    pub client_id: String,
+    pub client_secret: String,
+}
+structure!(CreateConnectionOAuthClientRequestParameters { client_id "ClientID" client_secret "ClientSecret" });
+impl Eq for CreateConnectionOAuthClientRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateConnectionOAuthRequestParameters {
+    pub client_parameters: CreateConnectionOAuthClientRequestParameters,
+    pub authorization_endpoint: String,
+    pub http_method: ConnectionOAuthHttpMethod,
+    pub o_auth_http_parameters: Option<ConnectionHttpParameters>,
+}
+structure!(CreateConnectionOAuthRequestParameters { client_parameters "ClientParameters" authorization_endpoint "AuthorizationEndpoint" http_method "HttpMethod" o_auth_http_parameters "OAuthHttpParameters" });
+impl Eq for CreateConnectionOAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct CreateConnectionRequest {
+    pub name: String,
+    pub description: Option<String>,
+    pub authorization_type: ConnectionAuthorizationType,
+    pub auth_parameters: CreateConnectionAuthRequestParameters,
+}
+structure!(CreateConnectionRequest { name "Name" description "Description" authorization_type "AuthorizationType" auth_parameters "AuthParameters" });
+impl Eq for CreateConnectionRequest {}
 
 #[derive(Clone, Default)]
 pub(crate) struct CreateEventBusRequest {
@@ -111,6 +327,30 @@ structure!(DeadLetterConfig { arn "Arn" });
 impl Eq for DeadLetterConfig {}
 
 #[derive(Clone, Default)]
+pub(crate) struct DeauthorizeConnectionRequest {
+    pub(crate) name: String,
+}
+input!(DeauthorizeConnectionRequest { name "Name" });
+
+#[derive(Clone, Default)]
+pub(crate) struct DeleteApiDestinationRequest {
+    pub(crate) name: String,
+}
+input!(DeleteApiDestinationRequest { name "Name" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct DeleteApiDestinationResponse {
+}
+structure!(DeleteApiDestinationResponse {  });
+impl Eq for DeleteApiDestinationResponse {}
+
+#[derive(Clone, Default)]
+pub(crate) struct DeleteConnectionRequest {
+    pub(crate) name: String,
+}
+input!(DeleteConnectionRequest { name "Name" });
+
+#[derive(Clone, Default)]
 pub(crate) struct DeleteEventBusRequest {
     pub(crate) name: String,
 }
@@ -122,6 +362,51 @@ pub(crate) struct DeleteRuleRequest {
     pub(crate) event_bus_name: Option<String>,
 }
 input!(DeleteRuleRequest { name "Name" event_bus_name "EventBusName" });
+
+#[derive(Clone, Default)]
+pub(crate) struct DescribeApiDestinationRequest {
+    pub(crate) name: String,
+}
+input!(DescribeApiDestinationRequest { name "Name" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct DescribeApiDestinationResponse {
+    pub api_destination_arn: Option<String>,
+    pub name: Option<String>,
+    pub description: Option<String>,
+    pub api_destination_state: Option<ApiDestinationState>,
+    pub connection_arn: Option<String>,
+    pub invocation_endpoint: Option<String>,
+    pub http_method: Option<ApiDestinationHttpMethod>,
+    pub invocation_rate_limit_per_second: Option<u32>,
+    pub creation_time: Option<Timestamp>,
+    pub last_modified_time: Option<Timestamp>,
+}
+structure!(DescribeApiDestinationResponse { api_destination_arn "ApiDestinationArn" name "Name" description "Description" api_destination_state "ApiDestinationState" connection_arn "ConnectionArn" invocation_endpoint "InvocationEndpoint" http_method "HttpMethod" invocation_rate_limit_per_second "InvocationRateLimitPerSecond" creation_time "CreationTime" last_modified_time "LastModifiedTime" });
+impl Eq for DescribeApiDestinationResponse {}
+
+#[derive(Clone, Default)]
+pub(crate) struct DescribeConnectionRequest {
+    pub(crate) name: String,
+}
+input!(DescribeConnectionRequest { name "Name" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct DescribeConnectionResponse {
+    pub connection_arn: Option<String>,
+    pub name: Option<String>,
+    pub description: Option<String>,
+    pub connection_state: Option<ConnectionState>,
+    pub state_reason: Option<String>,
+    pub authorization_type: Option<ConnectionAuthorizationType>,
+    pub secret_arn: Option<String>,
+    pub auth_parameters: Option<ConnectionAuthResponseParameters>,
+    pub creation_time: Option<Timestamp>,
+    pub last_modified_time: Option<Timestamp>,
+    pub last_authorized_time: Option<Timestamp>,
+}
+structure!(DescribeConnectionResponse { connection_arn "ConnectionArn" name "Name" description "Description" connection_state "ConnectionState" state_reason "StateReason" authorization_type "AuthorizationType" secret_arn "SecretArn" auth_parameters "AuthParameters" creation_time "CreationTime" last_modified_time "LastModifiedTime" last_authorized_time "LastAuthorizedTime" });
+impl Eq for DescribeConnectionResponse {}
 
 #[derive(Clone, Default)]
 pub(crate) struct DescribeEventBusRequest {
@@ -191,6 +476,15 @@ structure!(EventBus { name "Name" arn "Arn" description "Description" policy "Po
 impl Eq for EventBus {}
 
 #[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct HttpParameters {
+    pub path_parameter_values: Option<Vec<String>>,
+    pub header_parameters: Option<BTreeMap<String, String>>,
+    pub query_string_parameters: Option<BTreeMap<String, String>>,
+}
+structure!(HttpParameters { path_parameter_values "PathParameterValues" header_parameters "HeaderParameters" query_string_parameters "QueryStringParameters" });
+impl Eq for HttpParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
 pub struct InputTransformer {
     pub input_paths_map: Option<BTreeMap<String, String>>,
     pub input_template: String,
@@ -204,6 +498,40 @@ pub struct KinesisParameters {
 }
 structure!(KinesisParameters { partition_key_path "PartitionKeyPath" });
 impl Eq for KinesisParameters {}
+
+#[derive(Clone, Default)]
+pub(crate) struct ListApiDestinationsRequest {
+    pub(crate) name_prefix: Option<String>,
+    pub(crate) connection_arn: Option<String>,
+    pub(crate) next_token: Option<String>,
+    pub(crate) limit: Option<u32>,
+}
+input!(ListApiDestinationsRequest { name_prefix "NamePrefix" connection_arn "ConnectionArn" next_token "NextToken" limit "Limit" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ListApiDestinationsResponse {
+    pub api_destinations: Option<Vec<ApiDestination>>,
+    pub next_token: Option<String>,
+}
+structure!(ListApiDestinationsResponse { api_destinations "ApiDestinations" next_token "NextToken" });
+impl Eq for ListApiDestinationsResponse {}
+
+#[derive(Clone, Default)]
+pub(crate) struct ListConnectionsRequest {
+    pub(crate) name_prefix: Option<String>,
+    pub(crate) connection_state: Option<ConnectionState>,
+    pub(crate) next_token: Option<String>,
+    pub(crate) limit: Option<u32>,
+}
+input!(ListConnectionsRequest { name_prefix "NamePrefix" connection_state "ConnectionState" next_token "NextToken" limit "Limit" });
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct ListConnectionsResponse {
+    pub connections: Option<Vec<Connection>>,
+    pub next_token: Option<String>,
+}
+structure!(ListConnectionsResponse { connections "Connections" next_token "NextToken" });
+impl Eq for ListConnectionsResponse {}
 
 #[derive(Clone, Default)]
 pub(crate) struct ListEventBusesRequest {
@@ -471,10 +799,11 @@ pub struct Target {
     pub input_transformer: Option<InputTransformer>,
     pub kinesis_parameters: Option<KinesisParameters>,
     pub sqs_parameters: Option<SqsParameters>,
+    pub http_parameters: Option<HttpParameters>,
     pub dead_letter_config: Option<DeadLetterConfig>,
     pub retry_policy: Option<RetryPolicy>,
 }
-structure!(Target { id "Id" arn "Arn" role_arn "RoleArn" input "Input" input_path "InputPath" input_transformer "InputTransformer" kinesis_parameters "KinesisParameters" sqs_parameters "SqsParameters" dead_letter_config "DeadLetterConfig" retry_policy "RetryPolicy" });
+structure!(Target { id "Id" arn "Arn" role_arn "RoleArn" input "Input" input_path "InputPath" input_transformer "InputTransformer" kinesis_parameters "KinesisParameters" sqs_parameters "SqsParameters" http_parameters "HttpParameters" dead_letter_config "DeadLetterConfig" retry_policy "RetryPolicy" });
 impl Eq for Target {}
 
 #[derive(Clone, Default)]
@@ -504,6 +833,83 @@ pub struct UntagResourceResponse {
 structure!(UntagResourceResponse {  });
 impl Eq for UntagResourceResponse {}
 
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateApiDestinationRequest {
+    pub name: String,
+    pub description: Option<String>,
+    pub connection_arn: Option<String>,
+    pub invocation_endpoint: Option<String>,
+    pub http_method: Option<ApiDestinationHttpMethod>,
+    pub invocation_rate_limit_per_second: Option<u32>,
+}
+structure!(UpdateApiDestinationRequest { name "Name" description "Description" connection_arn "ConnectionArn" invocation_endpoint "InvocationEndpoint" http_method "HttpMethod" invocation_rate_limit_per_second "InvocationRateLimitPerSecond" });
+impl Eq for UpdateApiDestinationRequest {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionApiKeyAuthRequestParameters {
+    pub api_key_name: Option<String>,
+    pub api_key_value: Option<String>,
+}
+structure!(UpdateConnectionApiKeyAuthRequestParameters { api_key_name "ApiKeyName" api_key_value "ApiKeyValue" });
+impl Eq for UpdateConnectionApiKeyAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionAuthRequestParameters {
+    pub basic_auth_parameters: Option<UpdateConnectionBasicAuthRequestParameters>,
+    pub o_auth_parameters: Option<UpdateConnectionOAuthRequestParameters>,
+    pub api_key_auth_parameters: Option<UpdateConnectionApiKeyAuthRequestParameters>,
+    pub invocation_http_parameters: Option<ConnectionHttpParameters>,
+}
+structure!(UpdateConnectionAuthRequestParameters { basic_auth_parameters "BasicAuthParameters" o_auth_parameters "OAuthParameters" api_key_auth_parameters "ApiKeyAuthParameters" invocation_http_parameters "InvocationHttpParameters" });
+impl Eq for UpdateConnectionAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionBasicAuthRequestParameters {
+    pub username: Option<String>,
+    pub password: Option<String>,
+}
+structure!(UpdateConnectionBasicAuthRequestParameters { username "Username" password "Password" });
+impl Eq for UpdateConnectionBasicAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionOAuthClientRequestParameters {
+    pub client_id: Option<String>,
+    pub client_secret: Option<String>,
+}
+structure!(UpdateConnectionOAuthClientRequestParameters { client_id "ClientID" client_secret "ClientSecret" });
+impl Eq for UpdateConnectionOAuthClientRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionOAuthRequestParameters {
+    pub client_parameters: Option<UpdateConnectionOAuthClientRequestParameters>,
+    pub authorization_endpoint: Option<String>,
+    pub http_method: Option<ConnectionOAuthHttpMethod>,
+    pub o_auth_http_parameters: Option<ConnectionHttpParameters>,
+}
+structure!(UpdateConnectionOAuthRequestParameters { client_parameters "ClientParameters" authorization_endpoint "AuthorizationEndpoint" http_method "HttpMethod" o_auth_http_parameters "OAuthHttpParameters" });
+impl Eq for UpdateConnectionOAuthRequestParameters {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionRequest {
+    pub name: String,
+    pub description: Option<String>,
+    pub authorization_type: Option<ConnectionAuthorizationType>,
+    pub auth_parameters: Option<UpdateConnectionAuthRequestParameters>,
+}
+structure!(UpdateConnectionRequest { name "Name" description "Description" authorization_type "AuthorizationType" auth_parameters "AuthParameters" });
+impl Eq for UpdateConnectionRequest {}
+
+#[derive(Clone, Default, PartialEq)] #[allow(dead_code)]
+pub struct UpdateConnectionResponse {
+    pub connection_arn: Option<String>,
+    pub connection_state: Option<ConnectionState>,
+    pub creation_time: Option<Timestamp>,
+    pub last_modified_time: Option<Timestamp>,
+    pub last_authorized_time: Option<Timestamp>,
+}
+structure!(UpdateConnectionResponse { connection_arn "ConnectionArn" connection_state "ConnectionState" creation_time "CreationTime" last_modified_time "LastModifiedTime" last_authorized_time "LastAuthorizedTime" });
+impl Eq for UpdateConnectionResponse {}
+
 #[derive(Clone, Default)]
 pub(crate) struct UpdateEventBusRequest {
     pub(crate) name: Option<String>,
@@ -522,19 +928,44 @@ pub struct UpdateEventBusResponse {
 structure!(UpdateEventBusResponse { arn "Arn" name "Name" description "Description" dead_letter_config "DeadLetterConfig" });
 impl Eq for UpdateEventBusResponse {}
 
+impl levada_shapes::Convert<CreateConnectionRequest> for UpdateConnectionRequest {
+    const RENAMES: &'static [Rename] = &[];
+}
+
+impl levada_shapes::Convert<ConnectionAuthResponseParameters> for CreateConnectionAuthRequestParameters {
+    const RENAMES: &'static [Rename] = &[Rename("BasicAuthParameters", Some("BasicAuthParameters"), &[Rename("Password", None, &[])]), Rename("OAuthParameters", Some("OAuthParameters"), &[Rename("ClientParameters", Some("ClientParameters"), &[Rename("ClientSecret", None, &[])])]), Rename("ApiKeyAuthParameters", Some("ApiKeyAuthParameters"), &[Rename("ApiKeyValue", None, &[])])];
+}
+
+impl levada_shapes::Convert<CreateApiDestinationRequest> for UpdateApiDestinationRequest {
+    const RENAMES: &'static [Rename] = &[];
+}
+
+impl levada_shapes::Convert<ApiDestination> for DescribeApiDestinationResponse {
+    const RENAMES: &'static [Rename] = &[Rename("Description", None, &[])];
+}
+
 #[allow(dead_code, non_upper_case_globals)]
 mod schema {
     use levada_shapes::schema::{Constraint as C, Location::*, Presence::*, *};
 
     const XMLNS: &str = "";
-    pub(super) static OPERATIONS: [Operation; 22] = [
+    pub(super) static OPERATIONS: [Operation; 33] = [
+        Operation { name: "CreateApiDestination", method: "POST", path: "", query: None, status: 200, input: &shape_CreateApiDestinationRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "CreateConnection", method: "POST", path: "", query: None, status: 200, input: &shape_CreateConnectionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "CreateEventBus", method: "POST", path: "", query: None, status: 200, input: &shape_CreateEventBusRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "DeauthorizeConnection", method: "POST", path: "", query: None, status: 200, input: &shape_DeauthorizeConnectionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "DeleteApiDestination", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteApiDestinationRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "DeleteConnection", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteConnectionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DeleteEventBus", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteEventBusRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "DeleteRule", method: "POST", path: "", query: None, status: 200, input: &shape_DeleteRuleRequest, output: None, xmlns: XMLNS, style: &style },
+        Operation { name: "DescribeApiDestination", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeApiDestinationRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "DescribeConnection", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeConnectionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DescribeEventBus", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeEventBusRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DescribeRule", method: "POST", path: "", query: None, status: 200, input: &shape_DescribeRuleRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "DisableRule", method: "POST", path: "", query: None, status: 200, input: &shape_DisableRuleRequest, output: None, xmlns: XMLNS, style: &style },
         Operation { name: "EnableRule", method: "POST", path: "", query: None, status: 200, input: &shape_EnableRuleRequest, output: None, xmlns: XMLNS, style: &style },
+        Operation { name: "ListApiDestinations", method: "POST", path: "", query: None, status: 200, input: &shape_ListApiDestinationsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "ListConnections", method: "POST", path: "", query: None, status: 200, input: &shape_ListConnectionsRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListEventBuses", method: "POST", path: "", query: None, status: 200, input: &shape_ListEventBusesRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListRuleNamesByTarget", method: "POST", path: "", query: None, status: 200, input: &shape_ListRuleNamesByTargetRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "ListRules", method: "POST", path: "", query: None, status: 200, input: &shape_ListRulesRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
@@ -549,23 +980,109 @@ mod schema {
         Operation { name: "TagResource", method: "POST", path: "", query: None, status: 200, input: &shape_TagResourceRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "TestEventPattern", method: "POST", path: "", query: None, status: 200, input: &shape_TestEventPatternRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "UntagResource", method: "POST", path: "", query: None, status: 200, input: &shape_UntagResourceRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "UpdateApiDestination", method: "POST", path: "", query: None, status: 200, input: &shape_UpdateApiDestinationRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
+        Operation { name: "UpdateConnection", method: "POST", path: "", query: None, status: 200, input: &shape_UpdateConnectionRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
         Operation { name: "UpdateEventBus", method: "POST", path: "", query: None, status: 200, input: &shape_UpdateEventBusRequest, output: Some(&[]), xmlns: XMLNS, style: &style },
     ];
     static pattern_Action: Pattern = Pattern::new("events:[a-zA-Z]+", "events:[a-zA-Z]+", None);
+    static pattern_ApiDestinationName: Pattern = Pattern::new("[\\.\\-_A-Za-z0-9]+", "[\\.\\-_A-Za-z0-9]+", None);
+    static pattern_AuthHeaderParameters: Pattern = Pattern::new("^[ \\t]*[^\\x00-\\x1F:\\x7F]+([ \\t]+[^\\x00-\\x1F:\\x7F]+)*[ \\t]*$", "^[ \\t]*[^\\x00-\\x1F:\\x7F]+([ \\t]+[^\\x00-\\x1F:\\x7F]+)*[ \\t]*$", None);
+    static pattern_ConnectionArn: Pattern = Pattern::new("^arn:aws([a-z]|\\-)*:events:([a-z]|\\d|\\-)*:([0-9]{12})?:connection\\/[\\.\\-_A-Za-z0-9]+\\/[\\-A-Za-z0-9]+$", "^arn:aws([a-z]|\\-)*:events:([a-z]|[[:digit:]]|\\-)*:([0-9]{12})?:connection/[\\.\\-_A-Za-z0-9]+/[\\-A-Za-z0-9]+$", None);
     static pattern_EventBusName: Pattern = Pattern::new("[/\\.\\-_A-Za-z0-9]+", "[/\\.\\-_A-Za-z0-9]+", None);
     static pattern_EventBusNameOrArn: Pattern = Pattern::new("(arn:aws[\\w-]*:events:[a-z]+-[a-z]+-[\\w-]+:[0-9]{12}:event-bus\\/)?[/\\.\\-_A-Za-z0-9]+", "(arn:aws[[[:word:]]\\-]*:events:[a-z]+-[a-z]+-[[[:word:]]\\-]+:[0-9]{12}:event-bus/)?[/\\.\\-_A-Za-z0-9]+", None);
+    static pattern_HeaderKey: Pattern = Pattern::new("^[!#$%&'*+-.^_`|~0-9a-zA-Z]+$", "^[!#\\$%\\&'\\*\\+-\\.\\^_`\\|\\~0-9a-zA-Z]+$", None);
+    static pattern_HeaderValueSensitive: Pattern = Pattern::new("^[ \\t]*[\\x20-\\x7E]+([ \\t]+[\\x20-\\x7E]+)*[ \\t]*$", "^[ \\t]*[\\x20-\\x7E]+([ \\t]+[\\x20-\\x7E]+)*[ \\t]*$", None);
+    static pattern_HttpsEndpoint: Pattern = Pattern::new("^((%[0-9A-Fa-f]{2}|[-()_.!~*';/?:@\\x26=+$,A-Za-z0-9])+)([).!';/?:,])?$", "^((%[0-9A-Fa-f]{2}|[\\-\\(\\)_\\.!\\~\\*';/\\?:@\\x26=\\+\\$,A-Za-z0-9])+)([\\)\\.!';/\\?:,])?$", None);
     static pattern_InputTransformerPathKey: Pattern = Pattern::new("[A-Za-z0-9\\_\\-]+", "[A-Za-z0-9_\\-]+", None);
     static pattern_NonPartnerEventBusNameOrArn: Pattern = Pattern::new("(arn:aws[\\w-]*:events:[a-z]+-[a-z]+-[\\w-]+:[0-9]{12}:event-bus\\/)?[\\.\\-_A-Za-z0-9]+", "(arn:aws[[[:word:]]\\-]*:events:[a-z]+-[a-z]+-[[[:word:]]\\-]+:[0-9]{12}:event-bus/)?[\\.\\-_A-Za-z0-9]+", None);
+    static pattern_PathParameter: Pattern = Pattern::new("^(?!\\s*$).+", ".+", Some("[[:space:]]*"));
     static pattern_Principal: Pattern = Pattern::new("(\\d{12}|\\*)", "([[:digit:]]{12}|\\*)", None);
-    static pattern_RuleName: Pattern = Pattern::new("[\\.\\-_A-Za-z0-9]+", "[\\.\\-_A-Za-z0-9]+", None);
+    static pattern_QueryStringKey: Pattern = Pattern::new("[^\\x00-\\x1F\\x7F]+", "[^\\x00-\\x1F\\x7F]+", None);
+    static pattern_QueryStringValueSensitive: Pattern = Pattern::new("[^\\x00-\\x09\\x0B\\x0C\\x0E-\\x1F\\x7F]+", "[^\\x00-\\x09\\x0B\\x0C\\x0E-\\x1F\\x7F]+", None);
     static pattern_StatementId: Pattern = Pattern::new("[a-zA-Z0-9-_]+", "[a-zA-Z0-9\\-_]+", None);
     static shape_Action: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_Action), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
+    static shape_ApiDestinationDescription: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(512)], kind: Kind::String };
+    static shape_ApiDestinationHttpMethod: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["POST", "GET", "HEAD", "OPTIONS", "PUT", "PATCH", "DELETE"], &["HEAD", "POST", "PATCH", "DELETE", "PUT", "GET", "OPTIONS"])], kind: Kind::String };
+    static shape_ApiDestinationInvocationRateLimitPerSecond: Shape = Shape { sensitive: false, constraints: &[C::Min(1), C::Max(2147483647)], kind: Kind::Integer };
+    static shape_ApiDestinationName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ApiDestinationName), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
     static shape_Arn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(1600)], kind: Kind::String };
+    static shape_AuthHeaderParameters: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_AuthHeaderParameters), C::MinLength(1), C::MaxLength(512)], kind: Kind::String };
+    static shape_AuthHeaderParametersSensitive: Shape = Shape { sensitive: true, constraints: &[C::Pattern(&pattern_AuthHeaderParameters), C::MinLength(1), C::MaxLength(512)], kind: Kind::String };
     static shape_Boolean: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Boolean };
     static shape_Condition: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Type", shape: &shape_String, presence: Required, location: Body },
         Member { name: "Key", shape: &shape_String, presence: Required, location: Body },
         Member { name: "Value", shape: &shape_String, presence: Required, location: Body },
+    ]) };
+    static shape_ConnectionArn: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ConnectionArn), C::MinLength(1), C::MaxLength(1600)], kind: Kind::String };
+    static shape_ConnectionAuthorizationType: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["BASIC", "OAUTH_CLIENT_CREDENTIALS", "API_KEY"], &["BASIC", "OAUTH_CLIENT_CREDENTIALS", "API_KEY"])], kind: Kind::String };
+    static shape_ConnectionBodyParameter: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Key", shape: &shape_String, presence: Optional, location: Body },
+        Member { name: "Value", shape: &shape_SensitiveString, presence: Optional, location: Body },
+        Member { name: "IsValueSecret", shape: &shape_Boolean, presence: Optional, location: Body },
+    ]) };
+    static shape_ConnectionBodyParametersList: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(100)], kind: Kind::List(&shape_ConnectionBodyParameter) };
+    static shape_ConnectionDescription: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(512)], kind: Kind::String };
+    static shape_ConnectionHeaderParameter: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Key", shape: &shape_HeaderKey, presence: Optional, location: Body },
+        Member { name: "Value", shape: &shape_HeaderValueSensitive, presence: Optional, location: Body },
+        Member { name: "IsValueSecret", shape: &shape_Boolean, presence: Optional, location: Body },
+    ]) };
+    static shape_ConnectionHeaderParametersList: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(100)], kind: Kind::List(&shape_ConnectionHeaderParameter) };
+    static shape_ConnectionHttpParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "HeaderParameters", shape: &shape_ConnectionHeaderParametersList, presence: Optional, location: Body },
+        Member { name: "QueryStringParameters", shape: &shape_ConnectionQueryStringParametersList, presence: Optional, location: Body },
+        Member { name: "BodyParameters", shape: &shape_ConnectionBodyParametersList, presence: Optional, location: Body },
+    ]) };
+    static shape_ConnectionName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ApiDestinationName), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
+    static shape_ConnectionOAuthHttpMethod: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["GET", "POST", "PUT"], &["GET", "POST", "PUT"])], kind: Kind::String };
+    static shape_ConnectionQueryStringParameter: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Key", shape: &shape_QueryStringKey, presence: Optional, location: Body },
+        Member { name: "Value", shape: &shape_QueryStringValueSensitive, presence: Optional, location: Body },
+        Member { name: "IsValueSecret", shape: &shape_Boolean, presence: Optional, location: Body },
+    ]) };
+    static shape_ConnectionQueryStringParametersList: Shape = Shape { sensitive: false, constraints: &[C::MinLength(0), C::MaxLength(100)], kind: Kind::List(&shape_ConnectionQueryStringParameter) };
+    static shape_ConnectionState: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["CREATING", "UPDATING", "DELETING", "AUTHORIZED", "DEAUTHORIZED", "AUTHORIZING", "DEAUTHORIZING", "ACTIVE", "FAILED_CONNECTIVITY"], &["CREATING", "UPDATING", "DELETING", "AUTHORIZED", "DEAUTHORIZED", "AUTHORIZING", "DEAUTHORIZING", "ACTIVE", "FAILED_CONNECTIVITY"])], kind: Kind::String };
+    static shape_CreateApiDestinationRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ApiDestinationName, presence: Required, location: Body },
+        Member { name: "Description", shape: &shape_ApiDestinationDescription, presence: Optional, location: Body },
+        Member { name: "ConnectionArn", shape: &shape_ConnectionArn, presence: Required, location: Body },
+        Member { name: "InvocationEndpoint", shape: &shape_HttpsEndpoint, presence: Required, location: Body },
+        Member { name: "HttpMethod", shape: &shape_ApiDestinationHttpMethod, presence: Required, location: Body },
+        Member { name: "InvocationRateLimitPerSecond", shape: &shape_ApiDestinationInvocationRateLimitPerSecond, presence: Optional, location: Body },
+    ]) };
+    static shape_CreateConnectionApiKeyAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "ApiKeyName", shape: &shape_AuthHeaderParameters, presence: Required, location: Body },
+        Member { name: "ApiKeyValue", shape: &shape_AuthHeaderParametersSensitive, presence: Required, location: Body },
+    ]) };
+    static shape_CreateConnectionAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "BasicAuthParameters", shape: &shape_CreateConnectionBasicAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "OAuthParameters", shape: &shape_CreateConnectionOAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "ApiKeyAuthParameters", shape: &shape_CreateConnectionApiKeyAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "InvocationHttpParameters", shape: &shape_ConnectionHttpParameters, presence: Optional, location: Body },
+        Member { name: "ConnectivityParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no VPC Lattice. Allow private addresses with the setting delivery.allow.", allow_empty: false }, location: Body },
+    ]) };
+    static shape_CreateConnectionBasicAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Username", shape: &shape_AuthHeaderParameters, presence: Required, location: Body },
+        Member { name: "Password", shape: &shape_AuthHeaderParametersSensitive, presence: Required, location: Body },
+    ]) };
+    static shape_CreateConnectionOAuthClientRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "ClientID", shape: &shape_AuthHeaderParameters, presence: Required, location: Body },
+        Member { name: "ClientSecret", shape: &shape_AuthHeaderParametersSensitive, presence: Required, location: Body },
+    ]) };
+    static shape_CreateConnectionOAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "ClientParameters", shape: &shape_CreateConnectionOAuthClientRequestParameters, presence: Required, location: Body },
+        Member { name: "AuthorizationEndpoint", shape: &shape_HttpsEndpoint, presence: Required, location: Body },
+        Member { name: "HttpMethod", shape: &shape_ConnectionOAuthHttpMethod, presence: Required, location: Body },
+        Member { name: "OAuthHttpParameters", shape: &shape_ConnectionHttpParameters, presence: Optional, location: Body },
+    ]) };
+    static shape_CreateConnectionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ConnectionName, presence: Required, location: Body },
+        Member { name: "Description", shape: &shape_ConnectionDescription, presence: Optional, location: Body },
+        Member { name: "AuthorizationType", shape: &shape_ConnectionAuthorizationType, presence: Required, location: Body },
+        Member { name: "AuthParameters", shape: &shape_CreateConnectionAuthRequestParameters, presence: Required, location: Body },
+        Member { name: "InvocationConnectivityParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no VPC Lattice. Allow private addresses with the setting delivery.allow.", allow_empty: false }, location: Body },
+        Member { name: "KmsKeyIdentifier", shape: &shape_any_string, presence: Rejected { reason: "Use the cluster's encryption at rest.", allow_empty: true }, location: Body },
     ]) };
     static shape_CreateEventBusRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Name", shape: &shape_EventBusName, presence: Required, location: Body },
@@ -579,6 +1096,15 @@ mod schema {
     static shape_DeadLetterConfig: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Arn", shape: &shape_ResourceArn, presence: Optional, location: Body },
     ]) };
+    static shape_DeauthorizeConnectionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ConnectionName, presence: Required, location: Body },
+    ]) };
+    static shape_DeleteApiDestinationRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ApiDestinationName, presence: Required, location: Body },
+    ]) };
+    static shape_DeleteConnectionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ConnectionName, presence: Required, location: Body },
+    ]) };
     static shape_DeleteEventBusRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Name", shape: &shape_EventBusName, presence: Required, location: Body },
     ]) };
@@ -586,6 +1112,12 @@ mod schema {
         Member { name: "Name", shape: &shape_RuleName, presence: Required, location: Body },
         Member { name: "EventBusName", shape: &shape_EventBusNameOrArn, presence: Optional, location: Body },
         Member { name: "Force", shape: &shape_Boolean, presence: Optional, location: Body },
+    ]) };
+    static shape_DescribeApiDestinationRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ApiDestinationName, presence: Required, location: Body },
+    ]) };
+    static shape_DescribeConnectionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ConnectionName, presence: Required, location: Body },
     ]) };
     static shape_DescribeEventBusRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Name", shape: &shape_EventBusNameOrArn, presence: Optional, location: Body },
@@ -609,6 +1141,16 @@ mod schema {
     static shape_EventResource: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(2048)], kind: Kind::String };
     static shape_EventResourceList: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::List(&shape_EventResource) };
     static shape_EventTime: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Timestamp };
+    static shape_HeaderKey: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_HeaderKey), C::MaxLength(512)], kind: Kind::String };
+    static shape_HeaderParametersMap: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Map(&shape_HeaderKey, &shape_HeaderValue) };
+    static shape_HeaderValue: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_HeaderValueSensitive), C::MaxLength(512)], kind: Kind::String };
+    static shape_HeaderValueSensitive: Shape = Shape { sensitive: true, constraints: &[C::Pattern(&pattern_HeaderValueSensitive), C::MaxLength(512)], kind: Kind::String };
+    static shape_HttpParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "PathParameterValues", shape: &shape_PathParameterList, presence: Optional, location: Body },
+        Member { name: "HeaderParameters", shape: &shape_HeaderParametersMap, presence: Optional, location: Body },
+        Member { name: "QueryStringParameters", shape: &shape_QueryStringParametersMap, presence: Optional, location: Body },
+    ]) };
+    static shape_HttpsEndpoint: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_HttpsEndpoint), C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
     static shape_IncludeDetail: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["NONE", "FULL"], &["NONE", "FULL"])], kind: Kind::String };
     static shape_InputTransformer: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "InputPathsMap", shape: &shape_TransformerPaths, presence: Optional, location: Body },
@@ -620,6 +1162,18 @@ mod schema {
     ]) };
     static shape_Level: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["OFF", "ERROR", "INFO", "TRACE"], &["OFF", "ERROR", "INFO", "TRACE"])], kind: Kind::String };
     static shape_LimitMax100: Shape = Shape { sensitive: false, constraints: &[C::Min(1), C::Max(100)], kind: Kind::Integer };
+    static shape_ListApiDestinationsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "NamePrefix", shape: &shape_ApiDestinationName, presence: Optional, location: Body },
+        Member { name: "ConnectionArn", shape: &shape_ConnectionArn, presence: Optional, location: Body },
+        Member { name: "NextToken", shape: &shape_NextToken, presence: Optional, location: Body },
+        Member { name: "Limit", shape: &shape_LimitMax100, presence: Optional, location: Body },
+    ]) };
+    static shape_ListConnectionsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "NamePrefix", shape: &shape_ConnectionName, presence: Optional, location: Body },
+        Member { name: "ConnectionState", shape: &shape_ConnectionState, presence: Optional, location: Body },
+        Member { name: "NextToken", shape: &shape_NextToken, presence: Optional, location: Body },
+        Member { name: "Limit", shape: &shape_LimitMax100, presence: Optional, location: Body },
+    ]) };
     static shape_ListEventBusesRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "NamePrefix", shape: &shape_EventBusName, presence: Optional, location: Body },
         Member { name: "NextToken", shape: &shape_NextToken, presence: Optional, location: Body },
@@ -654,8 +1208,10 @@ mod schema {
     static shape_MaximumRetryAttempts: Shape = Shape { sensitive: false, constraints: &[C::Min(0), C::Max(185)], kind: Kind::Integer };
     static shape_MessageGroupId: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(100)], kind: Kind::String };
     static shape_NextToken: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(2048)], kind: Kind::String };
-    static shape_NonPartnerEventBusName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_RuleName), C::MinLength(1), C::MaxLength(256)], kind: Kind::String };
+    static shape_NonPartnerEventBusName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ApiDestinationName), C::MinLength(1), C::MaxLength(256)], kind: Kind::String };
     static shape_NonPartnerEventBusNameOrArn: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_NonPartnerEventBusNameOrArn), C::MinLength(1), C::MaxLength(1600)], kind: Kind::String };
+    static shape_PathParameter: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_PathParameter)], kind: Kind::String };
+    static shape_PathParameterList: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::List(&shape_PathParameter) };
     static shape_Principal: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_Principal), C::MinLength(1), C::MaxLength(12)], kind: Kind::String };
     static shape_PutEventsRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Entries", shape: &shape_PutEventsRequestEntryList, presence: Required, location: Body },
@@ -694,6 +1250,10 @@ mod schema {
         Member { name: "EventBusName", shape: &shape_EventBusNameOrArn, presence: Optional, location: Body },
         Member { name: "Targets", shape: &shape_TargetList, presence: Required, location: Body },
     ]) };
+    static shape_QueryStringKey: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_QueryStringKey), C::MaxLength(512)], kind: Kind::String };
+    static shape_QueryStringParametersMap: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Map(&shape_QueryStringKey, &shape_QueryStringValue) };
+    static shape_QueryStringValue: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_QueryStringValueSensitive), C::MaxLength(512)], kind: Kind::String };
+    static shape_QueryStringValueSensitive: Shape = Shape { sensitive: true, constraints: &[C::Pattern(&pattern_QueryStringValueSensitive), C::MaxLength(512)], kind: Kind::String };
     static shape_RemovePermissionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "StatementId", shape: &shape_StatementId, presence: Optional, location: Body },
         Member { name: "RemoveAllPermissions", shape: &shape_Boolean, presence: Optional, location: Body },
@@ -712,9 +1272,10 @@ mod schema {
     ]) };
     static shape_RoleArn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(1600)], kind: Kind::String };
     static shape_RuleDescription: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(512)], kind: Kind::String };
-    static shape_RuleName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_RuleName), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
+    static shape_RuleName: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ApiDestinationName), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
     static shape_RuleState: Shape = Shape { sensitive: false, constraints: &[C::Required, C::Enum(&["ENABLED", "DISABLED", "ENABLED_WITH_ALL_CLOUDTRAIL_MANAGEMENT_EVENTS"], &["ENABLED", "DISABLED", "ENABLED_WITH_ALL_CLOUDTRAIL_MANAGEMENT_EVENTS"])], kind: Kind::String };
     static shape_ScheduleExpression: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(256)], kind: Kind::String };
+    static shape_SensitiveString: Shape = Shape { sensitive: true, constraints: &[], kind: Kind::String };
     static shape_SqsParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "MessageGroupId", shape: &shape_MessageGroupId, presence: Optional, location: Body },
     ]) };
@@ -744,7 +1305,7 @@ mod schema {
         Member { name: "EcsParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no ECS.", allow_empty: false }, location: Body },
         Member { name: "BatchParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no AWS Batch.", allow_empty: false }, location: Body },
         Member { name: "SqsParameters", shape: &shape_SqsParameters, presence: Optional, location: Body },
-        Member { name: "HttpParameters", shape: &shape_any_map, presence: Rejected { reason: "Use a topic with an HTTP subscription as the target.", allow_empty: false }, location: Body },
+        Member { name: "HttpParameters", shape: &shape_HttpParameters, presence: Optional, location: Body },
         Member { name: "RedshiftDataParameters", shape: &shape_any_map, presence: Rejected { reason: "Use a delivery stream as the target.", allow_empty: false }, location: Body },
         Member { name: "SageMakerPipelineParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no SageMaker.", allow_empty: false }, location: Body },
         Member { name: "DeadLetterConfig", shape: &shape_DeadLetterConfig, presence: Optional, location: Body },
@@ -752,7 +1313,7 @@ mod schema {
         Member { name: "AppSyncParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no AppSync.", allow_empty: false }, location: Body },
     ]) };
     static shape_TargetArn: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(1600)], kind: Kind::String };
-    static shape_TargetId: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_RuleName), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
+    static shape_TargetId: Shape = Shape { sensitive: false, constraints: &[C::Pattern(&pattern_ApiDestinationName), C::MinLength(1), C::MaxLength(64)], kind: Kind::String };
     static shape_TargetIdList: Shape = Shape { sensitive: false, constraints: &[C::MinLength(1), C::MaxLength(100)], kind: Kind::List(&shape_TargetId) };
     static shape_TargetInput: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(8192)], kind: Kind::String };
     static shape_TargetInputPath: Shape = Shape { sensitive: false, constraints: &[C::MaxLength(256)], kind: Kind::String };
@@ -769,6 +1330,47 @@ mod schema {
         Member { name: "ResourceARN", shape: &shape_Arn, presence: Required, location: Body },
         Member { name: "TagKeys", shape: &shape_TagKeyList, presence: Required, location: Body },
     ]) };
+    static shape_UpdateApiDestinationRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ApiDestinationName, presence: Required, location: Body },
+        Member { name: "Description", shape: &shape_ApiDestinationDescription, presence: Optional, location: Body },
+        Member { name: "ConnectionArn", shape: &shape_ConnectionArn, presence: Optional, location: Body },
+        Member { name: "InvocationEndpoint", shape: &shape_HttpsEndpoint, presence: Optional, location: Body },
+        Member { name: "HttpMethod", shape: &shape_ApiDestinationHttpMethod, presence: Optional, location: Body },
+        Member { name: "InvocationRateLimitPerSecond", shape: &shape_ApiDestinationInvocationRateLimitPerSecond, presence: Optional, location: Body },
+    ]) };
+    static shape_UpdateConnectionApiKeyAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "ApiKeyName", shape: &shape_AuthHeaderParameters, presence: Optional, location: Body },
+        Member { name: "ApiKeyValue", shape: &shape_AuthHeaderParametersSensitive, presence: Optional, location: Body },
+    ]) };
+    static shape_UpdateConnectionAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "BasicAuthParameters", shape: &shape_UpdateConnectionBasicAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "OAuthParameters", shape: &shape_UpdateConnectionOAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "ApiKeyAuthParameters", shape: &shape_UpdateConnectionApiKeyAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "InvocationHttpParameters", shape: &shape_ConnectionHttpParameters, presence: Optional, location: Body },
+        Member { name: "ConnectivityParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no VPC Lattice. Allow private addresses with the setting delivery.allow.", allow_empty: false }, location: Body },
+    ]) };
+    static shape_UpdateConnectionBasicAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Username", shape: &shape_AuthHeaderParameters, presence: Optional, location: Body },
+        Member { name: "Password", shape: &shape_AuthHeaderParametersSensitive, presence: Optional, location: Body },
+    ]) };
+    static shape_UpdateConnectionOAuthClientRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "ClientID", shape: &shape_AuthHeaderParameters, presence: Optional, location: Body },
+        Member { name: "ClientSecret", shape: &shape_AuthHeaderParametersSensitive, presence: Optional, location: Body },
+    ]) };
+    static shape_UpdateConnectionOAuthRequestParameters: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "ClientParameters", shape: &shape_UpdateConnectionOAuthClientRequestParameters, presence: Optional, location: Body },
+        Member { name: "AuthorizationEndpoint", shape: &shape_HttpsEndpoint, presence: Optional, location: Body },
+        Member { name: "HttpMethod", shape: &shape_ConnectionOAuthHttpMethod, presence: Optional, location: Body },
+        Member { name: "OAuthHttpParameters", shape: &shape_ConnectionHttpParameters, presence: Optional, location: Body },
+    ]) };
+    static shape_UpdateConnectionRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
+        Member { name: "Name", shape: &shape_ConnectionName, presence: Required, location: Body },
+        Member { name: "Description", shape: &shape_ConnectionDescription, presence: Optional, location: Body },
+        Member { name: "AuthorizationType", shape: &shape_ConnectionAuthorizationType, presence: Optional, location: Body },
+        Member { name: "AuthParameters", shape: &shape_UpdateConnectionAuthRequestParameters, presence: Optional, location: Body },
+        Member { name: "InvocationConnectivityParameters", shape: &shape_any_map, presence: Rejected { reason: "Levada has no VPC Lattice. Allow private addresses with the setting delivery.allow.", allow_empty: false }, location: Body },
+        Member { name: "KmsKeyIdentifier", shape: &shape_any_string, presence: Rejected { reason: "Use the cluster's encryption at rest.", allow_empty: true }, location: Body },
+    ]) };
     static shape_UpdateEventBusRequest: Shape = Shape { sensitive: false, constraints: &[], kind: Kind::Structure(&[
         Member { name: "Name", shape: &shape_EventBusName, presence: Optional, location: Body },
         Member { name: "KmsKeyIdentifier", shape: &shape_any_string, presence: Rejected { reason: "Use the cluster's encryption at rest.", allow_empty: true }, location: Body },
@@ -784,7 +1386,7 @@ mod schema {
 
     #[test]
     fn patterns_compile() {
-        let patterns: &[&Pattern] = &[&pattern_Action, &pattern_EventBusName, &pattern_EventBusNameOrArn, &pattern_InputTransformerPathKey, &pattern_NonPartnerEventBusNameOrArn, &pattern_Principal, &pattern_RuleName, &pattern_StatementId];
+        let patterns: &[&Pattern] = &[&pattern_Action, &pattern_ApiDestinationName, &pattern_AuthHeaderParameters, &pattern_ConnectionArn, &pattern_EventBusName, &pattern_EventBusNameOrArn, &pattern_HeaderKey, &pattern_HeaderValueSensitive, &pattern_HttpsEndpoint, &pattern_InputTransformerPathKey, &pattern_NonPartnerEventBusNameOrArn, &pattern_PathParameter, &pattern_Principal, &pattern_QueryStringKey, &pattern_QueryStringValueSensitive, &pattern_StatementId];
         for pattern in patterns {
             assert_eq!(pattern.error(), None, "{}", pattern.text);
         }

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use levada_host::expressions::JsonPath;
+use levada_host::expressions::Schedule;
 use levada_types::json::compact;
 use levada_types::{AccountId, Region};
 
 use crate::event::Event;
 use crate::limits::TRANSFORMED_BYTES_MAX;
 use crate::model::{BusKey, DEFAULT_BUS};
-use crate::rules::path::JsonPath;
-use crate::rules::schedule::Schedule;
 use crate::rules::template::Template;
 
 /// Evaluates a schedule expression, an input path or an input template. Returns whether `text` is one of them.

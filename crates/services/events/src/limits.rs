@@ -18,3 +18,7 @@ pub(crate) const TRANSFORMED_BYTES_MAX: usize = 1 << 20;
 pub(crate) const RETRIES_MAX: u32 = 185;
 /// How long a delivery is retried, unless the target's `RetryPolicy` specifies less.
 pub(crate) const EVENT_AGE_SECS_MAX: u32 = 86_400;
+/// Connections in an account and region, and likewise API destinations.
+pub(crate) const CONNECTIONS_MAX: usize = 3_000;
+/// Requests per second to an API destination that specifies no limit.
+pub(crate) const INVOCATION_RATE_DEFAULT: u32 = 300;

@@ -1,6 +1,7 @@
 //! The CloudFormation resource types of EventBridge.
 
 use levada_host::Failure;
+use levada_host::expressions::Schedule;
 use levada_host::stacks::{
     Findings, JsonText, Physical, Provider, ResourceType, Schema, Shape, StackContext, TagList,
     UNRESOLVED,
@@ -8,14 +9,16 @@ use levada_host::stacks::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::api_destinations::resource_types::{ApiDestination, Connection};
 use crate::limits::TARGETS_MAX;
 use crate::model::{BusKey, DEFAULT_BUS, RuleKey};
-use crate::rules::schedule::Schedule;
 use crate::service::API;
 use crate::shapes::{DeadLetterConfig, Target};
 
 /// The resource types that stacks can deploy.
 pub static RESOURCE_TYPES: &[Provider] = &[
+    Provider::of::<ApiDestination>(),
+    Provider::of::<Connection>(),
     Provider::of::<EventBus>(),
     Provider::of::<EventBusPolicy>(),
     Provider::of::<Rule>(),

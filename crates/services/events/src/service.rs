@@ -16,6 +16,7 @@ use levada_shapes::Source;
 use levada_types::AccountId;
 use levada_wire::{Api, ApiRequest, AwsError};
 
+use crate::api_destinations::{Invoker, rate_limit};
 use crate::delivery::dispatcher::Dispatcher;
 use crate::model::{BusKey, BusRow, RuleKey, RuleRow, SERVICE, row_prefix};
 use crate::shapes::{Action, Request};
@@ -31,7 +32,7 @@ pub static API: Api = Api {
 
 fn unknown_action(action: &str) -> AwsError {
     let message = format!(
-        "{action:.64} is not supported. Levada has event buses and rules, but no archives, API destinations, global endpoints or partner sources."
+        "{action:.64} is not supported. Levada has event buses and rules, but no archives, global endpoints or partner sources."
     );
     AwsError {
         message: message.into(),
@@ -43,6 +44,7 @@ fn unknown_action(action: &str) -> AwsError {
 #[derive(Default)]
 pub struct EventBridge {
     pub(crate) dispatcher: Arc<Dispatcher>,
+    pub(crate) invoker: Invoker,
 }
 
 impl Service for EventBridge {
@@ -111,6 +113,10 @@ impl Service for EventBridge {
 
     fn provide(self: Arc<Self>, ports: &mut Ports) {
         ports.targets.insert(SERVICE, self);
+    }
+
+    fn start(&self, host: &Arc<Host>) {
+        rate_limit::serve(host.broker());
     }
 
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {

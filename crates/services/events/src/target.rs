@@ -1,16 +1,17 @@
-//! Event buses as delivery targets.
+//! Event buses and API destinations as delivery targets.
 
 use futures::future::BoxFuture;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
     BusEvent, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
 };
+use levada_host::expressions::JsonPath;
 use levada_host::{Host, random};
 
+use crate::api_destinations;
 use crate::event::{Event, NewEvent};
 use crate::limits::EVENT_BYTES_MAX;
 use crate::model::{BusKey, PUT_EVENTS, SERVICE};
-use crate::rules::path::JsonPath;
 use crate::service::EventBridge;
 
 /// An allowance for the fields around the `detail`.
@@ -23,6 +24,9 @@ impl Target for EventBridge {
         route: &Route<'_>,
         record: Option<&Record>,
     ) -> Option<TargetInfo> {
+        if api_destinations::is_destination(route.target) {
+            return api_destinations::resolve(host, route);
+        }
         let key = BusKey::from_arn(route.target)?;
         let resource = key.find(host.broker()).map(|bus| Resource {
             policy: bus.policy,
@@ -42,6 +46,9 @@ impl Target for EventBridge {
     }
 
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
+        if api_destinations::is_destination(write.route.target) {
+            return Box::pin(self.invoker.invoke(write, record));
+        }
         Box::pin(async move {
             let (host, dispatcher) = (write.host, &self.dispatcher);
             let is_reserved = matches!(
@@ -52,8 +59,8 @@ impl Target for EventBridge {
                 })
             );
             let (key, mut event) = BusKey::from_arn(&write.target.arn)
-                .zip(event(write, record))
-                .ok_or_else(|| ErrorKind::Invalid.error("The record is not a valid event."))?;
+                .zip(event(write, record).filter(|event| event.json.len() <= EVENT_BYTES_MAX))
+                .ok_or_else(|| ErrorKind::Invalid.error("The record is not a valid event. Its detail must be a JSON object below 1 MiB."))?;
             dispatcher.rules.confirm(host.broker()).await?;
             let rules = dispatcher
                 .rules_for(host, &key, &event)
@@ -77,12 +84,12 @@ impl Target for EventBridge {
 
 fn condition_keys(record: &Record) -> Vec<(&'static str, String)> {
     let field = |path| JsonPath::parse(path)?.select_text(str::from_utf8(&record.body).ok()?);
-    let (source, detail_type, is_forwarded) = match record.event {
+    let (source, detail_type, is_forwarded) = match &record.event {
         Some(BusEvent::New {
             source,
             detail_type,
             ..
-        }) => (source.to_owned(), detail_type.to_owned(), false),
+        }) => (source.to_string(), detail_type.to_string(), false),
         _ => (
             field("$.source").unwrap_or_default(),
             field("$.detail-type").unwrap_or_default(),
@@ -122,8 +129,8 @@ fn event(write: Write<'_>, mut record: Record) -> Option<Event> {
             let new = NewEvent {
                 account: write.route.account,
                 region: &write.target.region,
-                source,
-                detail_type,
+                source: &source,
+                detail_type: &detail_type,
                 resources: &resources,
                 time_ms,
                 detail: &json,

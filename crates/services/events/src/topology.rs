@@ -6,6 +6,7 @@ use levada_host::delivery::Route;
 use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node};
 use levada_types::AccountId;
 
+use crate::api_destinations::model::Destination;
 use crate::delivery::retry_queue;
 use crate::model::{BusKey, BusRow, RuleRow};
 use crate::rules::target::SENDER;
@@ -74,6 +75,17 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Graph {
         }
         buses.push(key.bus);
         tokio::task::coop::consume_budget().await;
+    }
+    for (_, row) in broker
+        .documents::<Destination>(&prefix)
+        .into_iter()
+        .take(NODES_MAX)
+    {
+        graph.nodes.push(Node {
+            name: row.settings.name,
+            is_placeholder: false,
+            ..Node::placeholder(&row.arn)
+        });
     }
     buses.sort_by_cached_key(BusKey::row_name);
     buses.dedup();

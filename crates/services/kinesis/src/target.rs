@@ -34,6 +34,7 @@ impl Target for Kinesis {
             let request = PutRecordRequest {
                 stream_arn: Some(write.target.arn.clone()),
                 partition_key: record.key,
+                explicit_hash_key: record.parameters.and_then(|parameters| parameters.hash_key),
                 data: Some(Blob(record.body)),
                 ..PutRecordRequest::default()
             };

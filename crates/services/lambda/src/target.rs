@@ -1,18 +1,21 @@
-//! Functions as delivery targets. A record becomes an asynchronous invocation.
+//! Functions as delivery targets. A record becomes an asynchronous invocation, unless the sender awaits the response.
 
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
-    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
+    DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
 };
 use levada_outbound::{Invocation, Standing};
 
-use crate::dispatch::dispatcher::Dispatcher;
+use crate::dispatch::dispatcher::{Dispatcher, InvokeError};
+use crate::format::new_id;
 use crate::limits::FUNCTION_RECORD_BYTES_MAX;
 use crate::model::function::Function;
 use crate::model::name::FunctionRef;
 use crate::model::policy::INVOKE_ACTION;
+use crate::model::version::{Resolved, Routing};
+use crate::trace::InvocationTrace;
 use crate::workers::event_queue::StoredEvent;
 
 impl Target for Dispatcher {
@@ -40,6 +43,16 @@ impl Target for Dispatcher {
             let (host, arn) = (write.host, write.route.target);
             let missing = || self.not_found(write.route);
             let target = FunctionRef::from_arn(arn).ok_or_else(missing)?;
+            let awaits_response = record
+                .parameters
+                .as_ref()
+                .is_some_and(|parameters| parameters.awaits_response);
+            if write.target.exists && awaits_response {
+                let function = Resolved::load(&self.broker, &target, Routing::Weighted).await?;
+                return self
+                    .invoke_for_record(host, &function.ok_or_else(missing)?, record)
+                    .await;
+            }
             if write.target.exists {
                 let event = StoredEvent::new(record.body, &target, write.caller, host.now_ms());
                 event.enqueue(host, write.caller, &target.key).await?;
@@ -54,10 +67,54 @@ impl Target for Dispatcher {
                 function_arn: arn.to_owned(),
                 payload: record.body,
             };
+            if awaits_response {
+                let response = invocation
+                    .answer(&host.outbound.client, endpoint)
+                    .await
+                    .map_err(|error| ErrorKind::Failed.error(error))?;
+                return Ok(Some(String::from_utf8_lossy(&response).into_owned()));
+            }
             let report = invocation
                 .send(&host.outbound.client, endpoint, Standing::Healthy)
                 .await;
             DeliveryError::from_report(&report).map_or(Ok(None), Err)
         })
+    }
+}
+
+impl Dispatcher {
+    async fn invoke_for_record(
+        &self,
+        host: &Host,
+        function: &Resolved,
+        record: Record,
+    ) -> DeliveryResult {
+        let id = new_id();
+        let trace = InvocationTrace::start(
+            host,
+            &function.target.key,
+            function.snapshot(),
+            &id,
+            &[record.span],
+        );
+        let outcome = match self
+            .invoke(function, &id, record.body, None, (&record.trace, &trace))
+            .await
+        {
+            Ok(outcome) => outcome,
+            Err(error) => {
+                trace.fail(host, &error.to_string());
+                return Err(match error {
+                    InvokeError::Route(error) => error.into(),
+                    InvokeError::Loop => ErrorKind::Failed.error(error.to_string()),
+                    _ => ErrorKind::Throttled.error(error.to_string()),
+                });
+            }
+        };
+        trace.finish_with(host, &outcome);
+        if outcome.is_error {
+            return Err(ErrorKind::Failed.error(outcome.error_summary()));
+        }
+        Ok(Some(String::from_utf8_lossy(&outcome.payload).into_owned()))
     }
 }

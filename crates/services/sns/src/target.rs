@@ -38,10 +38,14 @@ impl Target for Sns {
 
     fn write<'a>(&'a self, write: Write<'a>, mut record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
+            let parameters = record.take_parameters();
             let request = PublishRequest {
                 topic_arn: Some(write.target.arn.clone()),
                 message: record.take_text()?,
                 subject: record.subject,
+                message_group_id: parameters.group_id,
+                message_deduplication_id: parameters.deduplication_id,
+                message_structure: parameters.message_structure,
                 message_attributes: record.attributes,
                 ..PublishRequest::default()
             };

@@ -48,14 +48,16 @@ impl Target for Sqs {
                         .content_based_deduplication,
                 )
             };
+            let parameters = record.take_parameters();
             let request = SendMessageRequest {
                 queue_url: format!("/{}/{name}", target.owner),
                 message_body: record.take_text()?,
                 message_attributes: record.attributes,
-                message_group_id: record.key,
-                message_deduplication_id: record
+                delay_seconds: parameters.delay_secs,
+                message_group_id: parameters.group_id.or(record.key),
+                message_deduplication_id: parameters.deduplication_id.or(record
                     .deduplication_id
-                    .filter(|_| name.ends_with(".fifo") && needs_id() != Some(false)),
+                    .filter(|_| name.ends_with(".fifo") && needs_id() != Some(false))),
                 ..SendMessageRequest::default()
             };
             match actions::call(host, caller, Request::SendMessage(request)).await? {

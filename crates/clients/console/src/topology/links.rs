@@ -23,7 +23,9 @@ pub(crate) fn resource(view: &View<'_>, node: &Node) -> String {
             let (bus, name) = path.rsplit_once('/').unwrap_or(("", path));
             return view.link_in(&node.region, &["rules", name], &[("bus", bus)]);
         }
-        Kind::Schedule | Kind::Pipe | Kind::External => return neighborhood(view, node),
+        Kind::Schedule | Kind::Table | Kind::ApiDestination | Kind::Pipe | Kind::External => {
+            return neighborhood(view, node);
+        }
     };
     view.link_in(&node.region, &[section, &node.name], &[])
 }

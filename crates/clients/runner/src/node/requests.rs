@@ -123,7 +123,7 @@ impl Source {
         let has_all = parts.len() == 6 && parts.iter().all(|part| !part.is_empty());
         match parts.get(2).filter(|_| has_all && parts[0] == "arn") {
             Some(&"sqs") => Ok(Self::Queue(arn.to_owned())),
-            Some(&"kinesis") => Ok(Self::Stream(arn.to_owned())),
+            Some(&("kinesis" | "dynamodb")) => Ok(Self::Stream(arn.to_owned())),
             Some(&"sns") => Ok(Self::Topic(arn.to_owned())),
             _ => Err(SourceError(arn.to_owned())),
         }

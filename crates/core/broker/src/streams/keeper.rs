@@ -58,6 +58,7 @@ fn unfinished(router: &Router) -> Vec<StreamRow> {
     router.catalog().read(|catalog| {
         let rows = catalog.streams().filter(|row| {
             row.status() != StreamStatus::Active
+                || is_expired_feed(row)
                 || row.consumers.iter().any(|consumer| !consumer.active)
                 || row.queues.iter().any(is_unsettled)
                 || row
@@ -69,6 +70,10 @@ fn unfinished(router: &Router) -> Vec<StreamRow> {
     })
 }
 
+fn is_expired_feed(row: &StreamRow) -> bool {
+    row.is_closed_feed() && row.shards.is_empty()
+}
+
 /// Whether all records of a closed shard are past their retention.
 fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
     let retention_ms = u64::from(retention_hours) * 3_600_000;
@@ -76,7 +81,7 @@ fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
 }
 
 async fn step(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
-    if row.status() == StreamStatus::Deleting {
+    if row.status() == StreamStatus::Deleting || is_expired_feed(&row) {
         // Refused: another node has done it.
         return broker.drop_stream(row.stream).await.map(|_| ());
     }
@@ -185,7 +190,8 @@ async fn settle_queues(broker: &Broker, row: &mut StreamRow) -> Result<(), Route
 /// Closes parents and opens their children. If more steps are needed for the wanted count, adds the next children.
 async fn update(broker: &Broker, mut row: StreamRow) -> Result<StreamRow, RouteError> {
     let parents: BTreeSet<u32> = replaced_shards(&row).collect();
-    let places = (0..row.shards.len()).filter(|p| parents.contains(&row.shards[*p].number));
+    let places = (0..row.shards.len())
+        .filter(|p| row.is_closed_feed() || parents.contains(&row.shards[*p].number));
     let closed = places.map(|place| {
         let row = &row;
         async move {

@@ -143,6 +143,7 @@ impl Broker {
     }
 
     async fn set_table(&self, row: TableRow, if_version: u64) -> Change<Arc<Table>> {
+        let adds_feed = row.feeds.iter().any(|feed| feed.stream == 0);
         let set = SetTable {
             row: Some(row),
             if_version,
@@ -155,7 +156,11 @@ impl Broker {
         };
         // A partition whose leader cannot be reached now is configured later: by its leader when that sees the catalog,
         // or by the first request that finds it out of date.
-        let _ = self.configure_table(&table).await;
+        let configured = self.configure_table(&table).await;
+        // Until then, a write through a node with an outdated catalog would bypass a new feed.
+        if adds_feed && if_version != 0 {
+            configured?;
+        }
         Ok(Ok(table))
     }
 

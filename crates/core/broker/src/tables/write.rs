@@ -25,8 +25,10 @@ impl Broker {
         let puts = |action: &Option<item_write::Action>| {
             matches!(action, Some(item_write::Action::Put(_)))
         };
-        // Puts only: clients renew leases by updates, which must work as long as there is any room.
-        if writes.writes.iter().any(|write| puts(&write.action)) {
+        // Puts only: clients renew leases by updates, which must work as long as there is any room. A change feed
+        // stores a record for every write.
+        let has_feeds = tables.iter().any(|table| !table.row.feeds.is_empty());
+        if has_feeds || writes.writes.iter().any(|write| puts(&write.action)) {
             self.router.check_capacity(partition)?;
         }
         self.write_items_unchecked(tables, writes).await

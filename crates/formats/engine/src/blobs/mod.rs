@@ -2,9 +2,12 @@
 //!
 //! Invariants: every live position of the log is a chunk of exactly one blob, so removing a blob releases its data and nothing
 //! else. Blobs never expire. A version is never assigned twice.
+//!
+//! A blob with a due time is a timer (ADR 81). The engine only indexes it; a worker lists the blobs that are due.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_types::{QueueId, Timestamp};
@@ -43,9 +46,11 @@ pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
 
 pub(crate) struct Blobs {
     pub(crate) log: Log,
-    /// The `key` field of these blobs is empty.
-    blobs: BTreeMap<String, Blob>,
-    last_version: u64,
+    /// Each [`Blob`] without its key. It stays encoded, which takes half the memory.
+    blobs: BTreeMap<Arc<str>, Box<[u8]>>,
+    /// The keys of the timers, by due time.
+    timers: BTreeSet<(u64, Arc<str>)>,
+    pub(crate) last_version: u64,
     /// The estimated memory of `blobs`.
     pub(crate) metadata_bytes: u64,
     /// The data of the blobs that are not retired.
@@ -57,6 +62,7 @@ impl Blobs {
         Self {
             log: Log::with_quantum(table, u64::MAX),
             blobs: BTreeMap::new(),
+            timers: BTreeSet::new(),
             last_version: 0,
             metadata_bytes: 0,
             data_bytes: 0,
@@ -68,16 +74,17 @@ impl Blobs {
         &'a self,
         prefix: &'a str,
         from: &str,
-    ) -> impl Iterator<Item = (&'a String, &'a Blob)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
         self.blobs
             .range::<str, _>((Bound::Included(from.max(prefix)), Bound::Unbounded))
+            .map(|(key, blob)| (&**key, &**blob))
             .take_while(move |(key, _)| key.starts_with(prefix))
     }
 
     pub(crate) fn holds(&self, condition: &BlobCondition) -> bool {
         let first = self.range(&condition.key, "").next();
-        let found = first.filter(|(key, _)| condition.is_prefix || **key == condition.key);
-        let version = found.map_or(0, |(_, blob)| blob.version);
+        let found = first.filter(|(key, _)| condition.is_prefix || *key == condition.key);
+        let version = found.map_or(0, |(_, blob)| unpack(blob).version);
         (condition.version_min..=condition.version_max).contains(&version)
     }
 
@@ -85,7 +92,7 @@ impl Blobs {
         let Some(value) = write.value else {
             let keys = if write.is_prefix {
                 self.range(&write.key, "")
-                    .map(|(key, _)| key.clone())
+                    .map(|(key, _)| key.to_owned())
                     .collect()
             } else {
                 vec![write.key]
@@ -101,9 +108,16 @@ impl Blobs {
         if !write.data.is_empty() {
             chunks.push(self.append(write.data, at, effects));
         }
-        chunks.shrink_to_fit();
-        // Copied, because the value shares its buffer with the whole proposal.
-        self.create(write.key, Bytes::copy_from_slice(&value), chunks, at);
+        self.create(
+            &write.key,
+            Blob {
+                value,
+                chunks,
+                due_at: write.due_at,
+                ..Blob::default()
+            },
+            at,
+        );
     }
 
     fn append(&mut self, payload: Bytes, at: Timestamp, effects: &mut Effects) -> BlobChunk {
@@ -128,8 +142,15 @@ impl Blobs {
             return;
         };
         match retired_key(&blob.chunks) {
-            Some(retired) if retire && retired != key && !self.blobs.contains_key(&retired) => {
-                self.create(retired, Bytes::new(), blob.chunks, at);
+            Some(retired) if retire && retired != key && !self.blobs.contains_key(&*retired) => {
+                self.create(
+                    &retired,
+                    Blob {
+                        chunks: blob.chunks,
+                        ..Blob::default()
+                    },
+                    at,
+                );
             }
             _ => {
                 for chunk in blob.chunks {
@@ -139,32 +160,58 @@ impl Blobs {
         }
     }
 
-    fn create(&mut self, key: String, value: Bytes, chunks: Vec<BlobChunk>, at: Timestamp) {
+    fn create(&mut self, key: &str, blob: Blob, at: Timestamp) {
         self.last_version = self.last_version.saturating_add(1);
-        let blob = Blob {
-            key: String::new(),
-            value,
-            version: self.last_version,
-            modified_at: at.as_millis(),
-            chunks,
-        };
-        self.insert(key, blob);
+        self.insert(
+            key,
+            &Blob {
+                version: self.last_version,
+                modified_at: at.as_millis(),
+                ..blob
+            },
+        );
     }
 
-    fn insert(&mut self, key: String, blob: Blob) {
-        self.metadata_bytes += metadata_bytes(&key, &blob);
-        self.data_bytes += data_bytes(&key, &blob);
-        self.blobs.insert(key, blob);
+    fn insert(&mut self, key: &str, blob: &Blob) {
+        self.metadata_bytes += metadata_bytes(key, blob);
+        self.data_bytes += data_bytes(key, blob);
+        let key = Arc::from(key);
+        if blob.due_at != 0 {
+            self.timers.insert((blob.due_at, Arc::clone(&key)));
+        }
+        self.blobs.insert(key, blob.encode_to_vec().into());
     }
 
     fn remove(&mut self, key: &str) -> Option<Blob> {
-        let blob = self.blobs.remove(key)?;
+        let (shared_key, blob) = self.blobs.remove_entry(key)?;
+        let blob = unpack(&blob);
+        self.timers.remove(&(blob.due_at, shared_key));
         self.metadata_bytes -= metadata_bytes(key, &blob);
         self.data_bytes -= data_bytes(key, &blob);
         Some(blob)
     }
 
+    fn list_due(&self, request: &ListBlobs) -> BlobPage {
+        let due = self
+            .timers
+            .iter()
+            .take_while(|(due_at, _)| *due_at <= request.due_by);
+        let blobs = due.filter_map(|(_, key)| {
+            Some(Blob {
+                key: key.to_string(),
+                ..unpack(self.blobs.get(key)?)
+            })
+        });
+        BlobPage {
+            blobs: blobs.take(request.count_max as usize).collect(),
+            ..BlobPage::default()
+        }
+    }
+
     pub(crate) fn list(&self, request: &ListBlobs) -> BlobPage {
+        if request.due_by != 0 {
+            return self.list_due(request);
+        }
         let (prefix, delimiter) = (&*request.prefix, &*request.delimiter);
         let (mut page, mut bytes) = (BlobPage::default(), 0);
         let mut next = self.range(prefix, &request.from).next();
@@ -192,10 +239,10 @@ impl Blobs {
             if let Some(group) = group {
                 page.prefixes.push(group.to_owned());
             } else {
-                bytes += blob.encoded_len();
+                bytes += blob.len();
                 page.blobs.push(Blob {
-                    key: key.clone(),
-                    ..blob.clone()
+                    key: key.to_owned(),
+                    ..unpack(blob)
                 });
             }
         }
@@ -211,7 +258,7 @@ impl Blobs {
         let damaged = self
             .blobs
             .iter()
-            .filter(|(_, blob)| blob.chunks.iter().any(is_lost));
+            .filter(|(_, blob)| unpack(blob).chunks.iter().any(is_lost));
         let keys: Vec<_> = damaged.map(|(key, _)| key.clone()).collect();
         for key in &keys {
             self.delete(key, false, Timestamp::ZERO, &mut Effects::default());
@@ -229,7 +276,7 @@ impl Blobs {
         rows.put(PART_VERSION, 0, version.finish());
         rows.put_all(PART_BLOBS, &self.blobs, |writer, (key, blob)| {
             writer.bytes(key.as_bytes());
-            writer.bytes(&blob.encode_to_vec());
+            writer.bytes(blob);
         });
         self.log.encode(&mut rows.with_part_offset(PART_LOG));
     }
@@ -246,13 +293,13 @@ impl Blobs {
             PART_VERSION => self.last_version = reader.u64()?,
             PART_BLOBS => {
                 while !reader.is_empty() {
-                    let key = reader.str()?.to_owned();
+                    let key = reader.str()?;
                     let blob: Blob = decode(reader.bytes()?, "blob")?;
                     let is_invalid = |chunk: &BlobChunk| chunk.length > u64::from(u32::MAX);
-                    if self.blobs.contains_key(&key) || blob.chunks.iter().any(is_invalid) {
+                    if self.blobs.contains_key(key) || blob.chunks.iter().any(is_invalid) {
                         return Err(RestoreError::Row("blob"));
                     }
-                    self.insert(key, blob);
+                    self.insert(key, &blob);
                 }
             }
             _ => self
@@ -261,6 +308,11 @@ impl Blobs {
         }
         Ok(())
     }
+}
+
+/// Cannot fail, because [`Blobs::insert`] has encoded the blob.
+fn unpack(encoded: &[u8]) -> Blob {
+    Blob::decode(encoded).unwrap_or_default()
 }
 
 fn metadata_bytes(key: &str, blob: &Blob) -> u64 {

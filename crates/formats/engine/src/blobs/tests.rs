@@ -77,6 +77,7 @@ fn any_write() -> impl Strategy<Value = BlobWrite> {
             data: vec![0; length].into(),
             retire,
             is_prefix,
+            due_at: u64::from(kind).saturating_sub(1),
         },
     )
 }
@@ -126,7 +127,7 @@ proptest! {
         for write in writes.into_iter().chain([BlobWrite::delete_prefix("")]) {
             blobs.write(write, Timestamp::ZERO, &mut effects);
             let mut owned = BTreeSet::new();
-            for chunk in blobs.blobs.values().flat_map(|blob| &blob.chunks) {
+            for chunk in blobs.blobs.values().flat_map(|blob| super::unpack(blob).chunks) {
                 prop_assert!(owned.insert(chunk.position) && blobs.log.is_live(chunk.position));
             }
             prop_assert_eq!(owned.len() as u64, blobs.log.live_count());
@@ -144,6 +145,19 @@ proptest! {
         write(&mut restored, Vec::new(), after);
         prop_assert_eq!(original.snapshot(), restored.snapshot());
         prop_assert_eq!(original.blob_bytes(TABLE), restored.blob_bytes(TABLE));
+    }
+
+    #[test]
+    fn the_due_index_matches_the_blobs_after_a_restore(writes in vec(any_write(), 0..20), due_by in 1..3_u64) {
+        let mut original = partition();
+        write(&mut original, Vec::new(), writes);
+        let all = ListBlobs { table: TABLE.0, count_max: 100, ..ListBlobs::default() };
+        let mut expected = original.list_blobs(&all).blobs;
+        expected.retain(|blob| (1..=due_by).contains(&blob.due_at));
+        expected.sort_by_key(|blob| blob.due_at);
+        for partition in [&Partition::restore(original.id(), original.snapshot()).unwrap(), &original] {
+            prop_assert_eq!(&partition.list_blobs(&ListBlobs { due_by, ..all.clone() }).blobs, &expected);
+        }
     }
 
     #[test]

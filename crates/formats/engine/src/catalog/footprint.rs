@@ -104,7 +104,12 @@ impl Footprint {
         let configs = row.indexes.iter().filter_map(|index| index.config.as_ref());
         let indexes = configs.map(|config| of_text(prost::Message::encode_to_vec(config)));
         let content = of_entries(&row.tags) + indexes.sum::<u64>();
-        Self::new(owner, &row.name, 1 + row.indexes.len(), content)
+        Self::new(
+            owner,
+            &row.name,
+            1 + row.indexes.len() + row.feeds.len(),
+            content,
+        )
     }
 
     pub(super) fn of_topic(row: &TopicRow) -> Self {

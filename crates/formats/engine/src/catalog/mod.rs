@@ -8,6 +8,7 @@
 //! partitions derive from it (see `config.rs`), which includes that its redrive target comes or goes.
 
 mod attributes;
+mod change_feeds;
 mod epochs;
 mod footprint;
 mod members;
@@ -35,6 +36,7 @@ use crate::proto;
 
 pub(crate) use attributes::is_fifo;
 pub use attributes::{RedrivePolicy, attribute, default_of, redrive_policy};
+pub use change_feeds::CHANGE_FEED_REGION;
 pub use placement::PARTITIONS_MAX;
 pub use topics::{SUBSCRIPTIONS_DROPPED_MAX, Subscription, SubscriptionCounts};
 pub use usage::{Growth, MetadataUsage};
@@ -288,7 +290,7 @@ impl Catalog {
             Some(Kind::SetTable(c)) => self
                 .set_table(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Table),
-            Some(Kind::DropTable(c)) => self.drop_table(&c, effects).map(done),
+            Some(Kind::DropTable(c)) => self.drop_table(at, &c, effects).map(done),
             Some(Kind::SetTopic(c)) => self
                 .set_topic(at, c, effects)
                 .map(proto::catalog_outcome::Kind::Topic),

@@ -320,6 +320,7 @@ fn reconfigures(old: &StreamRow, new: &StreamRow) -> bool {
     };
     let (read_before, read_now) = (old.queues.iter().map(queue), new.queues.iter().map(queue));
     (old.retention_hours, old.limited) != (new.retention_hours, new.limited)
+        || old.is_closed_feed() != new.is_closed_feed()
         || !read_before
             .filter(|queue| queue.1)
             .eq(read_now.filter(|queue| queue.1))

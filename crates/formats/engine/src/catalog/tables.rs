@@ -92,11 +92,14 @@ impl Catalog {
             row.partition = old.partition;
             row.created_at = old.created_at;
             row.version = old.version + 1;
-            row.config_version = old.config_version + u64::from(old.indexes != row.indexes);
+            row.config_version = old.config_version
+                + u64::from(old.indexes != row.indexes || old.feeds != row.feeds);
             if old.on_demand != row.on_demand {
                 row.billing_changed_at = at.as_millis();
             }
+            self.update_feeds(at, &old.feeds.clone(), &row.feeds, effects);
         }
+        self.open_feeds(at, &mut row, effects);
         effects.catalog_queues.push(QueueId(row.table));
         self.tables.insert(row.clone());
         Ok(row)
@@ -135,6 +138,7 @@ impl Catalog {
     /// Removes a table. Its partition drops the items.
     pub(super) fn drop_table(
         &mut self,
+        at: Timestamp,
         command: &proto::DropTable,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
@@ -143,6 +147,7 @@ impl Catalog {
             return Err(Refusal::Changed);
         }
         let partition = row.partition;
+        self.update_feeds(at, &row.feeds.clone(), &[], effects);
         self.tables.remove(command.table);
         self.count_in(&[partition], false);
         effects.catalog_queues.push(QueueId(command.table));
@@ -193,16 +198,19 @@ mod tests {
         };
         let mut effects = Effects::default();
         assert_eq!(
-            catalog.drop_table(&drop, &mut effects),
+            catalog.drop_table(Timestamp::from_millis(0), &drop, &mut effects),
             Err(Refusal::Changed)
         );
         let drop = proto::DropTable {
             if_version: 0,
             ..drop
         };
-        assert_eq!(catalog.drop_table(&drop, &mut effects), Ok(()));
         assert_eq!(
-            catalog.drop_table(&drop, &mut effects),
+            catalog.drop_table(Timestamp::from_millis(0), &drop, &mut effects),
+            Ok(())
+        );
+        assert_eq!(
+            catalog.drop_table(Timestamp::from_millis(0), &drop, &mut effects),
             Err(Refusal::NoSuchTable)
         );
         assert_eq!(catalog.parts_in(PartitionId(3)), 1);

@@ -28,6 +28,8 @@ impl Partition {
             .iter()
             .position(|condition| !table.blobs.holds(condition));
         let is_full = (1..=metadata_bytes).contains(&command.metadata_bytes_max);
+        // Outcomes are replicated state, so those of earlier formats must have no version.
+        let sets_timer = command.writes.last().is_some_and(|write| write.due_at != 0);
         if failed.is_none() && !is_full {
             for write in command.writes {
                 table.blobs.write(write, self.at, effects);
@@ -37,6 +39,11 @@ impl Partition {
             failed_condition: failed.map(|index| index as u64),
             is_full,
             at: self.at.as_millis(),
+            version: if sets_timer {
+                table.blobs.last_version
+            } else {
+                0
+            },
         }))
     }
 

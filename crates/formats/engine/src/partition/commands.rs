@@ -43,7 +43,7 @@ impl Partition {
             command::Kind::PutRecords(c) => self.put_records(c, fx),
             command::Kind::ConfigureShard(c) => self.configure_shard(c.config, fx),
             command::Kind::ConfigureTable(c) => self.configure_table(c.config),
-            command::Kind::WriteItems(c) => self.write_items(c),
+            command::Kind::WriteItems(c) => self.write_items(c, fx),
             command::Kind::WriteBlobs(c) => self.write_blobs(c, fx),
             command::Kind::RestoreRecords(c) => self.restore_records(&c, fx),
             command::Kind::ConfigureTopic(c) => self.configure_topic(c.config, fx),

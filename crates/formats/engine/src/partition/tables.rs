@@ -7,10 +7,12 @@ use levada_types::limits::PARTITION_TABLES_BYTES_MAX;
 
 use super::Partition;
 use super::topics::Kind;
+use crate::effects::Effects;
 use crate::proto::{
     Done, Misconfigured, Misread, QueryTable, ReadItems, ReadItemsReply, TableConfig, TablePage,
     TableSizeReply, TokenResult, WriteItems, WriteItemsOutcome, WriteResult, WriteStatus, outcome,
 };
+use crate::shard::Shard;
 use crate::table::{Change, Known, Table};
 
 impl Partition {
@@ -25,6 +27,18 @@ impl Partition {
         if self.is_another_kind(id, Kind::Table) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
+        // The first write can precede the catalog's configuration of a feed's shard.
+        for feed in &config.feeds {
+            let log = QueueId(feed.log);
+            if log != id
+                && !self.is_another_kind(log, Kind::Shard)
+                && !self.dropped.contains_key(&log)
+            {
+                self.shards
+                    .entry(log)
+                    .or_insert_with(|| Shard::new(feed.initial_shard()));
+            }
+        }
         match self.tables.get_mut(&id) {
             Some(table) => table.configure(config),
             None => {
@@ -35,7 +49,11 @@ impl Partition {
     }
 
     /// Applies all writes or none.
-    pub(super) fn write_items(&mut self, c: WriteItems) -> Result<outcome::Kind, Misconfigured> {
+    pub(super) fn write_items(
+        &mut self,
+        c: WriteItems,
+        effects: &mut Effects,
+    ) -> Result<outcome::Kind, Misconfigured> {
         let answer = |results: Vec<WriteResult>, token: TokenResult| {
             outcome::Kind::WriteItems(WriteItemsOutcome {
                 results,
@@ -86,8 +104,16 @@ impl Partition {
             return Ok(answer(vec![full; c.writes.len()], TokenResult::New));
         }
         for (id, change) in changes {
-            if let Some(table) = self.tables.get_mut(&id) {
-                table.apply(change);
+            let Some(table) = self.tables.get_mut(&id) else {
+                continue;
+            };
+            let records = table.feed_records(&change, &c.trace);
+            table.apply(change);
+            for (log, record) in records {
+                if let Some(shard) = self.shards.get_mut(&QueueId(log)) {
+                    shard.put(self.at, vec![record], effects);
+                    self.reschedule(QueueId(log));
+                }
             }
         }
         if !c.token.is_empty() {

@@ -6,6 +6,7 @@
 //! Invariants: a row's bytes are its item's; an index has an entry for each item that has all its keys, and no other.
 
 mod condition;
+mod feed;
 mod key;
 mod path;
 mod read;
@@ -25,6 +26,7 @@ use crate::proto::{
     IndexConfig, ItemWrite, KeySchema, Returned, TableConfig, WriteResult, WriteStatus, item_write,
 };
 use condition::Condition;
+pub(crate) use feed::FEED_RETENTION_HOURS;
 use key::Key;
 
 pub(crate) use rows::{PART_TABLE, PART_TABLE_ROWS};

@@ -95,7 +95,7 @@ pub(super) fn on_table() -> BoxedStrategy<command::Kind> {
         command::Kind::WriteItems(proto::WriteItems {
             writes,
             token,
-            fingerprint: bytes::Bytes::new(),
+            ..Default::default()
         })
     });
     let key = || prop::option::of(text().prop_map(|name| proto::KeyPart { name, r#type: 0 }));
@@ -112,6 +112,10 @@ pub(super) fn on_table() -> BoxedStrategy<command::Kind> {
                 version,
                 key: schema(hash),
                 indexes: vec![index],
+                feeds: vec![proto::ChangeFeed {
+                    log: version,
+                    ..Default::default()
+                }],
             };
             command::Kind::ConfigureTable(proto::ConfigureTable {
                 config: Some(config),

@@ -47,6 +47,7 @@ impl Script {
             version: words.number("version").unwrap_or(self.versions),
             key: Some(key("key")),
             indexes: words.has("indexed").then_some(index).into_iter().collect(),
+            feeds: Vec::new(),
         };
         command::Kind::ConfigureTable(proto::ConfigureTable {
             config: Some(config),
@@ -80,6 +81,7 @@ pub(super) fn writing(table: u64, words: &Words<'_>) -> command::Kind {
         writes,
         token: hash(words.named.get("token")),
         fingerprint: hash(words.named.get("fingerprint")),
+        ..Default::default()
     })
 }
 

@@ -157,10 +157,12 @@ impl Pattern {
 /// `aws-cn`, is compared as one of `aws`.
 ///
 /// Many policies are written with `aws` for every region. They can mean no other resource: regions of other partitions
-/// do not exist in `aws`.
+/// do not exist in `aws`. A remote endpoint does have the same regions, so its resources require their own ARNs.
 fn compared<'t>(tokens: &[Token], text: &'t str) -> Cow<'t, str> {
     const PLAIN: &str = "arn:aws:";
-    let of_another = text.strip_prefix("arn:aws-");
+    let of_another = text
+        .strip_prefix("arn:aws-")
+        .filter(|rest| !rest.starts_with("remote-"));
     let Some((_, rest)) = of_another.and_then(|rest| rest.split_once(':')) else {
         return text.into();
     };

@@ -16,12 +16,16 @@ use crate::auth::caller::Caller;
 use crate::auth::resource::Arn;
 use crate::failure::Failure;
 use crate::host::Host;
+use crate::remote::{self, RemoteTarget};
 
 impl Host {
     /// The registered kind of a route's target, with its service name.
     pub(super) fn target_kind(&self, route: &Route<'_>) -> Option<(&'static str, &dyn Target)> {
         if !route.target.starts_with("arn:") {
             return Some(("http", &HttpTarget));
+        }
+        if remote::is_remote(route.target) {
+            return Some((remote::KIND, &RemoteTarget));
         }
         let (service, target) = self
             .ports
@@ -44,6 +48,14 @@ impl Host {
         if let Some(arn) = Arn::parse(route.target) {
             self.options.check_region(&arn.region)?;
         }
+        if remote::is_remote(route.target) {
+            remote::Resource::of(self, route).map_err(|error| match error.kind {
+                ErrorKind::Invalid => {
+                    levada_wire::AwsError::validation_exception(error.message).into()
+                }
+                _ => *error.cause,
+            })?;
+        }
         if caller.principal().is_none() {
             return Ok(());
         }
@@ -56,15 +68,24 @@ impl Host {
         let Some(target) = self.resolve_target(route) else {
             return Ok(());
         };
+        self.authorize_access(caller, route, &target)
+    }
+
+    pub(super) fn authorize_access(
+        &self,
+        caller: &Caller,
+        route: &Route<'_>,
+        target: &TargetInfo,
+    ) -> Result<(), Failure> {
         let (policy, request) = (
             target.resource.policy.as_deref(),
-            access_request(&target, &[]),
+            access_request(target, &[]),
         );
         let role = self
             .as_role(caller.clone(), route)
             .filter(|_| self.role_trusts_service(route) == Some(true));
         if role.is_some_and(|role| self.access.check(&role, policy, request).is_ok())
-            || route.has_service_grant(&self.access, &target)
+            || route.has_service_grant(&self.access, target)
         {
             return Ok(());
         }
@@ -100,10 +121,21 @@ impl Host {
         route: &Route<'_>,
         record: Option<&Record>,
     ) -> Result<TargetInfo, DeliveryError> {
+        if remote::is_remote(route.target) {
+            remote::Resource::of(self, route)?;
+        }
         let target = self
             .target_kind(route)
             .and_then(|(_, kind)| kind.resolve(self, route, record))
             .ok_or_else(|| invalid_target(route))?;
+        self.check_access(route, target)
+    }
+
+    pub(super) fn check_access(
+        &self,
+        route: &Route<'_>,
+        target: TargetInfo,
+    ) -> Result<TargetInfo, DeliveryError> {
         route.check_policy(&self.access, &target)?;
         let Some(role) = route.role else {
             return Ok(target);

@@ -13,6 +13,7 @@ use super::target::{Target, Write};
 use crate::auth::caller::Caller;
 use crate::auth::resource::Resource;
 use crate::host::Host;
+use crate::remote;
 use crate::trace::{Span, StepKind};
 
 impl Host {
@@ -31,11 +32,7 @@ impl Host {
             Some((service, kind)) => (service, self.attempt(kind, route, record).await),
             None => ("unknown", Err(invalid_target(route))),
         };
-        self.deliveries
-            .record(route, service, result.as_ref().err(), 1);
-        if let Some(span) = span {
-            self.trace_delivery(span, route, result.as_ref().err());
-        }
+        self.record_result(route, service, span, &result);
         result
     }
 
@@ -64,6 +61,9 @@ impl Host {
         route: &Route<'_>,
         records: Vec<Record>,
     ) -> Vec<DeliveryResult> {
+        if remote::is_remote(route.target) {
+            return self.forward(route, records).await;
+        }
         let cache = AuthorizationCache::default();
         let route = Route {
             cache: route.cache.or(Some(&cache)),
@@ -75,6 +75,60 @@ impl Host {
                 .map(|record| self.deliver(&route, record)),
         )
         .await
+    }
+
+    /// Applies the storage quota to a delivery that adds data to the route's account, instead of moving it.
+    ///
+    /// # Errors
+    /// The account is full.
+    #[boxed]
+    pub async fn admit_copy(&self, route: &Route<'_>, bytes: usize) -> Result<(), DeliveryError> {
+        if bytes == 0 || self.quotas.try_store(route.account, bytes).await {
+            return Ok(());
+        }
+        let error =
+            ErrorKind::QuotaExceeded.error(self.quotas.reject_write(route.account).to_string());
+        self.deliveries.record(
+            route,
+            self.target_kind(route)
+                .map_or("unknown", |(service, _)| service),
+            Some(&error),
+            1,
+        );
+        Err(error)
+    }
+
+    /// Delivers records to a remote endpoint in batch requests.
+    async fn forward(&self, route: &Route<'_>, records: Vec<Record>) -> Vec<DeliveryResult> {
+        let spans: Vec<_> = records
+            .iter()
+            .map(|record| record.span.map(|parent| self.tracer.child(parent)))
+            .collect();
+        let results = match self
+            .check_delivery(route, None)
+            .and_then(|_| remote::Resource::of(self, route))
+        {
+            Ok(resource) => resource.send(&records).await,
+            Err(error) => vec![Err(error); records.len()],
+        };
+        for (result, span) in results.iter().zip(spans) {
+            self.record_result(route, remote::KIND, span, result);
+        }
+        results
+    }
+
+    fn record_result(
+        &self,
+        route: &Route<'_>,
+        service: &'static str,
+        span: Option<Span>,
+        result: &DeliveryResult,
+    ) {
+        self.deliveries
+            .record(route, service, result.as_ref().err(), 1);
+        if let Some(span) = span {
+            self.trace_delivery(span, route, result.as_ref().err());
+        }
     }
 
     async fn attempt(

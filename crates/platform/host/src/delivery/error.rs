@@ -8,7 +8,8 @@ use crate::failure::Failure;
 use crate::quotas::QuotaExceeded;
 use crate::random;
 
-/// On success the target has stored the record. The value is the message ID that a queue or topic assigned.
+/// On success the target has stored the record. The value is the message ID that a queue or topic assigned, or
+/// the [awaited response](super::Parameters::awaits_response).
 pub type DeliveryResult = Result<Option<String>, DeliveryError>;
 
 /// Why a target did not accept a record.
@@ -102,6 +103,14 @@ pub struct DeliveryError {
 }
 
 impl DeliveryError {
+    /// The API's error code.
+    pub fn code(&self) -> &'static str {
+        match &*self.cause {
+            Failure::Aws(error) => error.query_code,
+            _ => "ServiceUnavailable",
+        }
+    }
+
     /// Classifies the response of an endpoint outside the cluster.
     pub fn from_report(report: &Report) -> Option<Self> {
         let kind = match (report.verdict, report.status) {

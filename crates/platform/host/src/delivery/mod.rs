@@ -11,11 +11,13 @@ pub mod lineage;
 mod policy;
 mod record;
 mod route;
+mod source;
 mod status;
 mod target;
 
 pub use error::{DeliveryError, DeliveryResult, ErrorKind};
-pub use record::{BusEvent, Record};
+pub use record::{BusEvent, HttpParameters, Parameters, Record};
 pub use route::{AuthorizationCache, Grant, Grantee, Route, Sender, TargetInfo, unqualified};
+pub use source::Source;
 pub use status::{INVOCATION, RouteFailure, Status};
 pub use target::{Target, Write};

@@ -1,11 +1,15 @@
 //! A record on its way to a target.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use levada_outbound::HttpPost;
 use levada_types::SpanContext;
 use levada_wire::message::MessageAttributeMap;
 
 use super::error::{DeliveryError, ErrorKind};
+use crate::expressions::JsonPath;
 
 /// A payload with its metadata. A target ignores the fields that it has no use for.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +38,80 @@ pub struct Record {
     pub event: Option<BusEvent>,
     /// Required by an HTTP endpoint.
     pub http: Option<Box<HttpPost>>,
+    /// Request parameters that the route's owner has chosen.
+    pub parameters: Option<Box<Parameters>>,
+}
+
+/// Parameters that a target passes on unchanged.
+#[derive(Clone, Debug, Default)]
+pub struct Parameters {
+    /// The `MessageGroupId` for a queue or topic.
+    pub group_id: Option<String>,
+    /// Their `MessageDeduplicationId`. Unlike [`Record::deduplication_id`], it overrides content-based deduplication.
+    pub deduplication_id: Option<String>,
+    /// The `DelaySeconds` for a queue.
+    pub delay_secs: Option<i64>,
+    /// The `MessageStructure` for a topic.
+    pub message_structure: Option<String>,
+    /// The `ExplicitHashKey` for a stream.
+    pub hash_key: Option<String>,
+    /// For an API destination.
+    pub http: HttpParameters,
+    /// Invokes a function synchronously. Its response, or that of an API destination, is the result of the delivery.
+    pub awaits_response: bool,
+}
+
+/// Additions to the request to an API destination.
+#[derive(Clone, Debug, Default)]
+pub struct HttpParameters {
+    /// A value for each `*` in the URL.
+    pub path: Vec<String>,
+    /// Headers.
+    pub headers: Vec<(String, String)>,
+    /// Query parameters.
+    pub query: Vec<(String, String)>,
+}
+
+impl HttpParameters {
+    /// Replaces the values that are JSON paths with fields of `event`. A header or query parameter without its field is omitted.
+    ///
+    /// # Errors
+    /// The values are too large for a request.
+    pub fn resolve(
+        path: &Option<Vec<String>>,
+        [headers, query]: [&Option<BTreeMap<String, String>>; 2],
+        event: &str,
+    ) -> Result<Self, DeliveryError> {
+        /// Limits the size of the values. Each counts at least `VALUE_BYTES_MIN`, which limits how often the event is scanned.
+        const BYTES_MAX: usize = 16 * 1024;
+        const VALUE_BYTES_MIN: usize = 128;
+        let mut bytes = 0;
+        let mut value = |text: &str| {
+            let value = (bytes <= BYTES_MAX).then(|| JsonPath::resolve(text, event))?;
+            bytes += value.as_ref().map_or(0, String::len).max(VALUE_BYTES_MIN);
+            value
+        };
+        let path = path
+            .iter()
+            .flatten()
+            .map(|text| value(text).unwrap_or_default())
+            .collect();
+        let [headers, query] = [headers, query].map(|map| {
+            map.iter()
+                .flatten()
+                .filter_map(|(name, text)| Some((name.clone(), value(text)?)))
+                .collect()
+        });
+        (bytes <= BYTES_MAX)
+            .then_some(Self {
+                path,
+                headers,
+                query,
+            })
+            .ok_or_else(|| {
+                ErrorKind::Invalid.error("The HttpParameters exceed 16 KiB or 128 values.")
+            })
+    }
 }
 
 /// How an event bus interprets a record's body.
@@ -42,9 +120,9 @@ pub enum BusEvent {
     /// The body is the `detail` of a new event.
     New {
         /// For example `aws.s3`.
-        source: &'static str,
+        source: Cow<'static, str>,
         /// For example `Object Created`.
-        detail_type: &'static str,
+        detail_type: Cow<'static, str>,
         /// The ARNs that the event concerns.
         resources: Vec<String>,
     },
@@ -59,6 +137,29 @@ pub enum BusEvent {
     },
 }
 
+impl BusEvent {
+    /// An event whose fields a user has chosen.
+    ///
+    /// # Errors
+    /// A field is empty, or the event could be mistaken for one of a service.
+    pub fn custom(
+        source: String,
+        detail_type: String,
+        resources: Vec<String>,
+    ) -> Result<Self, DeliveryError> {
+        if source.is_empty() || source.starts_with("aws.") || detail_type.is_empty() {
+            return Err(ErrorKind::Invalid.error(
+                "An event requires a DetailType, and a Source that does not start with \"aws.\".",
+            ));
+        }
+        Ok(Self::New {
+            source: source.into(),
+            detail_type: detail_type.into(),
+            resources,
+        })
+    }
+}
+
 impl Record {
     /// A record without metadata.
     pub fn new(body: impl Into<Bytes>) -> Self {
@@ -66,6 +167,14 @@ impl Record {
             body: body.into(),
             ..Self::default()
         }
+    }
+
+    /// Removes the parameters.
+    pub fn take_parameters(&mut self) -> Parameters {
+        self.parameters
+            .take()
+            .map(|boxed| *boxed)
+            .unwrap_or_default()
     }
 
     /// Removes the body, for a target that accepts only text.

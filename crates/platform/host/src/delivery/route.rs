@@ -19,6 +19,8 @@ pub struct Sender {
     pub needs_source_condition: bool,
     /// Whether a grant to every principal with the right `aws:SourceOwner`, as in a topic's default policy, is a grant to this service.
     pub accepts_owner_grant: bool,
+    /// Whether it can use the resources of remote endpoints.
+    pub can_forward: bool,
 }
 
 impl Sender {
@@ -37,6 +39,7 @@ impl Sender {
             principal: None,
             needs_source_condition: false,
             accepts_owner_grant: false,
+            can_forward: false,
         }
     }
 

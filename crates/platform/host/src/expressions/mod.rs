@@ -10,8 +10,10 @@
 )]
 
 mod background;
+mod json_path;
 mod regex;
 mod regex_source;
+mod schedule;
 
 use std::sync::Arc;
 
@@ -22,7 +24,9 @@ pub use levada_policy::work::{Budget, WorkLimitExceeded};
 use levada_types::AccountId;
 use tokio::task::yield_now;
 
+pub use self::json_path::JsonPath;
 pub use self::regex::{Regex, RegexError};
+pub use self::schedule::Schedule;
 use crate::fair::FairSemaphore;
 
 /// Concurrent jobs on a node. One job can need about 100 MiB.

@@ -93,6 +93,7 @@ pub(crate) fn metadata_quota_error(account: AccountId, service: &str, action: &s
         ("glue", _) => ("ResourceNumberLimitExceededException", 400),
         ("kinesisvideo", _) => ("AccountStreamLimitExceededException", 400),
         ("lambda", _) => ("CodeStorageExceededException", 400),
+        ("pipes" | "scheduler", _) => ("ServiceQuotaExceededException", 402),
         ("ssm", _) => ("ParameterLimitExceeded", 400),
         (_, "CreateBucket") => ("TooManyBuckets", 400),
         _ => ("LimitExceededException", 400),

@@ -102,6 +102,8 @@ pub struct Schema {
     pub attributes: &'static [&'static str],
     /// Whether `create` adds a numbered version and `find` returns the latest one. An existing version is then no conflict.
     pub is_versioned: bool,
+    /// Whether its properties contain credentials. Stack events then omit them.
+    pub has_secrets: bool,
 }
 
 impl Schema {
@@ -118,6 +120,7 @@ impl Schema {
             ignored: &[],
             attributes: &[],
             is_versioned: false,
+            has_secrets: false,
         }
     }
 }

@@ -1,5 +1,9 @@
-//! The two places from which workers read records: queues and shards.
+//! The places from which workers read: queues, shards and timers.
 
+pub(crate) mod batches;
+pub(crate) mod expiry;
 pub(crate) mod internal_queue;
 pub(crate) mod queue;
 pub(crate) mod shard;
+pub(crate) mod stream;
+pub(crate) mod timers;

@@ -51,6 +51,7 @@ pub(super) struct File {
     pub(super) trace: super::trace::Table,
     pub(super) flink: Flink,
     pub(super) log: Log,
+    pub(super) remotes: Vec<super::remotes::Table>,
     #[serde(deserialize_with = "queues")]
     pub(super) queues: Vec<Queue>,
 }

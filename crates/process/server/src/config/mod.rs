@@ -12,6 +12,7 @@ mod listen;
 mod read;
 #[cfg(test)]
 mod reference_tests;
+mod remotes;
 mod s3;
 #[cfg(test)]
 mod tests;
@@ -142,6 +143,8 @@ pub struct Config {
     pub log: Log,
     /// Queues that exist once the cluster is ready.
     pub queues: Vec<Queue>,
+    /// The endpoints that pipes can forward to.
+    pub remotes: Vec<levada_host::remote::Remote>,
 }
 
 /// The nodes that make up a cluster at its beginning.
@@ -386,6 +389,7 @@ fn complete(
             format: file.log.format.unwrap_or_default(),
         },
         queues: file.queues,
+        remotes: remotes::complete(file.remotes, variable)?,
     })
 }
 

@@ -146,6 +146,12 @@ impl Snapshot {
             let length = id.len() - suffix.len() - 1;
             id.truncate(length);
         }
+        // A table stands for its stream.
+        if id.contains(":dynamodb:")
+            && let Some(length) = id.rfind("/stream/")
+        {
+            id.truncate(length);
+        }
         if let Some(index) = self.by_id.get(id.as_str()) {
             return *index;
         }

@@ -24,6 +24,9 @@ const fn read_actions(kind: Kind) -> Option<(&'static [&'static str], &'static s
         Kind::EventBus => (&["events:DescribeEventBus"], "levada:rules/show"),
         Kind::Rule => (&["events:DescribeRule"], "levada:rules/show"),
         Kind::Bucket => (&["s3:GetBucketNotification"], "levada:buckets/show"),
+        Kind::Table => (&["dynamodb:DescribeTable"], "levada:tables/show"),
+        Kind::Pipe => (&["pipes:DescribePipe"], "levada:pipes/show"),
+        Kind::Schedule => (&["scheduler:GetScheduleGroup"], "levada:schedules/show"),
         _ => return None,
     })
 }

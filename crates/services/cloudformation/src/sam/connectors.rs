@@ -183,14 +183,15 @@ fn role_policy(
     destination: &Endpoint,
     permissions: &[Value],
 ) -> Result<Value, String> {
-    // A function polls its source queue.
-    let (principal, resource) = if source.kind == QUEUE {
+    // A function polls its source queue or table.
+    let (principal, resource) = if [QUEUE, TABLE].contains(&source.kind.as_str()) {
         (destination, source)
     } else {
         (source, destination)
     };
     let arns = match resource.kind.as_str() {
         BUCKET => json!([resource.arn, {"Fn::Join": ["", [resource.arn, "/*"]]}]),
+        TABLE if source.kind == TABLE => json!({"Fn::Join": ["", [resource.arn, "/stream/*"]]}),
         TABLE => json!([resource.arn, {"Fn::Join": ["", [resource.arn, "/index/*"]]}]),
         _ => resource.arn.clone(),
     };
@@ -218,6 +219,7 @@ fn role_policy(
             (QUEUE, FUNCTION, "Write") => "DeleteMessage",
             (FUNCTION, TABLE, "Read") => "BatchGetItem ConditionCheckItem GetItem Query Scan",
             (FUNCTION, TABLE, "Write") => "BatchWriteItem DeleteItem PutItem UpdateItem",
+            (TABLE, FUNCTION, "Read") => "DescribeStream GetRecords GetShardIterator ListStreams",
             (FUNCTION, TOPIC, "Write") => "Publish",
             (from, to, _) => {
                 return Err(format!(

@@ -4,9 +4,11 @@ use serde_json::{Value, json};
 
 use super::expansion::{Expansion, Source};
 use super::fields::{
-    Fields, arn_of, invoke_permission, is_true, no_value, reference, service_policy,
+    Fields, allow, arn_of, invoke_permission, is_true, no_value, policy_document, reference,
+    service_policy,
 };
 use super::role::Role;
+use crate::template::scalar::Dialect;
 
 /// With the suffix `LambdaTarget`, a target's ID has at most 64 characters.
 const TARGET_ID_PREFIX_LEN_MAX: usize = 52;
@@ -66,11 +68,13 @@ impl Event<'_, '_> {
             .as_str()
         {
             "sqs" => self.queue("", properties),
-            "kinesis" => self.stream(properties),
+            "kinesis" => self.stream("AWSLambdaKinesisExecutionRole", properties),
+            "dynamodb" => self.stream("AWSLambdaDynamoDBExecutionRole", properties),
             "sns" => self.topic(properties),
             "s3" => self.bucket(properties),
             "eventbridgerule" | "cloudwatchevent" | "schedule" => self.rule(properties),
-            "schedulev2" => self.scheduler_rule(properties),
+            "schedulev2" if self.out.dialect == Dialect::Legacy => self.scheduler_rule(properties),
+            "schedulev2" => self.schedule(properties),
             "cloudwatchlogs" => self.log_group(properties),
             "api" | "httpapi" => {
                 self.out.add_implicit_apis();
@@ -155,8 +159,8 @@ impl Event<'_, '_> {
         self.add_mapping(suffix, "Queue", properties)
     }
 
-    fn stream(&mut self, mut properties: Fields) -> Result<(), String> {
-        self.role.attach("AWSLambdaKinesisExecutionRole");
+    fn stream(&mut self, policy: &str, mut properties: Fields) -> Result<(), String> {
+        self.role.attach(policy);
         let destination = properties
             .0
             .get_mut("DestinationConfig")
@@ -304,7 +308,60 @@ impl Event<'_, '_> {
         Ok(())
     }
 
-    /// Levada has no EventBridge Scheduler, but a rule can run a recurring schedule in UTC.
+    fn schedule(&mut self, mut properties: Fields) -> Result<(), String> {
+        let mut target = properties
+            .split_off(&["Input", "RetryPolicy", "RoleArn"])
+            .with("Arn", self.invoked.arn.clone());
+        let mut statements = vec![allow("lambda", "InvokeFunction", &self.invoked.arn)];
+        let mut dead_letters = properties.object("DeadLetterConfig")?;
+        if dead_letters.take("Type") == "SQS" && dead_letters.get("Arn").is_null() {
+            let id = dead_letters
+                .take("QueueLogicalId")
+                .as_str()
+                .map_or_else(|| format!("{}Queue", self.id), str::to_owned);
+            self.out.add(
+                &id,
+                "AWS::SQS::Queue",
+                self.invoked.source.inherited(),
+                Fields::default(),
+            );
+            dead_letters.set("Arn", arn_of(&id));
+        }
+        if !dead_letters.0.is_empty() {
+            statements.push(allow("sqs", "SendMessage", &dead_letters.get("Arn")));
+            target.set("DeadLetterConfig", dead_letters);
+        }
+        let role = properties.split_off(&["PermissionsBoundary"]);
+        if target.get("RoleArn").is_null() {
+            let trust = json!({"Effect": "Allow", "Action": ["sts:AssumeRole"], "Principal": {"Service": ["scheduler.amazonaws.com"]}});
+            let policy = json!({"PolicyName": format!("{}LambdaPolicy", self.id), "PolicyDocument": policy_document(&statements)});
+            let id = self.add(
+                "Role",
+                "AWS::IAM::Role",
+                role.with("AssumeRolePolicyDocument", policy_document(&[trust]))
+                    .with("Policies", vec![policy]),
+            );
+            target.set("RoleArn", arn_of(&id));
+        }
+        if !is_true(&properties.take("OmitName")) {
+            properties
+                .0
+                .entry("Name")
+                .or_insert_with(|| self.id.as_str().into());
+        }
+        properties
+            .0
+            .entry("FlexibleTimeWindow")
+            .or_insert_with(|| json!({"Mode": "OFF"}));
+        self.add(
+            "",
+            "AWS::Scheduler::Schedule",
+            properties.with("Target", target),
+        );
+        Ok(())
+    }
+
+    /// Stacks of earlier releases have a rule for this event, and a resource cannot change its type.
     fn scheduler_rule(&mut self, mut properties: Fields) -> Result<(), String> {
         self.out.ignore(
             &self.id,

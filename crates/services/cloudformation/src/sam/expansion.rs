@@ -6,6 +6,7 @@ use levada_host::stacks::Findings;
 use serde_json::{Map, Value, json};
 
 use super::fields::Fields;
+use crate::template::scalar::Dialect;
 use crate::template::tree::replace_variables;
 
 /// The size of everything that the transform copies or generates. Without a limit, `Globals` could multiply a template's size.
@@ -36,6 +37,7 @@ pub(super) struct Expansion<'a> {
     pub(super) aliases: BTreeMap<String, String>,
     /// Whether `AWS::LanguageExtensions` has run. A property that is `AWS::NoValue` then counts as absent.
     pub(super) is_resolved: bool,
+    pub(super) dialect: Dialect,
     /// Generated conditions.
     pub(super) conditions: BTreeMap<String, Value>,
     parameters: &'a BTreeMap<String, String>,
@@ -56,6 +58,7 @@ impl<'a> Expansion<'a> {
             parameters,
             generated_bytes: 0,
             is_resolved: false,
+            dialect: Dialect::Aws,
         }
     }
 

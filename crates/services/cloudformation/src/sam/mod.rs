@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use levada_host::stacks::Findings;
 use serde_json::{Map, Value};
 
+use crate::template::scalar::Dialect;
 use crate::template::tree::is_intrinsic;
 use expansion::{Expansion, Source};
 use fields::Fields;
@@ -53,6 +54,7 @@ pub(crate) fn transform(
     template: &mut Map<String, Value>,
     parameters: &BTreeMap<String, String>,
     is_resolved: bool,
+    dialect: Dialect,
     findings: &mut Findings,
 ) {
     let globals = template.remove("Globals").unwrap_or_default();
@@ -65,6 +67,7 @@ pub(crate) fn transform(
     }
     let mut out = Expansion::new(resources, parameters, findings);
     out.is_resolved = is_resolved;
+    out.dialect = dialect;
     let mut globals = out
         .report("Globals", Fields::new(globals, "The section"))
         .unwrap_or_default();

@@ -1,12 +1,12 @@
 //! SAM's policy templates for the services that Levada has.
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::fields::{allow, policy_document};
 
 /// Prefixes of the templates whose permissions have no use in Levada.
 const ABSENT_SERVICES: &str = "AMI AWSSecretsManager Acm Athena CodeCommit CodePipeline Comprehend CostExplorer DynamoDBBackup \
-    DynamoDBRestore DynamoDBStream EC2 EFS EKS Ecs Elastic MobileAnalytics Organizations Pinpoint Polly Rekognition Route53 SES \
+    DynamoDBRestore EC2 EFS EKS Ecs Elastic MobileAnalytics Organizations Pinpoint Polly Rekognition Route53 SES \
     SageMaker ServerlessRepo StepFunctions Textract VPC";
 
 const BUCKET: &str = "${BucketName} ${BucketName}/*";
@@ -22,6 +22,8 @@ const STATEMENTS: &[(&str, &str, &str, &str)] = &[
     ("DynamoDBCrudPolicy", "dynamodb", TABLE, "BatchGetItem BatchWriteItem ConditionCheckItem DeleteItem DescribeTable GetItem PutItem Query Scan UpdateItem"),
     ("DynamoDBReadPolicy", "dynamodb", TABLE, "BatchGetItem DescribeTable GetItem Query Scan"),
     ("DynamoDBReconfigurePolicy", "dynamodb", "table/${TableName}", "UpdateTable"),
+    ("DynamoDBStreamReadPolicy", "dynamodb", "table/${TableName}/stream/${StreamName}", "DescribeStream GetRecords GetShardIterator"),
+    ("DynamoDBStreamReadPolicy", "dynamodb", "table/${TableName}/stream/*", "ListStreams"),
     ("DynamoDBWritePolicy", "dynamodb", TABLE, "BatchWriteItem PutItem UpdateItem"),
     ("EventBridgePutEventsPolicy", "events", "event-bus/${EventBusName}", "PutEvents"),
     ("FilterLogEventsPolicy", "logs", "log-group:${LogGroupName}:*", "FilterLogEvents"),
@@ -85,9 +87,13 @@ fn arn<'a>(service: &str, resource: &'a str, arguments: &Value) -> Result<Value,
         "${AWS::Region}:${AWS::AccountId}"
     };
     let text = format!("arn:${{AWS::Partition}}:{service}:{scope}:{resource}");
-    let Some(parameter) = resource.split(['{', '}']).nth(1) else {
-        return Ok(json!({"Fn::Sub": text}));
-    };
-    let value = arguments.get(parameter).ok_or(parameter)?;
-    Ok(json!({"Fn::Sub": [text, {parameter: value}]}))
+    let parameters = resource.split(['{', '}']).skip(1).step_by(2);
+    let values = parameters
+        .map(|name| Ok((name.to_owned(), arguments.get(name).ok_or(name)?.clone())))
+        .collect::<Result<Map<_, _>, &str>>()?;
+    Ok(if values.is_empty() {
+        json!({"Fn::Sub": text})
+    } else {
+        json!({"Fn::Sub": [text, values]})
+    })
 }

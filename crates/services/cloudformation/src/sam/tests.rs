@@ -10,6 +10,7 @@ fn run(mut template: Value) -> (Value, Findings) {
         template.as_object_mut().unwrap(),
         &BTreeMap::new(),
         false,
+        super::Dialect::Aws,
         &mut findings,
     );
     (template, findings)

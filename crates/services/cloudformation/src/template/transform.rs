@@ -41,6 +41,7 @@ pub(crate) fn apply(
             root,
             &inputs.parameters,
             has_extensions && inputs.dialect == Dialect::Aws,
+            inputs.dialect,
             findings,
         );
     }

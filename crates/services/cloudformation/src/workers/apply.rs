@@ -146,11 +146,10 @@ fn is_complete(instance: &Instance) -> bool {
 
 /// Deploys one logical ID, and returns the instance whose status records the outcome.
 async fn converge(phase: &Phase<'_>, mut target: Target<'_>) -> Result<Instance, Failure> {
-    let declared = target
-        .definition
-        .as_ref()
-        .ok()
-        .filter(|_| !target.has_secrets);
+    let declared =
+        target.definition.as_ref().ok().filter(|_| {
+            !target.has_secrets && !phase.registry.schema(target.type_name).has_secrets
+        });
     let event_properties = declared.map(|definition| definition.properties.to_string());
     let definition = resolve(phase, &target).await;
     let selected = select(phase, &target, definition.as_ref().ok())

@@ -107,7 +107,7 @@ async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) ->
 async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -> bool {
     let mut is_complete = true;
     let mut now = HashMap::new();
-    let streams = metrics.broker.streams_where(&|_| true);
+    let streams = metrics.broker.streams_where(&|row| row.table.is_none());
     for stream in streams {
         let (Ok(account), Ok(region)) = (stream.row.account.parse(), stream.row.region.parse())
         else {

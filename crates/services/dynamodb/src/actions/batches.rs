@@ -137,7 +137,7 @@ pub(super) async fn write(
             ..WriteItems::default()
         };
         super::quota::admit(cx, &tables, &writes.writes).await?;
-        let done = cx.broker.write_items(&tables, writes).await?;
+        let done = super::feeds::write_traced(cx, &tables, writes).await?;
         for ((result, action), place) in done.results.iter().zip(&actions).zip(of_table) {
             let Some(table) = tables.get(place) else {
                 continue;

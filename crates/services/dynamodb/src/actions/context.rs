@@ -32,6 +32,7 @@ pub(super) struct Context<'a> {
     pub(super) host: &'a Host,
     pub(super) broker: &'a Broker,
     pub(super) caller: &'a Caller,
+    pub(super) request_id: &'a str,
     /// The action, as policies name it.
     pub(super) action: &'static str,
     /// The index that is read. Policies then judge its ARN, and not the table's.
@@ -59,6 +60,12 @@ impl Context<'_> {
 
     /// A table in the request's region, if the caller may do this to it. One of another account that has no policy is reported as missing.
     async fn find(&self, given: Option<&str>) -> Result<Option<Arc<Table>>, Failure> {
+        if given.is_some_and(|given| given.split('/').nth(2) == Some("stream")) {
+            return Err(DynamoDbError::validation(
+                "A stream has no policy, tags or items of its own. Specify its table.",
+            )
+            .into());
+        }
         let Some(owner) = self.owner_of(given) else {
             return Ok(None);
         };

@@ -12,7 +12,7 @@ use levada_types::limits::{INDEX_ATTRIBUTES_MAX, TABLES_MAX, TAGS_MAX};
 use super::context::Context;
 use super::describe::describe;
 use super::reserved::is_reserved;
-use super::{encryption, policy, refusal};
+use super::{encryption, feeds, policy, refusal};
 use crate::codec::{
     AttributeDefinitionInput, CreateTableRequest, DynamoDbError, DynamoDbErrorKind, IndexInput,
     KeySchemaElementInput, TableDescriptionResponse, TableStatus, TagInput, ThroughputInput,
@@ -109,6 +109,7 @@ fn row_of(cx: &Context<'_>, request: &CreateTableRequest) -> Result<TableRow, Dy
         ..TableRow::default()
     };
     encryption::set(cx, &mut row, request.encryption.as_ref())?;
+    feeds::set_stream(cx, &mut row, request.stream_specification.as_ref())?;
     Ok(row)
 }
 

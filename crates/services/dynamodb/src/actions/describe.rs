@@ -2,10 +2,11 @@
 
 use levada_broker::Table;
 use levada_engine::proto::{IndexRow, KeySchema, Projection, TableSizeReply, Throughput};
+use levada_host::table_streams::TableStream;
 use levada_types::Timestamp;
 
 use super::context::{Context, arn_of};
-use super::{encryption, keys};
+use super::{encryption, feeds, keys};
 use crate::codec::{
     self, AttributeDefinition, BillingMode, BillingModeSummary, IndexDescription, KeySchemaElement,
     KeyType, ProjectionType, ScalarType, TableClassSummary, TableDescription, TableStatus,
@@ -50,6 +51,7 @@ pub(super) fn describe(
         let name = index.config.as_ref().map_or("", |config| &config.name);
         describe_index(table, index, index_status(name))
     });
+    let stream = feeds::streams(cx, table).rfind(TableStream::is_public);
     let changed_at = Timestamp::from_millis(row.billing_changed_at);
     TableDescription {
         attribute_definitions: definitions,
@@ -74,6 +76,15 @@ pub(super) fn describe(
         warm_throughput: warm(table, row.throughput.as_ref(), status),
         deletion_protection_enabled: row.protected,
         encryption: encryption::describe(cx, table),
+        stream_specification: stream
+            .as_ref()
+            .filter(|stream| row.feeds.contains(&stream.feed))
+            .map(|stream| codec::StreamSpecification {
+                stream_enabled: true,
+                stream_view_type: stream.view_type().to_owned(),
+            }),
+        latest_stream_arn: stream.as_ref().map(TableStream::arn),
+        latest_stream_label: stream.map(|stream| stream.label),
     }
 }
 

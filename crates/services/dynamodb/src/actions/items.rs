@@ -101,10 +101,7 @@ async fn write_one(
         ..WriteItems::default()
     };
     super::quota::admit(cx, std::slice::from_ref(&table), &writes.writes).await?;
-    let done = cx
-        .broker
-        .write_items(std::slice::from_ref(&table), writes)
-        .await?;
+    let done = super::feeds::write_traced(cx, std::slice::from_ref(&table), writes).await?;
     let result = done.results.into_iter().next().unwrap_or_default();
     refusal::of_write(&table, action.as_ref(), &result)?;
     Ok(WriteItemResponse {

@@ -7,6 +7,7 @@ mod convert;
 mod create_table;
 mod describe;
 mod encryption;
+mod feeds;
 mod items;
 mod keys;
 mod pages;
@@ -48,6 +49,7 @@ macro_rules! answer {
 pub(crate) async fn call(
     host: &Host,
     caller: &Caller,
+    request_id: &str,
     request: Request,
 ) -> Result<Encoded, Failure> {
     request.validate()?;
@@ -57,6 +59,7 @@ pub(crate) async fn call(
         caller,
         action: request.action().name(),
         index: None,
+        request_id,
     };
     // Boxed: otherwise every connection's future would be as large as that of the largest action.
     let answered = Box::pin(async move {
@@ -86,8 +89,11 @@ async fn attempt(cx: &Context<'_>, request: Request) -> Result<Response, Failure
         DeleteResourcePolicy => policy::delete,
         DeleteTable => tables::delete,
         DescribeContinuousBackups => settings::describe_backups,
+        DescribeKinesisStreamingDestination => feeds::describe_destinations,
         DescribeTable => tables::describe_table,
         DescribeTimeToLive => settings::describe_time_to_live,
+        DisableKinesisStreamingDestination => feeds::disable_destination,
+        EnableKinesisStreamingDestination => feeds::enable_destination,
         GetItem => items::get,
         GetResourcePolicy => policy::get,
         ListTables => tables::list,
@@ -102,6 +108,7 @@ async fn attempt(cx: &Context<'_>, request: Request) -> Result<Response, Failure
         UntagResource => settings::untag,
         UpdateContinuousBackups => settings::update_backups,
         UpdateItem => items::update,
+        UpdateKinesisStreamingDestination => feeds::update_destination,
         UpdateTable => update_table::call,
         UpdateTimeToLive => settings::update_time_to_live,
     }))

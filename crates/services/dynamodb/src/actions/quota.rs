@@ -57,7 +57,8 @@ async fn is_checkpoint(
     table: &Arc<Table>,
     write: &ItemWrite,
 ) -> Result<bool, Failure> {
-    if write.encoded_len() > CHECKPOINT_BYTES_MAX {
+    // A change feed stores a record for every write.
+    if write.encoded_len() > CHECKPOINT_BYTES_MAX || !table.row.feeds.is_empty() {
         return Ok(false);
     }
     let read = ReadItems {

@@ -74,9 +74,10 @@ pub(super) async fn write(
         writes,
         token,
         fingerprint,
+        ..WriteItems::default()
     };
     super::quota::admit(cx, &tables, &writes.writes).await?;
-    let done = cx.broker.write_items(&tables, writes).await?;
+    let done = super::feeds::write_traced(cx, &tables, writes).await?;
     match done.token() {
         TokenResult::New => {}
         TokenResult::DoneBefore => return Ok(TransactWriteItemsResponse::default()),

@@ -9,7 +9,7 @@ use levada_types::limits::TABLE_INDEXES_MAX;
 use super::context::Context;
 use super::create_table::{Definitions, definitions_of, index_of, name_of, sort, throughput_of};
 use super::describe::describe;
-use super::{encryption, keys};
+use super::{encryption, feeds, keys};
 use crate::codec::{
     DynamoDbError, DynamoDbErrorKind, IndexUpdateInput, TableDescriptionResponse, TableStatus,
     UpdateTableRequest, too_many_indexes,
@@ -75,6 +75,7 @@ fn edited(
         row.table_class.clone_from(class);
     }
     encryption::set(cx, &mut row, request.encryption.as_ref())?;
+    feeds::set_stream(cx, &mut row, request.stream_specification.as_ref())?;
     let updates = request
         .global_secondary_index_updates
         .as_deref()

@@ -140,6 +140,22 @@ output! {
         /// The key that it is encrypted with, if one was asked for.
         #[serde(rename = "SSEDescription")]
         pub encryption: Option<EncryptionDescription>,
+        /// Its stream, if that is enabled.
+        pub stream_specification: Option<StreamSpecification>,
+        /// The ARN of its last stream, even if that is disabled.
+        pub latest_stream_arn: Option<String>,
+        /// That stream's label.
+        pub latest_stream_label: Option<String>,
+    }
+}
+
+output! {
+    /// The settings of an enabled stream.
+    pub struct StreamSpecification {
+        /// Always true.
+        pub stream_enabled: bool,
+        /// The images in each record.
+        pub stream_view_type: String,
     }
 }
 

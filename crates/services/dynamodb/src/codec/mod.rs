@@ -4,6 +4,7 @@
 //! `expression` reads the language of conditions and updates. JSON 1.0 only, as the service has it.
 
 mod description;
+mod destinations;
 mod encryption;
 pub mod expression;
 mod ignored;
@@ -18,6 +19,7 @@ mod tables;
 use levada_wire::dynamodb::{error, value};
 
 pub use description::*;
+pub use destinations::*;
 pub use encryption::*;
 pub use error::{CancellationReason, DynamoDbError, DynamoDbErrorKind};
 pub use expression::{AttributeValueUpdate, Condition, ExpectedAttributeValue};
@@ -141,8 +143,11 @@ actions! {
     DeleteResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
     DeleteTable, DeleteTableRequest, TableDescriptionResponse;
     DescribeContinuousBackups, DescribeContinuousBackupsRequest, ContinuousBackupsResponse;
+    DescribeKinesisStreamingDestination, DescribeTableRequest, DestinationList;
     DescribeTable, DescribeTableRequest, DescribeTableResponse;
     DescribeTimeToLive, DescribeTimeToLiveRequest, DescribeTimeToLiveResponse;
+    DisableKinesisStreamingDestination, DestinationRequest, DestinationResponse;
+    EnableKinesisStreamingDestination, DestinationRequest, DestinationResponse;
     GetItem, GetItemRequest, GetItemResponse;
     GetResourcePolicy, ResourcePolicyRequest, ResourcePolicyResponse;
     ListTables, ListTablesRequest, ListTablesResponse;
@@ -157,6 +162,7 @@ actions! {
     UntagResource, UntagResourceRequest, Empty;
     UpdateContinuousBackups, UpdateContinuousBackupsRequest, ContinuousBackupsResponse;
     UpdateItem, UpdateItemRequest, WriteItemResponse;
+    UpdateKinesisStreamingDestination, DestinationRequest, DestinationResponse;
     UpdateTable, UpdateTableRequest, TableDescriptionResponse;
     UpdateTimeToLive, UpdateTimeToLiveRequest, UpdateTimeToLiveResponse;
 }

@@ -156,11 +156,11 @@ input! {
 }
 
 input! {
-    /// Whether changes are streamed: never.
+    /// Whether changes are streamed.
     pub struct StreamSpecificationInput {
         /// Whether they are.
         pub stream_enabled: Option<bool>,
-        /// Ignored.
+        /// The images in each record.
         pub stream_view_type: Option<String>,
     }
 }
@@ -184,7 +184,7 @@ input! {
         pub billing_mode: Option<String>,
         /// What was ordered.
         pub provisioned_throughput: Option<ThroughputInput>,
-        /// Refused, if it is on.
+        /// Its stream.
         pub stream_specification: Option<StreamSpecificationInput>,
         /// Its policy.
         pub resource_policy: Option<String>,
@@ -281,19 +281,6 @@ fn check_stream(violations: &mut Violations, stream: &Option<StreamSpecification
     );
 }
 
-/// Refuses what is not served.
-fn refuse_stream(stream: &Option<StreamSpecificationInput>) -> Result<(), DynamoDbError> {
-    if stream
-        .as_ref()
-        .is_some_and(|stream| stream.stream_enabled == Some(true))
-    {
-        return Err(DynamoDbError::validation(
-            "StreamSpecification.StreamEnabled is not supported. Tables have no change streams.",
-        ));
-    }
-    Ok(())
-}
-
 impl Shape for CreateTableRequest {
     fn violations(&self, violations: &mut Violations) {
         violations.text("tableName", &self.table_name, &TABLE.required());
@@ -327,7 +314,6 @@ impl Shape for CreateTableRequest {
 
     fn refusal(&self) -> Result<(), DynamoDbError> {
         check_table_name(self.table_name.as_deref().unwrap_or_default())?;
-        refuse_stream(&self.stream_specification)?;
         if let Some(encryption) = &self.encryption {
             encryption.refusal()?;
         }
@@ -401,7 +387,7 @@ input! {
         pub provisioned_throughput: Option<ThroughputInput>,
         /// Changes of its indexes.
         pub global_secondary_index_updates: Option<Vec<IndexUpdateInput>>,
-        /// Refused, if it is on.
+        /// Its stream.
         pub stream_specification: Option<StreamSpecificationInput>,
         /// Kept, and told.
         pub table_class: Option<String>,
@@ -480,7 +466,6 @@ impl Shape for UpdateTableRequest {
             &self.global_table_witness_updates,
         )?;
         reject("VectorIndexUpdates", &self.vector_index_updates)?;
-        refuse_stream(&self.stream_specification)?;
         if let Some(encryption) = &self.encryption {
             encryption.refusal()?;
         }

@@ -6,6 +6,7 @@ use levada_host::stacks::{
 };
 use serde::Deserialize;
 
+use super::feeds::{KinesisSpecification, StreamSpecification};
 use super::table::{Attribute, Encryption, Index, KeyElement, ResourcePolicy, Table};
 
 const ONE_REPLICA: &str =
@@ -21,6 +22,7 @@ pub(super) struct GlobalTable {
     global_secondary_indexes: Vec<Index>,
     #[serde(rename = "SSESpecification")]
     encryption: Option<Encryption>,
+    stream_specification: Option<StreamSpecification>,
     replicas: Vec<Replica>,
 }
 
@@ -31,6 +33,7 @@ struct Replica {
     table_class: Option<String>,
     deletion_protection_enabled: bool,
     resource_policy: Option<ResourcePolicy>,
+    kinesis_stream_specification: Option<KinesisSpecification>,
     tags: TagList,
 }
 
@@ -48,6 +51,8 @@ impl GlobalTable {
             table_class: replica.table_class,
             deletion_protection_enabled: replica.deletion_protection_enabled,
             resource_policy: replica.resource_policy,
+            stream_specification: self.stream_specification.clone(),
+            kinesis_stream_specification: replica.kinesis_stream_specification,
             tags: replica.tags,
         }
     }

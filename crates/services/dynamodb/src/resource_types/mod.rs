@@ -1,5 +1,6 @@
 //! The CloudFormation resource types of DynamoDB.
 
+mod feeds;
 mod global_table;
 mod table;
 

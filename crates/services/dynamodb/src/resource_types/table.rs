@@ -7,6 +7,7 @@ use levada_host::stacks::{
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::feeds::{self, KinesisSpecification, StreamSpecification};
 use crate::service::API;
 
 const NAME_LEN_MAX: usize = 255;
@@ -27,6 +28,8 @@ pub(super) struct Table {
     #[serde(rename = "SSESpecification")]
     pub(super) encryption: Option<Encryption>,
     pub(super) resource_policy: Option<ResourcePolicy>,
+    pub(super) stream_specification: Option<StreamSpecification>,
+    pub(super) kinesis_stream_specification: Option<KinesisSpecification>,
     #[serde(default)]
     pub(super) tags: TagList,
 }
@@ -226,7 +229,7 @@ impl ResourceType for Table {
             "GlobalSecondaryIndexes.OnDemandThroughput",
             "GlobalSecondaryIndexes.WarmThroughput",
         ],
-        attributes: &["Arn"],
+        attributes: &["Arn", "StreamArn"],
         ..Schema::new("AWS::DynamoDB::Table")
     };
 
@@ -249,6 +252,7 @@ impl ResourceType for Table {
             "DeletionProtectionEnabled": self.deletion_protection_enabled,
             "SSESpecification": self.encryption,
             "ResourcePolicy": self.resource_policy.as_ref().map(|policy| &policy.policy_document),
+            "StreamSpecification": self.stream_specification.as_ref().map(StreamSpecification::input),
             "Tags": self.tags.pairs(),
         });
         call(cx, "CreateTable", input).await.map(|()| physical)
@@ -260,6 +264,19 @@ impl ResourceType for Table {
         physical: &mut Physical,
         old: Option<&Self>,
     ) -> Result<(), Failure> {
+        // Feeds that no version of the template mentions were added outside the stack.
+        let versions = || old.into_iter().chain([self]);
+        if versions().any(|table| table.stream_specification.is_some()) {
+            feeds::configure_stream(cx, physical, self.stream_specification.as_ref()).await?;
+        }
+        if versions().any(|table| table.kinesis_stream_specification.is_some()) {
+            feeds::configure_destination(
+                cx,
+                &physical.id,
+                self.kinesis_stream_specification.as_ref(),
+            )
+            .await?;
+        }
         let Some(old) = old else { return Ok(()) };
         self.update(cx, &physical.id, old).await?;
         let arn = physical.attribute("Arn");

@@ -1,6 +1,6 @@
 //! Name resolution, authorization, catalog updates and pagination for the handlers.
 
-use levada_broker::{Broker, Document, DocumentError};
+use levada_broker::{Broker, Document};
 use levada_host::auth::access::AccessRequest;
 use levada_host::tags::Tags;
 use levada_host::{Caller, Failure, Host, pagination};
@@ -43,7 +43,7 @@ impl<'a> Call<'a> {
         )))
     }
 
-    fn authorize(
+    pub(super) fn authorize(
         self,
         resource: &str,
         tags: Option<&Tags>,
@@ -150,10 +150,8 @@ impl<'a> Call<'a> {
         let changed = self.broker().change_document(name, |mut row: Option<T>| {
             edit(&mut row).map(|()| (row, ()))
         });
-        changed.await.map_err(|error| match error {
-            DocumentError::Refused(error) => error.into(),
-            DocumentError::Route(error) => error.into(),
-            DocumentError::Full => ErrorKind::LimitExceeded.error(error.to_string()).into(),
+        changed.await.map_err(|error| {
+            Failure::of_document(error, |message| ErrorKind::LimitExceeded.error(message))
         })
     }
 

@@ -1,9 +1,12 @@
 //! Routes API requests to their handlers.
 
+mod api_destinations;
 mod buses;
 mod call;
+mod connections;
 mod permissions;
 mod put_events;
+mod rows;
 mod rules;
 mod tags;
 mod targets;
@@ -59,5 +62,16 @@ pub(crate) async fn execute(
         TestEventPattern => rules::test_pattern,
         UntagResource => tags::remove,
         UpdateEventBus => buses::update,
+        CreateApiDestination => api_destinations::create,
+        DeleteApiDestination => api_destinations::delete,
+        DescribeApiDestination => api_destinations::describe,
+        ListApiDestinations => api_destinations::list,
+        UpdateApiDestination => api_destinations::update,
+        CreateConnection => connections::create,
+        DeauthorizeConnection => connections::deauthorize,
+        DeleteConnection => connections::delete,
+        DescribeConnection => connections::describe,
+        ListConnections => connections::list,
+        UpdateConnection => connections::update,
     }
 }

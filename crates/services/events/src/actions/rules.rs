@@ -3,6 +3,8 @@
 use levada_broker::Document as _;
 use levada_host::Failure;
 use levada_host::expressions::Budget;
+use levada_host::expressions::JsonPath;
+use levada_host::expressions::Schedule;
 use levada_policy::pattern::{Pattern, PatternIndex};
 use levada_types::json::compact;
 use levada_wire::AwsError;
@@ -11,8 +13,6 @@ use super::call::{Call, PAGE_ITEMS_DEFAULT, paginate};
 use super::tags;
 use crate::limits::RULES_MAX;
 use crate::model::{PRINCIPAL, RuleKey, RuleRow};
-use crate::rules::path::JsonPath;
-use crate::rules::schedule::Schedule;
 use crate::shapes::{self, ErrorKind, RuleState};
 
 /// Condition keys with the values that a rule's pattern lists for the field of the same name.

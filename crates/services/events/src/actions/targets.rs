@@ -7,7 +7,7 @@ use super::call::{Call, limit_exceeded, paginate};
 use crate::delivery::retry_queue;
 use crate::limits::TARGETS_MAX;
 use crate::model::{RuleRow, TargetRow};
-use crate::rules::target::CompiledTarget;
+use crate::rules::target::{CompiledTarget, Destination};
 use crate::shapes::{self, ErrorKind};
 
 pub(super) async fn put(
@@ -30,6 +30,9 @@ pub(super) async fn put(
         };
         let target = CompiledTarget::new(&key, row)
             .map_err(|message| ErrorKind::Validation.error(message))?;
+        if matches!(target.destination, Destination::Api) {
+            call.host.check_upgraded("API destinations")?;
+        }
         for route in [target.route()]
             .into_iter()
             .chain(target.dead_letter_route())

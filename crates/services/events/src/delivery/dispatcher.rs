@@ -172,7 +172,11 @@ impl Dispatcher {
             trace::failure(host, target, event, &error);
             error
         };
-        let error = if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
+        let error = if matches!(target.destination, Destination::Api) {
+            // A producer must wait neither for an external endpoint nor for its rate limit.
+            trace::queued(host, target, event);
+            ErrorCode::NotAttempted.error("The event expired before its first attempt.")
+        } else if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
             timed_out()
         } else {
             let attempt = self.deliver(host, target, event, true);
@@ -206,8 +210,19 @@ impl Dispatcher {
         is_reserved: bool,
     ) -> Result<(), DeliveryError> {
         let (route, payload) = (target.route(), payload(host, target, event).await);
-        let record = payload
-            .and_then(|payload| record(target, event, payload, is_reserved))
+        // Each HTTP parameter can scan the event.
+        let scanned = target
+            .row
+            .settings
+            .http_parameters
+            .as_ref()
+            .map_or(0, |_| event.json.len());
+        let record = host
+            .expressions
+            .run_sized(route.account, scanned, || {
+                record(target, event, payload?, is_reserved)
+            })
+            .await
             .inspect_err(|error| {
                 host.deliveries.set(&route, Some(&error.message));
                 trace::failure(host, target, event, error);

@@ -15,19 +15,23 @@ pub(crate) enum ErrorCode {
     InvalidJson = 5,
     SecondHop = 6,
     FromTarget = 7,
+    /// The event waits for its first attempt.
+    NotAttempted = 8,
+    /// An endpoint rejected the event permanently.
+    RejectedByTarget = 9,
 }
 
 impl ErrorCode {
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Internal => "INTERNAL_ERROR",
-            Self::Throttling => "THROTTLING",
+            Self::Throttling | Self::NotAttempted => "THROTTLING",
             Self::NoResource => "NO_RESOURCE",
             Self::NoPermissions => "NO_PERMISSIONS",
             Self::InvalidParameter => "INVALID_PARAMETER",
             Self::InvalidJson => "INVALID_JSON",
             Self::SecondHop => "THIRD_ACCOUNT_HOP_DETECTED",
-            Self::FromTarget => "ERROR_FROM_TARGET",
+            Self::FromTarget | Self::RejectedByTarget => "ERROR_FROM_TARGET",
         }
     }
 
@@ -35,6 +39,7 @@ impl ErrorCode {
         DeliveryError {
             code: self.into(),
             message: message.into(),
+            retry_after_ms: None,
         }
     }
 }
@@ -45,6 +50,9 @@ pub(crate) struct DeliveryError {
     code: i32,
     #[prost(string, tag = "2")]
     pub(crate) message: String,
+    /// Set if an endpoint was called: its `Retry-After`, or else 0.
+    #[prost(uint64, optional, tag = "3")]
+    pub(crate) retry_after_ms: Option<u64>,
 }
 
 impl From<delivery::DeliveryError> for DeliveryError {
@@ -54,9 +62,15 @@ impl From<delivery::DeliveryError> for DeliveryError {
             ErrorKind::Throttled | ErrorKind::QuotaExceeded => ErrorCode::Throttling,
             ErrorKind::NotFound => ErrorCode::NoResource,
             ErrorKind::Denied => ErrorCode::NoPermissions,
+            ErrorKind::Invalid if error.report.is_some() => ErrorCode::RejectedByTarget,
             ErrorKind::Invalid => ErrorCode::InvalidParameter,
             ErrorKind::Failed => ErrorCode::FromTarget,
         };
-        code.error(error.message)
+        Self {
+            retry_after_ms: error
+                .report
+                .map(|report| report.wait.unwrap_or_default().as_millis() as u64),
+            ..code.error(error.message)
+        }
     }
 }

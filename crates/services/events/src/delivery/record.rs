@@ -1,6 +1,6 @@
 //! Converts an event into the record that its target receives.
 
-use levada_host::delivery::{BusEvent, Record};
+use levada_host::delivery::{BusEvent, HttpParameters, Parameters, Record};
 use levada_host::ports::LogEvent;
 use levada_host::trace::SpanContext;
 use serde::Deserialize;
@@ -36,6 +36,19 @@ pub(super) fn record(
                 .as_ref()
                 .and_then(|path| path.select_text(&event.json));
             record.key = key.or_else(|| Some(event.id.clone()));
+        }
+        Destination::Api => {
+            if let Some(http) = &target.row.settings.http_parameters {
+                let http = HttpParameters::resolve(
+                    &http.path_parameter_values,
+                    [&http.header_parameters, &http.query_string_parameters],
+                    &event.json,
+                )?;
+                record.parameters = Some(Box::new(Parameters {
+                    http,
+                    ..Parameters::default()
+                }));
+            }
         }
         Destination::LogGroup => {
             record.key = Some(target.row.uuid.clone());

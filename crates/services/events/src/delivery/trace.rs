@@ -84,3 +84,12 @@ pub(super) fn failure(host: &Host, target: &CompiledTarget, event: &Event, error
             .record();
     }
 }
+
+pub(super) fn queued(host: &Host, target: &CompiledTarget, event: &Event) {
+    if let Some(parent) = SpanContext::decode(&event.span) {
+        host.tracer
+            .step(parent, StepKind::Queued, &target.rule_arn)
+            .target(&target.row.settings.arn)
+            .record();
+    }
+}

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_host::expressions::Budget;
+use levada_host::expressions::Schedule;
 use levada_policy::filter::Mismatch;
 use levada_policy::pattern::{Pattern, PatternIndex};
 use levada_types::memory;
@@ -11,7 +12,6 @@ use tracing::error;
 
 use crate::event::Event;
 use crate::model::{BusKey, BusRow, RuleKey, RuleRow};
-use crate::rules::schedule::Schedule;
 use crate::rules::target::CompiledTarget;
 
 /// Compares stored rows. An unchanged row usually has the same address.

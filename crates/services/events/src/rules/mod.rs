@@ -2,7 +2,5 @@
 
 pub(crate) mod cache;
 pub(crate) mod compiled;
-pub(crate) mod path;
-pub(crate) mod schedule;
 pub(crate) mod target;
 pub(crate) mod template;

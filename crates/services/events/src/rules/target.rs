@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use levada_host::auth::resource::Arn;
 use levada_host::delivery::{AuthorizationCache, Grantee, Route, Sender};
+use levada_host::expressions::JsonPath;
 use levada_host::regions::is_internal;
 use levada_types::QueueArn;
 use levada_types::json::compact;
@@ -13,7 +14,6 @@ use levada_wire::sns::TopicArn;
 
 use crate::event::Event;
 use crate::model::{BusKey, PRINCIPAL, RuleKey, SERVICE, TargetRow};
-use crate::rules::path::JsonPath;
 use crate::rules::template::Template;
 use crate::shapes::Target;
 
@@ -50,6 +50,7 @@ pub(crate) enum Destination {
     Function,
     LogGroup,
     Bus(BusKey),
+    Api,
 }
 
 #[derive(Debug)]
@@ -182,6 +183,11 @@ impl Destination {
                 .strip_prefix(prefix)
                 .filter(|name| !name.is_empty())
         };
+        if target.http_parameters.is_some() && name("api-destination/").is_none() {
+            return Err(format!(
+                "Parameter(s) HttpParameters not supported for target: {id}."
+            ));
+        }
         let destination = match arn.service {
             "sqs" => {
                 let group = target
@@ -224,10 +230,11 @@ impl Destination {
                 .map(|name| name.strip_suffix(":*").unwrap_or(name))
                 .filter(|name| !name.is_empty() && !name.contains([':', '*']))
                 .map(|_| Self::LogGroup),
+            "events" if name("api-destination/").is_some() => Some(Self::Api),
             "events" => BusKey::from_arn(arn.text).map(Self::Bus),
             service => {
                 return Err(format!(
-                    "{service} is not a supported service for a target. Use a queue, topic, stream, delivery stream, function, log group or event bus."
+                    "{service} is not a supported service for a target. Use a queue, topic, stream, delivery stream, function, log group, event bus or API destination."
                 ));
             }
         };

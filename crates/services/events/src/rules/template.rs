@@ -7,12 +7,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use levada_host::clock;
+use levada_host::expressions::JsonPath;
 use serde::de::IgnoredAny;
 
 use crate::event::Event;
 use crate::limits::TRANSFORMED_BYTES_MAX;
 use crate::model::RuleKey;
-use crate::rules::path::JsonPath;
 
 /// A parsed `InputTemplate`.
 #[derive(Debug)]

@@ -14,8 +14,8 @@ pub(super) const PAGE_ROWS: usize = 64;
 
 pub(super) struct RuleSummary {
     pub(super) key: RuleKey,
-    /// Whether the rule is enabled and has a schedule.
-    pub(super) is_scheduled: bool,
+    /// When the schedule was last changed, if the rule is enabled and has one.
+    pub(super) schedule_start_ms: Option<u64>,
     pub(super) target_uuids: Vec<String>,
     stored: Bytes,
 }
@@ -25,7 +25,8 @@ impl RuleSummary {
         let row: RuleRow = decode_row(RuleRow::KIND, name, &stored).ok()?;
         Some(Self {
             key: RuleKey::from_row_name(name)?,
-            is_scheduled: row.is_enabled() && row.schedule.is_some(),
+            schedule_start_ms: (row.is_enabled() && row.schedule.is_some())
+                .then_some(row.schedule_start_ms),
             target_uuids: row
                 .targets
                 .into_values()

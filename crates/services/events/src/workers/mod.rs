@@ -4,13 +4,14 @@ mod inventory;
 mod retry;
 mod scheduler;
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{Broker, RouteError};
 use levada_host::Host;
-use levada_worker::Supervisor;
+use levada_worker::{Supervisor, run_timers};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 use tracing::debug;
@@ -27,14 +28,16 @@ const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(300);
 
 pub(crate) async fn run(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible {
+    let timers = scheduler::RuleTimers(Arc::clone(host), Arc::clone(dispatcher));
     tokio::select! {
+        never = run_timers(host.broker(), timers) => never,
         never = reconcile(host, dispatcher) => never,
         never = flush_metrics(host, dispatcher) => never,
         never = clean_up_periodically(host.broker()) => never,
     }
 }
 
-/// Starts missing workers. Each worker exits by itself when its configuration is removed or its owner changes.
+/// Starts missing workers. A retry worker exits by itself when its configuration is removed or its owner changes.
 async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible {
     let broker = host.broker();
     let mut rounds = broker.catalog_rounds();
@@ -43,7 +46,7 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
     let mut retries = Supervisor::new(broker, "event-retries");
     loop {
         let leads_catalog = rounds.begin();
-        schedules.reap();
+        let mut scheduled = BTreeSet::new();
         retries.reap();
         dispatcher.rules.prune(broker);
         inventory.refresh(broker).await;
@@ -52,10 +55,14 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
                 yield_now().await;
             }
             let input = || (Arc::clone(host), Arc::clone(dispatcher), rule.key.clone());
-            if leads_catalog && rule.is_scheduled {
-                schedules.start(rule.key.arn(), (), input(), |(host, dispatcher, rule)| {
-                    scheduler::run(host, dispatcher, rule)
-                });
+            if leads_catalog && let Some(start_ms) = rule.schedule_start_ms {
+                scheduled.insert((rule.key.arn(), start_ms));
+                schedules.start(
+                    (rule.key.arn(), start_ms),
+                    (),
+                    input(),
+                    |(host, dispatcher, rule)| scheduler::start(host, dispatcher, rule),
+                );
             }
             for uuid in &rule.target_uuids {
                 let queue = retry_queue::find(broker, rule.key.bus.account, uuid);
@@ -71,6 +78,8 @@ async fn reconcile(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infallible
                 }
             }
         }
+        schedules.retain(|key, ()| scheduled.contains(key));
+        schedules.reap();
         sleep(RECONCILE_INTERVAL_MIN).await;
         rounds.next(RECONCILE_INTERVAL_MAX).await;
     }

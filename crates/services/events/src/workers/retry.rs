@@ -1,6 +1,7 @@
 //! Retries the events in a target's retry queue, and moves those that cannot be delivered to its dead-letter queue.
 //!
-//! The receive count of a message is the number of its retry. Each attempt uses the target's current settings.
+//! The receive count of a message is the number of its retry, or of its attempt for an API destination.
+//! Each attempt uses the target's current settings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,11 +25,14 @@ use crate::event::Event;
 use crate::limits::{EVENT_AGE_SECS_MAX, RETRIES_MAX};
 use crate::metrics::Counter;
 use crate::model::{RuleKey, SERVICE};
-use crate::rules::target::CompiledTarget;
+use crate::rules::target::{CompiledTarget, Destination};
 use crate::shapes::Target;
 
 /// With these delays, the default number of retries lasts slightly longer than the default maximum age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
+const RATE_LIMIT_WAIT: RetryPolicy =
+    RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(1))
+        .with_age(Duration::from_secs(3_600));
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The partition whose leader runs the queue's worker .
@@ -109,25 +113,29 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
         };
         let (event, settings) = (Arc::new(event), &target.row.settings);
         let mut failures = Failures {
-            count: message.receive_count,
+            count: message
+                .receive_count
+                .saturating_sub((error.code() == ErrorCode::NotAttempted).into()),
             age: Duration::from_millis(self.host.now_ms().saturating_sub(event.ingested_ms)),
             is_permanent: is_permanent(settings, error.code()),
         };
         if policy(settings, error.code()).next(failures).is_ok() {
-            self.count(Counter::Retried, target);
-            let Err(latest) = self
-                .dispatcher
-                .deliver(&self.host, target, &event, false)
-                .await
-            else {
+            if failures.count > 0 {
+                self.count(Counter::Retried, target);
+            }
+            let Err(latest) = self.attempt(target, &event).await else {
                 return Disposition::Settled(Settled::confirmed());
             };
+            if is_rate_limited(target, &latest) {
+                return Disposition::RetryAfter(Duration::ZERO);
+            }
             error = latest;
             failures.count += 1;
             failures.is_permanent = is_permanent(settings, error.code());
         }
         let retries = retries_max(settings).min(failures.count.saturating_sub(1));
-        policy(settings, error.code())
+        let requested = Duration::from_millis(error.retry_after_ms.unwrap_or(0));
+        match policy(settings, error.code())
             .retry_or_dead_letter(failures, |reason| {
                 self.give_up(
                     target,
@@ -136,10 +144,33 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
                 )
             })
             .await
+        {
+            Disposition::RetryAfter(delay) => Disposition::RetryAfter(delay.max(requested)),
+            settled => settled,
+        }
     }
 }
 
 impl Retries {
+    /// Waiting for the rate limit of an API destination does not count as an attempt.
+    async fn attempt(
+        &self,
+        target: &Arc<CompiledTarget>,
+        event: &Arc<Event>,
+    ) -> Result<(), DeliveryError> {
+        let should_wait = |error: &DeliveryError| {
+            is_rate_limited(target, error)
+                && !self.host.broker().shutdown().has_begun()
+                && self.current().as_ref() == Some(target)
+        };
+        RATE_LIMIT_WAIT
+            .run(
+                || self.dispatcher.deliver(&self.host, target, event, false),
+                should_wait,
+            )
+            .await
+    }
+
     async fn give_up(
         &self,
         target: &CompiledTarget,
@@ -198,6 +229,12 @@ impl Retries {
     }
 }
 
+fn is_rate_limited(target: &CompiledTarget, error: &DeliveryError) -> bool {
+    matches!(target.destination, Destination::Api)
+        && error.code() == ErrorCode::Throttling
+        && error.retry_after_ms.is_none()
+}
+
 fn retries_max(target: &Target) -> u32 {
     target
         .retry_policy
@@ -213,7 +250,10 @@ fn policy(target: &Target, code: ErrorCode) -> RetryPolicy {
         .as_ref()
         .and_then(|policy| policy.maximum_event_age_in_seconds);
     RETRY
-        .with_retries((code != ErrorCode::Internal).then(|| retries_max(target)))
+        .with_retries(
+            (!matches!(code, ErrorCode::Internal | ErrorCode::NotAttempted))
+                .then(|| retries_max(target)),
+        )
         .with_age(Duration::from_secs(
             age_secs.unwrap_or(EVENT_AGE_SECS_MAX).into(),
         ))
@@ -221,10 +261,16 @@ fn policy(target: &Target, code: ErrorCode) -> RetryPolicy {
 
 fn is_permanent(target: &Target, code: ErrorCode) -> bool {
     match code {
-        ErrorCode::InvalidJson | ErrorCode::InvalidParameter | ErrorCode::SecondHop => true,
+        ErrorCode::InvalidJson
+        | ErrorCode::InvalidParameter
+        | ErrorCode::SecondHop
+        | ErrorCode::RejectedByTarget => true,
         // AWS never retries these errors. Without a dead-letter queue that would lose the event.
         ErrorCode::NoResource | ErrorCode::NoPermissions => target.dead_letter_arn().is_some(),
-        ErrorCode::Internal | ErrorCode::Throttling | ErrorCode::FromTarget => false,
+        ErrorCode::Internal
+        | ErrorCode::Throttling
+        | ErrorCode::FromTarget
+        | ErrorCode::NotAttempted => false,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Fires a rule's schedule on the catalog's leader.
+//! Fires a rule's schedule when its timer is due. The rule's progress is stored separately, where earlier releases also read it.
 //!
 //! A node claims an occurrence with a conditional write, delivers it, and records its completion. Two nodes that both consider
 //! themselves the leader therefore cannot both fire. If the node fails in between, the claim expires and the occurrence is
@@ -8,18 +8,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Before, Broker, PutResult, RouteError};
+use levada_broker::{Admission, Before, Broker, PutResult, RouteError};
 use levada_host::Host;
 use levada_host::quotas::Reservation;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
+use levada_worker::{NextTimer, Timer, TimerHandler, Timers};
 use prost::Message;
 use tokio::time::sleep;
 use tracing::warn;
 
 use crate::delivery::dispatcher::Dispatcher;
 use crate::event::{Event, NewEvent};
-use crate::model::RuleKey;
+use crate::model::{BusKey, DEFAULT_BUS, RuleKey};
 use crate::rules::compiled::CompiledRule;
 
 /// The kind of the [`Progress`] rows in the shared store.
@@ -28,7 +29,7 @@ const KIND: &str = "events/schedule";
 const CLAIM_MS: u64 = 30_000;
 /// After an outage, every occurrence of this period fires. All older occurrences fire as one.
 const CATCH_UP_MS: u64 = 300_000;
-/// How often the local clock and catalog are checked.
+/// The delay between retries.
 const TICK: Duration = Duration::from_secs(1);
 /// How often a schedule checks whether its account is still full.
 const QUOTA_RETRY_MS: u64 = 5_000;
@@ -44,28 +45,45 @@ struct Progress {
     claimed_until_ms: u64,
 }
 
-/// Runs while the rule has an enabled schedule and this node leads the catalog.
-pub(super) async fn run(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: RuleKey) {
-    let broker = host.broker();
-    let mut rounds = broker.catalog_rounds();
-    let (mut start_ms, mut wake_ms) = (0, 0);
-    while rounds.begin()
-        && let Some(rule) = dispatcher.rules.rule(broker, &key)
-        && rule.schedule.is_some()
-    {
-        if start_ms != rule.schedule_start_ms {
-            (start_ms, wake_ms) = (rule.schedule_start_ms, 0);
-        }
+/// A timer's key is the name of a rule on the default bus.
+#[derive(Clone)]
+pub(super) struct RuleTimers(pub(super) Arc<Host>, pub(super) Arc<Dispatcher>);
+
+impl TimerHandler for RuleTimers {
+    const KIND: &'static str = "rule-timers";
+
+    async fn fire(&self, timer: Timer<'_>) -> Result<NextTimer, RouteError> {
+        let key = BusKey::new(timer.account, timer.region, DEFAULT_BUS).rule(timer.key);
+        Ok(match fire_if_due(&self.0, &self.1, &key).await? {
+            u64::MAX => NextTimer::Delete,
+            next_ms => NextTimer::At(next_ms.max(self.0.now_ms()), Bytes::new()),
+        })
+    }
+}
+
+/// Makes the rule's timer due, and then stays idle. Until an upgraded cluster supports timers, it fires the rule itself.
+pub(super) async fn start(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: RuleKey) {
+    // The rule was admitted, and must fire even if its account is full.
+    let broker = &host.broker().with_admission(Admission::Always);
+    let timers = Timers {
+        broker,
+        kind: RuleTimers::KIND,
+        account: key.bus.account,
+        region: &key.bus.region,
+    };
+    let mut wake_ms = 0;
+    while !(Timers::are_supported(broker) && timers.set(&key.name, broker.now_ms()).await.is_ok()) {
         if broker.now_ms() >= wake_ms && !host.process.is_draining() {
             match fire_if_due(&host, &dispatcher, &key).await {
                 Ok(next_ms) => wake_ms = next_ms,
                 Err(error) => {
-                    warn!(%error, rule = %rule.arn, "failed to run a schedule; it will be retried")
+                    warn!(%error, rule = key.arn(), "failed to run a schedule; it will be retried")
                 }
             }
         }
         sleep(TICK).await;
     }
+    std::future::pending().await
 }
 
 /// Fires at most one occurrence, and returns when to check again.
@@ -79,7 +97,7 @@ async fn fire_if_due(
     let stored = broker.get_shared(KIND, &name).await?;
     let progress = Progress::decode(stored.clone().unwrap_or_default()).unwrap_or_default();
     let Some(rule) = dispatcher.rules.rule(broker, key) else {
-        return Ok(0);
+        return Ok(u64::MAX);
     };
     let next = rule
         .schedule

@@ -2,6 +2,7 @@
 
 use levada_broker::{Queue, Stream};
 use levada_host::auth::access::{AccessRequest, denial};
+use levada_host::auth::resource::Arn;
 use levada_host::{Caller, Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::LATEST;
@@ -262,6 +263,18 @@ impl<'a> Authorizer<'a> {
             .queues()?
             .check_key(host, caller, queue)
             .map_err(|error| invalid(error.message))
+    }
+
+    /// Like [`Self::source_queue`], for a table's stream. It has no policy, so only its own account can read it.
+    pub(super) fn source_table(&self, stream: &Arn<'_>) -> Result<(), Failure> {
+        let request = AccessRequest {
+            owner: stream.account,
+            ..self.request("dynamodb:GetRecords", stream.text)
+        };
+        self.host
+            .access
+            .check(self.caller, None, request)
+            .map_err(|_| source_denied("GetRecords on DynamoDB"))
     }
 
     /// Like [`Self::source_queue`], for a stream.

@@ -29,6 +29,9 @@ pub(super) fn starting_position(
         (Some(_), _) if is_queue => Err(invalid(
             "StartingPosition is not valid for SQS event sources.",
         )),
+        (Some(EventSourcePosition::AtTimestamp), _) if source == SourceKind::Table => Err(invalid(
+            "Unsupported starting position for a DynamoDB stream. Use TRIM_HORIZON or LATEST.",
+        )),
         (Some(EventSourcePosition::AtTimestamp), Some(time)) => {
             Ok(StartingPosition::At(time.as_millis()))
         }

@@ -2,6 +2,9 @@
 
 use levada_host::Failure;
 use levada_host::auth::cross_account::requester;
+use levada_host::auth::resource::Arn;
+use levada_host::remote::is_remote;
+use levada_host::table_streams::TableStream;
 use levada_shapes::Convert as _;
 use levada_types::QueueArn;
 use levada_wire::kinesis::{ConsumerArn, StreamArn};
@@ -41,6 +44,20 @@ struct Source {
 
 impl Source {
     async fn authorize(call: &Call<'_>, arn: &str) -> Result<Self, Failure> {
+        if is_remote(arn) {
+            return Err(invalid("Only pipes can read from remote endpoints."));
+        }
+        if let Some(arn) = Arn::parse(arn).filter(|arn| arn.service == "dynamodb") {
+            call.auth.source_table(&arn)?;
+            call.broker.catch_up_catalog().await?;
+            let table = TableStream::find(call.broker, &arn)
+                .ok_or_else(|| invalid(format!("Stream not found: {}", arn.text)))?;
+            return Ok(Self {
+                kind: SourceKind::Table,
+                id: table.feed.stream,
+                visibility_timeout_secs: None,
+            });
+        }
         if let Ok(arn) = arn.parse::<QueueArn>() {
             let queue = call.broker.find_queue(arn.account, &arn.region, &arn.name);
             let queue = queue.await?.ok_or_else(|| invalid(NO_QUEUE))?;

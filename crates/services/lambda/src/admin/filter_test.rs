@@ -57,10 +57,12 @@ pub(super) async fn run(host: &Host, key: &ResourceKey, request: &Request) -> Ad
 
 /// `text` is the payload, or a whole record with an `eventSource` and the payload as a string.
 fn filter_input(source: SourceKind, text: &str, budget: &Budget) -> Option<Value> {
-    let member = if source == SourceKind::Queue {
-        "body"
-    } else {
-        "data"
+    let member = match source {
+        SourceKind::Queue => "body",
+        SourceKind::Stream | SourceKind::Consumer => "data",
+        SourceKind::Table => {
+            return filters::whole_event(text, budget).or_else(|| Some(text.into()));
+        }
     };
     if let Some(Value::Object(mut record)) = bounded_json::parse(text.as_bytes())
         && record.contains_key("eventSource")

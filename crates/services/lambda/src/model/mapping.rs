@@ -22,6 +22,8 @@ pub(crate) enum SourceKind {
     Stream,
     /// A stream's registered consumer.
     Consumer,
+    /// A table's stream.
+    Table,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,7 +9,9 @@ use levada_broker::{Broker, Document, DropReason};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, INVOCATION};
 use levada_host::expressions::Budget;
+use levada_host::table_streams::TableStream;
 use levada_host::trace::{Rejection, SpanContext};
+use levada_wire::kinesis::ShardId;
 use levada_worker::{ConfigSource, Settled};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -42,6 +44,8 @@ pub(crate) struct MappingConfig {
     pub(crate) function: Function,
     pub(crate) mapping: Mapping,
     pub(crate) filters: Filters,
+    /// The source, if it is a table's stream.
+    pub(crate) table: Option<TableStream>,
     /// The execution role of the mapped version, or else the account's root.
     pub(crate) identity_arn: String,
     /// The name of the mapping's catalog row.
@@ -129,10 +133,10 @@ impl WorkerContext {
         error: Option<ErrorKind>,
         records: usize,
     ) {
-        let source = if config.mapping.source == SourceKind::Queue {
-            "sqs"
-        } else {
-            "kinesis"
+        let source = match config.mapping.source {
+            SourceKind::Queue => "sqs",
+            SourceKind::Stream | SourceKind::Consumer => "kinesis",
+            SourceKind::Table => "dynamodb",
         };
         self.host.deliveries.count(source, SERVICE, error, records);
     }
@@ -207,6 +211,7 @@ impl MappingConfig {
             key,
             function,
             filters: Filters::of(&mapping.filters),
+            table: TableStream::with_id(broker, mapping.source_id),
             mapping,
             row: row.to_owned(),
             versions: (mapping_version, function_version),
@@ -221,6 +226,12 @@ impl MappingConfig {
             return Some(self);
         }
         Self::load(broker, &self.row).filter(|current| current.key == self.key)
+    }
+
+    pub(crate) fn shard_id(&self, number: u32) -> String {
+        self.table
+            .as_ref()
+            .map_or_else(|| ShardId(number.into()).to_string(), TableStream::shard_id)
     }
 
     /// The worker groups for the next invocation. A weighted alias chooses at random.

@@ -237,11 +237,11 @@ async fn send_record(
 
 fn bus_event(key: &ResourceKey, bus_arn: &str, event: &StoredEvent) -> BusEvent {
     BusEvent::New {
-        source: "lambda",
+        source: "lambda".into(),
         detail_type: if event.condition == SUCCESS {
-            "Lambda Function Invocation Result - Success"
+            "Lambda Function Invocation Result - Success".into()
         } else {
-            "Lambda Function Invocation Result - Failure"
+            "Lambda Function Invocation Result - Failure".into()
         },
         resources: vec![
             bus_arn.to_owned(),

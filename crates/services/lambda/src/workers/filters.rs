@@ -54,6 +54,13 @@ impl Filters {
     }
 }
 
+/// The input of the patterns for a record without embedded content. `None` if it is too complex.
+pub(crate) fn whole_event(json: &str, budget: &Budget) -> Option<Value> {
+    budget
+        .spend(RECORD_COST + json.len() * CONTENT_BYTE_COST)
+        .then(|| bounded_json::parse(json.as_bytes()))?
+}
+
 /// The input of the patterns: `record` with `content` as its `member`. Content that is a JSON object is parsed. `None` if that is
 /// too complex.
 pub(crate) fn event(

@@ -168,7 +168,9 @@ async fn run_mapping((cx, updates, uuid, source): (WorkerContext, Updates, Strin
     let pool = Arc::clone(&cx.pool);
     match source {
         SourceKind::Queue => queue_poller::run(cx, updates).await,
-        SourceKind::Stream | SourceKind::Consumer => stream_poller::run(cx, updates).await,
+        SourceKind::Stream | SourceKind::Consumer | SourceKind::Table => {
+            stream_poller::run(cx, updates).await
+        }
     }
     pool.end_mapping(&uuid);
 }

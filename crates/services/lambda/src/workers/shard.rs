@@ -10,7 +10,6 @@ use futures::future::join_all;
 use levada_broker::{DropReason, RouteError, ShardRead};
 use levada_engine::proto::{Record, ShardRow};
 use levada_host::delivery;
-use levada_wire::kinesis::ShardId;
 use levada_worker::{BatchLimit, ConfigSource as _, Settled, ShardSource, Worker};
 use tokio::sync::Mutex;
 use tracing::warn;
@@ -66,6 +65,7 @@ impl From<RouteError> for Exit {
 pub(crate) struct Shard {
     pub(crate) cx: WorkerContext,
     pub(crate) watch: ConfigWatch,
+    id: String,
     row: ShardRow,
     shard_count: usize,
     pub(crate) checkpoint: Mutex<Checkpoint>,
@@ -79,7 +79,15 @@ pub(crate) async fn run(
     checkpoint: Checkpoint,
     shard_count: usize,
 ) -> Exit {
+    let Some(id) = updates
+        .borrow()
+        .as_ref()
+        .map(|config| config.shard_id(row.number))
+    else {
+        return Exit::Stopped;
+    };
     let shard = Shard {
+        id,
         watch: ConfigWatch(cx.clone(), updates),
         cx,
         row,
@@ -333,7 +341,7 @@ impl Shard {
     }
 
     pub(crate) fn id(&self) -> String {
-        ShardId(self.row.number.into()).to_string()
+        self.id.clone()
     }
 
     /// Runs the function on a batch once.

@@ -13,7 +13,7 @@ use levada_engine::proto::{self, ShardRow};
 use levada_host::Host;
 use levada_host::expressions::Budget;
 use levada_host::trace::{SpanContext, StepKind};
-use levada_wire::kinesis::{ShardId, aggregated};
+use levada_wire::kinesis::aggregated;
 use levada_worker::{Failures, RetryPolicy};
 use serde::Serialize;
 use serde_json::Value;
@@ -27,7 +27,8 @@ use crate::workers::context::MappingConfig;
 use crate::workers::filters;
 use crate::workers::invocation_record::{RecordHeader, RequestContext, ResponseContext};
 use crate::workers::stream_event::{
-    BatchInfo, EventRecord, FailureRecord, KinesisData, StreamEvent, TimeWindowInfo, WindowContext,
+    BatchInfo, EventRecord, FailureRecord, KinesisData, SourceBatch, SourceRecord, StreamEvent,
+    TimeWindowInfo, WindowContext,
 };
 
 /// The delays between attempts with the same batch.
@@ -57,8 +58,11 @@ impl Record {
         &'a self,
         config: &'a MappingConfig,
         shard: &str,
-    ) -> EventRecord<'a> {
-        self.event_with(config, shard, &self.key, &self.data)
+    ) -> SourceRecord<'a> {
+        match &config.table {
+            Some(table) => SourceRecord::Table(table.event(self.position, self.at_ms, &self.data)),
+            None => SourceRecord::Stream(self.event_with(config, shard, &self.key, &self.data)),
+        }
     }
 
     fn event_with<'a>(
@@ -100,6 +104,9 @@ impl Record {
             #[serde(flatten)]
             kinesis: &'a KinesisData<'a>,
         }
+        if config.table.is_some() {
+            return filters::whole_event(&to_json(&self.to_event(config, shard)), budget);
+        }
         let record = &self.event_with(config, shard, &self.key, &[]);
         let kinesis = &record.kinesis;
         let record = serde_json::to_value(Flattened { record, kinesis }).unwrap_or_default();
@@ -129,13 +136,17 @@ impl Batcher {
         let (shard, row) = (row.number, row.clone());
         // As on AWS, only a consumer's mapping deaggregates.
         let is_consumer = config.mapping.source == SourceKind::Consumer;
+        let table = config.table.clone();
         let records = records.into_iter().flat_map(move |record| {
             let (position, at_ms) = (record.position, record.sent_at);
             // Only the first user record of an aggregate is traced.
             let mut span = record.span_context();
-            let number: Arc<str> = levada_host::sequence_number(&row, position)
-                .to_string()
-                .into();
+            let number: Arc<str> = match &table {
+                Some(table) => table.sequence_number(position).into(),
+                None => levada_host::sequence_number(&row, position)
+                    .to_string()
+                    .into(),
+            };
             let parts = is_consumer.then(|| aggregated::user_records(&record.payload));
             let parts = parts
                 .flatten()
@@ -159,7 +170,7 @@ impl Batcher {
         let records: Box<dyn Iterator<Item = Record> + Send> = Box::new(records);
         Self {
             config: Arc::clone(config),
-            shard: ShardId(shard.into()).to_string(),
+            shard: config.shard_id(shard),
             records: records.peekable(),
             failed,
         }
@@ -219,7 +230,10 @@ impl Batcher {
                     (batch.attempts, last) = (failed.attempts, failed.to);
                 }
             }
-            bytes += overhead + record.content_bytes();
+            bytes += match config.table {
+                Some(_) => to_json(&record.to_event(config, &self.shard)).len() + 1,
+                None => overhead + record.content_bytes(),
+            };
             if let Some(first) = batch.records.first()
                 && (bytes > BATCH_EVENT_BYTES_MAX
                     || record.position > last
@@ -326,17 +340,21 @@ impl Batch {
                 function_error: Some(self.is_function_error.then_some("Unhandled")),
             }),
         };
+        let (source_batch, time): (fn(_) -> _, fn(_) -> _) = match config.table {
+            Some(_) => (SourceBatch::Table, levada_host::clock::iso),
+            None => (SourceBatch::Stream, iso_time),
+        };
         to_json(&FailureRecord {
             header,
-            batch_info: BatchInfo {
+            batch_info: source_batch(BatchInfo {
                 shard_id: shard,
                 start_sequence_number: first.map(|record| &*record.number),
                 end_sequence_number: last.map(|record| &*record.number),
-                approximate_arrival_of_first_record: first.map(|record| iso_time(record.at_ms)),
-                approximate_arrival_of_last_record: last.map(|record| iso_time(record.at_ms)),
+                approximate_arrival_of_first_record: first.map(|record| time(record.at_ms)),
+                approximate_arrival_of_last_record: last.map(|record| time(record.at_ms)),
                 batch_size: self.records.len(),
                 stream_arn: &config.mapping.source_arn,
-            },
+            }),
             time_window_info: window.as_ref().map(|context| TimeWindowInfo {
                 window: context.window.clone(),
             }),

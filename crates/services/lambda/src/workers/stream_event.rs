@@ -1,5 +1,6 @@
 //! The events that a stream's mapping sends to its function, and the records that it sends to its failure destination.
 
+use levada_host::table_streams::ChangeEvent;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -8,7 +9,7 @@ use crate::workers::invocation_record::RecordHeader;
 #[derive(Serialize)]
 pub(crate) struct StreamEvent<'a> {
     #[serde(rename = "Records")]
-    pub(crate) records: Vec<EventRecord<'a>>,
+    pub(crate) records: Vec<SourceRecord<'a>>,
     #[serde(flatten)]
     pub(crate) window: Option<WindowContext>,
 }
@@ -38,6 +39,21 @@ pub(crate) struct KinesisData<'a> {
     pub(crate) approximate_arrival_timestamp: f64,
 }
 
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum SourceRecord<'a> {
+    Stream(EventRecord<'a>),
+    Table(ChangeEvent<'a>),
+}
+
+#[derive(Serialize)]
+pub(crate) enum SourceBatch<'a> {
+    #[serde(rename = "KinesisBatchInfo")]
+    Stream(BatchInfo<'a>),
+    #[serde(rename = "DDBStreamBatchInfo")]
+    Table(BatchInfo<'a>),
+}
+
 /// The members that a tumbling window adds to an event.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,8 +78,8 @@ pub(crate) struct WindowBounds {
 pub(crate) struct FailureRecord<'a> {
     #[serde(flatten)]
     pub(crate) header: RecordHeader<'a>,
-    #[serde(rename = "KinesisBatchInfo")]
-    pub(crate) batch_info: BatchInfo<'a>,
+    #[serde(flatten)]
+    pub(crate) batch_info: SourceBatch<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) time_window_info: Option<TimeWindowInfo>,
     /// The failed event. Only buckets receive it.

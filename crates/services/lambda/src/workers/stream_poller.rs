@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{DropReason, RouteError, Stream, decode_row};
+use levada_broker::{DropReason, RouteError, Stream};
 use levada_engine::proto::ShardRow;
-use levada_worker::ClosedShards;
+use levada_worker::ExpiredShards;
 use tokio::task::{JoinError, JoinSet};
 use tracing::debug;
 
@@ -19,8 +19,6 @@ use crate::workers::shard::Exit;
 /// The interval while the catalog is unchanged.
 const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The name of the checkpoint that holds a mapping's [`ClosedShards`].
-const CLOSED_SHARDS: &str = "closed";
 
 /// Runs until the mapping stops and its batches in flight have finished.
 pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
@@ -80,8 +78,7 @@ struct Shards {
     running: BTreeSet<u32>,
     finished: BTreeSet<u32>,
     rewound: u64,
-    /// As last stored. `None` until it is loaded.
-    closed: Option<ClosedShards>,
+    expired: ExpiredShards,
     tasks: JoinSet<(u32, Exit)>,
 }
 
@@ -135,41 +132,24 @@ impl Shards {
         stream: &Stream,
     ) -> Result<(), RouteError> {
         let (broker, mapping) = (&cx.broker, &config.mapping);
-        let plan = |previous: &ClosedShards| {
-            let mut expired = previous.expired(stream);
-            expired.retain(|shard, _| !self.running.contains(shard));
-            let is_unread =
-                |shard, _| !self.finished.contains(&shard) && !expired.contains_key(&shard);
-            (previous.updated(stream, is_unread), expired)
-        };
-        if self
-            .closed
-            .as_ref()
-            .is_some_and(|previous| plan(previous).0 == *previous)
-        {
-            return Ok(());
-        }
-        let stored = broker.checkpoint(&mapping.uuid, CLOSED_SHARDS).await?;
-        let previous = stored
-            .as_ref()
-            .map(|stored| decode_row("checkpoint of mapping", &mapping.uuid, stored))
-            .transpose()?
-            .unwrap_or_default();
-        let (closed, expired) = plan(&previous);
-        for (shard, end) in expired {
+        let count = |shard, end: u64| async move {
             let next = Checkpoint::find(broker, mapping, shard)
                 .await?
                 .progress
                 .next;
             let unread = end.saturating_sub(next.max(1));
             broker.count_dropped(SERVICE, &config.key.arn(), DropReason::Expired, unread);
-        }
-        let value = serde_json::to_vec(&closed).unwrap_or_default().into();
-        let is_stored = closed == previous
-            || broker
-                .set_checkpoint(&mapping.uuid, CLOSED_SHARDS, value, stored)
-                .await?;
-        self.closed = is_stored.then_some(closed);
-        Ok(())
+            Ok(())
+        };
+        self.expired
+            .update(
+                broker,
+                &mapping.uuid,
+                stream,
+                &self.running,
+                &self.finished,
+                count,
+            )
+            .await
     }
 }

@@ -221,8 +221,8 @@ impl Notifier<'_> {
             let (detail_type, detail) = event.bus_event(&envelope);
             Record {
                 event: Some(BusEvent::New {
-                    source: "aws.s3",
-                    detail_type,
+                    source: "aws.s3".into(),
+                    detail_type: detail_type.into(),
                     resources: vec![bucket_arn.clone()],
                 }),
                 time_ms: Some(blob.modified_at),

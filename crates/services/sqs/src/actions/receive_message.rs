@@ -86,7 +86,7 @@ pub(crate) async fn receive_for_function(
     let received = cx.broker.receive(queue, options).await?;
     count(cx.broker, queue, received.messages.len());
     trace::received(&cx, queue, &received.messages, None, || {
-        "an event source mapping".to_owned()
+        "an event source mapping or pipe".to_owned()
     });
     let handles = Handles::of(host);
     let stored = stored_messages(&cx, queue, &received.messages).await?;

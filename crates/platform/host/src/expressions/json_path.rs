@@ -62,8 +62,25 @@ impl JsonPath {
         scanner.selected.pop().map(Cow::Borrowed)
     }
 
+    /// The elements of an array, which must be valid and have no whitespace.
+    pub fn elements(json: &str) -> Vec<&str> {
+        let mut scanner = Scanner {
+            json,
+            position: 0,
+            selected: Vec::new(),
+        };
+        scanner.visit(&[Step::Wildcard]);
+        scanner.selected
+    }
+
+    /// The value of a dynamic parameter: the selected text if `parameter` is a path, or else the parameter itself.
+    pub fn resolve(parameter: &str, json: &str) -> Option<String> {
+        Self::parse(parameter)
+            .map_or_else(|| Some(parameter.to_owned()), |path| path.select_text(json))
+    }
+
     /// Like [`Self::select`], but returns the content of a string.
-    pub(crate) fn select_text(&self, json: &str) -> Option<String> {
+    pub fn select_text(&self, json: &str) -> Option<String> {
         let value = self.select(json)?;
         let text = serde_json::from_str::<String>(&value);
         Some(text.unwrap_or_else(|_| value.into_owned())).filter(|text| !text.is_empty())

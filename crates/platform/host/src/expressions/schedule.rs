@@ -163,7 +163,7 @@ fn expand_wrapping_ranges(field: &str, min: usize, max: usize, names: &[&str]) -
 
 #[cfg(test)]
 mod tests {
-    use levada_host::clock;
+    use crate::clock;
     use proptest::prelude::*;
 
     use super::*;

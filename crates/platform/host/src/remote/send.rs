@@ -1,0 +1,243 @@
+//! Sends records to a remote queue, topic or stream. A record counts as delivered only if the response confirms its entry.
+
+use std::collections::BTreeMap;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use futures::future::join_all;
+use levada_client::xml::Element;
+use levada_wire::message::MessageAttributeValue;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::Resource;
+use crate::delivery::{DeliveryError, DeliveryResult, ErrorKind, Record};
+
+/// The smallest limits of the three batch actions. A larger record is sent alone.
+const BATCH_RECORDS_MAX: usize = 10;
+const BATCH_BYTES_MAX: usize = 256 * 1024;
+
+/// The result of a request, and that of each entry.
+type BatchResult = Result<Vec<DeliveryResult>, DeliveryError>;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct MessageEntry<'a> {
+    id: String,
+    message_body: &'a str,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    message_attributes: BTreeMap<&'a str, BTreeMap<&'static str, String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message_group_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message_deduplication_id: Option<&'a str>,
+}
+
+impl<'a> MessageEntry<'a> {
+    fn all(records: &'a [Record]) -> Result<Vec<Self>, DeliveryError> {
+        let entry = |(id, record): (usize, &'a Record)| {
+            let parameters = record.parameters.as_deref();
+            Ok(Self {
+                id: id.to_string(),
+                message_body: str::from_utf8(&record.body)
+                    .map_err(|_| ErrorKind::Invalid.error("The record is not UTF-8 text."))?,
+                message_attributes: record
+                    .attributes
+                    .iter()
+                    .map(|(name, value)| (name.as_str(), attribute_members(value)))
+                    .collect(),
+                message_group_id: parameters.and_then(|parameters| parameters.group_id.as_deref()),
+                message_deduplication_id: parameters
+                    .and_then(|parameters| parameters.deduplication_id.as_deref()),
+            })
+        };
+        records.iter().enumerate().map(entry).collect()
+    }
+}
+
+fn attribute_members(attribute: &MessageAttributeValue) -> BTreeMap<&'static str, String> {
+    let value = match &attribute.binary_value {
+        Some(bytes) => ("BinaryValue", BASE64_STANDARD.encode(bytes)),
+        None => (
+            "StringValue",
+            attribute.string_value.clone().unwrap_or_default(),
+        ),
+    };
+    BTreeMap::from([("DataType", attribute.data_type.clone()), value])
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct BatchResponse {
+    successful: Vec<EntryResponse>,
+    failed: Vec<EntryResponse>,
+    /// Kinesis lists all entries in order.
+    records: Vec<EntryResponse>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct EntryResponse {
+    id: String,
+    sequence_number: Option<String>,
+    #[serde(alias = "ErrorCode")]
+    code: String,
+    #[serde(alias = "ErrorMessage")]
+    message: String,
+}
+
+impl Resource<'_> {
+    /// Returns a result for each record. They can arrive in any order.
+    pub(crate) async fn send(&self, records: &[Record]) -> Vec<DeliveryResult> {
+        let largest = records
+            .iter()
+            .map(|record| record.body.len())
+            .fold(1, usize::max);
+        let batches = records.chunks((BATCH_BYTES_MAX / largest).clamp(1, BATCH_RECORDS_MAX));
+        join_all(batches.map(|batch| self.send_batch(batch)))
+            .await
+            .concat()
+    }
+
+    async fn send_batch(&self, records: &[Record]) -> Vec<DeliveryResult> {
+        match self.request(records).await {
+            Ok(results) => results,
+            // One record can make the endpoint reject the whole request.
+            Err(error) if error.kind == ErrorKind::Invalid && records.len() > 1 => {
+                let results = join_all(records.chunks(1).map(|record| self.request(record))).await;
+                results
+                    .into_iter()
+                    .map(|result| result?.remove(0))
+                    .collect()
+            }
+            Err(error) => vec![Err(error); records.len()],
+        }
+    }
+
+    async fn request(&self, records: &[Record]) -> BatchResult {
+        match self.arn.service {
+            "sqs" => {
+                self.call_queue_batch("SendMessageBatch", &MessageEntry::all(records)?)
+                    .await
+            }
+            "sns" => self.publish(&MessageEntry::all(records)?).await,
+            _ => self.put_records(records).await,
+        }
+    }
+
+    /// The ID of each entry must be its index.
+    pub(super) async fn call_queue_batch(
+        &self,
+        action: &str,
+        entries: &[impl Serialize + Sync],
+    ) -> BatchResult {
+        let response = self
+            .call(
+                action,
+                json!({"QueueUrl": self.queue_url(), "Entries": entries}),
+            )
+            .await?;
+        Ok(self.results(&response, entries.len()))
+    }
+
+    fn results(&self, response: &BatchResponse, count: usize) -> Vec<DeliveryResult> {
+        let result = |id: String| match response.failed.iter().find(|entry| entry.id == id) {
+            Some(entry) => Err(self.error(&entry.code, &entry.message)),
+            None if response.successful.iter().any(|entry| entry.id == id) => Ok(None),
+            None => Err(self.unexpected_response()),
+        };
+        (0..count).map(|index| result(index.to_string())).collect()
+    }
+
+    async fn publish(&self, entries: &[MessageEntry<'_>]) -> BatchResult {
+        let body = self
+            .post(
+                &[("content-type", "application/x-www-form-urlencoded")],
+                publish_form(&self.native_arn(), entries).into(),
+            )
+            .await?;
+        let xml = Element::parse(&String::from_utf8_lossy(&body)).unwrap_or_default();
+        let [successful, failed] = ["Successful", "Failed"].map(|name| {
+            let members = xml
+                .all(name)
+                .into_iter()
+                .flat_map(|list| list.all("member"));
+            members
+                .map(|member| {
+                    let [id, code, message] =
+                        ["Id", "Code", "Message"].map(|name| member.text(name).unwrap_or_default());
+                    EntryResponse {
+                        id,
+                        code,
+                        message,
+                        sequence_number: None,
+                    }
+                })
+                .collect()
+        });
+        Ok(self.results(
+            &BatchResponse {
+                successful,
+                failed,
+                records: Vec::new(),
+            },
+            entries.len(),
+        ))
+    }
+
+    async fn put_records(&self, records: &[Record]) -> BatchResult {
+        let entries: Vec<_> = records.iter().map(|record| json!({"Data": BASE64_STANDARD.encode(&record.body), "PartitionKey": record.key})).collect();
+        let response: BatchResponse = self
+            .call(
+                "PutRecords",
+                json!({"StreamARN": self.native_arn(), "Records": entries}),
+            )
+            .await?;
+        if response.records.len() != records.len() {
+            return Err(self.unexpected_response());
+        }
+        let result = |entry: EntryResponse| {
+            entry
+                .sequence_number
+                .map(|_| None)
+                .ok_or_else(|| self.error(&entry.code, &entry.message))
+        };
+        Ok(response.records.into_iter().map(result).collect())
+    }
+}
+
+fn publish_form(topic_arn: &str, entries: &[MessageEntry<'_>]) -> String {
+    let mut form = form_urlencoded::Serializer::new(String::new());
+    form.extend_pairs([
+        ("Action", "PublishBatch"),
+        ("Version", "2010-03-31"),
+        ("TopicArn", topic_arn),
+    ]);
+    for (entry, number) in entries.iter().zip(1_usize..) {
+        let mut add = |name: &str, value: Option<&str>| {
+            form.extend_pairs(value.map(|value| {
+                (
+                    format!("PublishBatchRequestEntries.member.{number}.{name}"),
+                    value,
+                )
+            }));
+        };
+        add("Id", Some(&entry.id));
+        add("Message", Some(entry.message_body));
+        add("MessageGroupId", entry.message_group_id);
+        add("MessageDeduplicationId", entry.message_deduplication_id);
+        for ((name, members), number) in entry.message_attributes.iter().zip(1_usize..) {
+            add(
+                &format!("MessageAttributes.entry.{number}.Name"),
+                Some(name),
+            );
+            for (member, value) in members {
+                add(
+                    &format!("MessageAttributes.entry.{number}.Value.{member}"),
+                    Some(value),
+                );
+            }
+        }
+    }
+    form.finish()
+}

@@ -1,0 +1,226 @@
+//! The streams of tables' change feeds, in the form in which DynamoDB Streams, functions and pipes present them (ADR 80).
+
+use std::sync::Arc;
+
+use levada_broker::{Broker, Stream};
+use levada_engine::CHANGE_FEED_REGION;
+use levada_engine::proto::{ChangeFeed, ItemChange, KeySchema, ShardRow};
+use levada_types::attribute::{decode_item, item_size};
+use levada_types::{AccountId, Region};
+use levada_wire::dynamodb::value::EncodedItem;
+use levada_wire::message::deduplication::hash;
+use prost::Message as _;
+use serde::Serialize;
+
+use crate::auth::resource::Arn;
+use crate::clock;
+use crate::delivery::Sender;
+
+/// Delivers changes to Kinesis destinations.
+pub const SENDER: Sender = Sender::with_role("dynamodb");
+
+/// The stream of one change feed.
+#[derive(Clone, Debug)]
+pub struct TableStream {
+    /// The internal stream.
+    pub stream: Arc<Stream>,
+    /// Its only shard.
+    pub shard: ShardRow,
+    /// The feed's settings.
+    pub feed: ChangeFeed,
+    /// The table's key.
+    pub key: KeySchema,
+    /// The table's region.
+    pub region: Region,
+    /// The table's name.
+    pub table: String,
+    /// The creation time, which distinguishes the streams of a table.
+    pub label: String,
+}
+
+impl TableStream {
+    /// `None` for any other stream, and once a closed stream has expired.
+    pub fn new(stream: Arc<Stream>) -> Option<Self> {
+        let (source, mut name) = (stream.row.table.clone()?, stream.row.name.split(':'));
+        Some(Self {
+            shard: stream.row.shards.first()?.clone(),
+            feed: source.feed?,
+            key: source.key?,
+            region: name.next()?.parse().ok()?,
+            table: name.next()?.to_owned(),
+            label: clock::iso_ms(name.next()?.parse().ok()?).replace('Z', ""),
+            stream,
+        })
+    }
+
+    /// The stream with this ID in the local catalog.
+    pub fn with_id(broker: &Broker, id: u64) -> Option<Self> {
+        Self::new(broker.numbered_stream(id)?)
+    }
+
+    /// The streams of a region or of one table, including closed ones and those of Kinesis destinations. Those of a table are in
+    /// order of creation.
+    pub fn list(
+        broker: &Broker,
+        account: AccountId,
+        region: &Region,
+        table: Option<&str>,
+    ) -> Vec<Self> {
+        let prefix = table.map_or_else(
+            || format!("{region}:"),
+            |table| format!("{region}:{table}:"),
+        );
+        let next = |after: &str| {
+            broker
+                .streams(account, &CHANGE_FEED_REGION.parse().ok()?, Some(after), 1)
+                .pop()
+                .filter(|stream| stream.row.name.starts_with(&prefix))
+        };
+        std::iter::successors(next(&prefix), |stream| next(&stream.row.name))
+            .map(Arc::new)
+            .filter_map(Self::new)
+            .collect()
+    }
+
+    /// The stream with this ARN in the local catalog.
+    pub fn find(broker: &Broker, arn: &Arn<'_>) -> Option<Self> {
+        let streams = Self::list(
+            broker,
+            arn.account,
+            &arn.region,
+            Some(arn.resource.split('/').nth(1)?),
+        );
+        streams
+            .into_iter()
+            .find(|stream| stream.is_public() && stream.arn() == arn.text)
+    }
+
+    /// False for the stream behind a Kinesis destination.
+    pub const fn is_public(&self) -> bool {
+        self.feed.destination.is_empty()
+    }
+
+    /// The table's ARN.
+    pub fn table_arn(&self) -> String {
+        let Self { region, table, .. } = self;
+        format!(
+            "arn:{}:dynamodb:{region}:{}:table/{table}",
+            region.partition(),
+            self.stream.account
+        )
+    }
+
+    /// The stream's ARN.
+    pub fn arn(&self) -> String {
+        format!("{}/stream/{}", self.table_arn(), self.label)
+    }
+
+    /// The `StreamViewType`.
+    pub const fn view_type(&self) -> &'static str {
+        match (self.feed.has_new_image, self.feed.has_old_image) {
+            (true, true) => "NEW_AND_OLD_IMAGES",
+            (true, false) => "NEW_IMAGE",
+            (false, true) => "OLD_IMAGE",
+            (false, false) => "KEYS_ONLY",
+        }
+    }
+
+    /// The shard's ID.
+    pub fn shard_id(&self) -> String {
+        format!(
+            "shardId-{:020}-{:08x}",
+            self.shard.opened_at, self.shard.log as u32
+        )
+    }
+
+    /// A leading 1, 13 digits of the restore epoch, and 20 digits of the position.
+    pub fn sequence_number(&self, position: u64) -> String {
+        format!("1{:013}{position:020}", self.shard.epoch_of(position))
+    }
+
+    /// The epoch and the position in a sequence number.
+    pub fn parse_sequence_number(text: &str) -> Option<(u64, u64)> {
+        let (epoch, position) = text
+            .strip_prefix('1')?
+            .split_at_checked(13)
+            .filter(|(_, position)| position.len() == 20)?;
+        Some((epoch.parse().ok()?, position.parse().ok()?))
+    }
+
+    /// The event for a stored record.
+    pub fn event(&self, position: u64, at_ms: u64, payload: &bytes::Bytes) -> ChangeEvent<'_> {
+        // The engine has encoded the payload, and checksums protect it.
+        let change = ItemChange::decode(payload.clone()).unwrap_or_default();
+        let (arn, number) = (self.arn(), self.sequence_number(position));
+        let items = [&change.keys, &change.new_image, &change.old_image];
+        let [keys, new_image, old_image] = items.map(EncodedItem::new);
+        ChangeEvent {
+            event_id: levada_types::hex(&hash(format!("{arn} {number}").as_bytes())),
+            event_name: match (change.existed, change.exists) {
+                (false, _) => "INSERT",
+                (true, true) => "MODIFY",
+                (true, false) => "REMOVE",
+            },
+            event_version: "1.1",
+            event_source: "aws:dynamodb",
+            aws_region: self.region.as_str(),
+            dynamodb: StreamRecord {
+                images: Images {
+                    approximate_creation_date_time: at_ms / 1_000,
+                    keys,
+                    new_image,
+                    old_image,
+                    size_bytes: items
+                        .into_iter()
+                        .flat_map(|item| decode_item(item))
+                        .map(|item| item_size(&item))
+                        .sum(),
+                },
+                sequence_number: number,
+                stream_view_type: self.view_type(),
+            },
+            event_source_arn: arn,
+        }
+    }
+}
+
+/// A change of an item.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+#[expect(missing_docs, reason = "the fields are AWS's")]
+pub struct ChangeEvent<'a> {
+    #[serde(rename = "eventID")]
+    pub event_id: String,
+    pub event_name: &'a str,
+    event_version: &'a str,
+    pub event_source: &'a str,
+    pub aws_region: &'a str,
+    pub dynamodb: StreamRecord,
+    #[serde(rename = "eventSourceARN")]
+    event_source_arn: String,
+}
+
+/// The `dynamodb` member of an event.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct StreamRecord {
+    /// The members that a Kinesis destination also receives.
+    #[serde(flatten)]
+    pub images: Images,
+    sequence_number: String,
+    stream_view_type: &'static str,
+}
+
+/// An item before and after a change.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Images {
+    /// The time of the change, in seconds.
+    pub approximate_creation_date_time: u64,
+    keys: Option<EncodedItem>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    new_image: Option<EncodedItem>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    old_image: Option<EncodedItem>,
+    size_bytes: usize,
+}

@@ -1,0 +1,298 @@
+//! Durable timers: blobs that their partition orders by due time (ADR 81).
+//!
+//! The partition's leader claims a due timer by postponing it, calls the handler, and stores the result. Both writes are
+//! conditional, so a concurrent change of the timer wins. If the node fails in between, the timer fires again.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use levada_broker::{BlobStore, Broker, RouteError};
+use levada_engine::partition_of_group;
+use levada_engine::proto::{Blob, BlobCondition, BlobWrite, ListBlobs};
+use levada_types::{AccountId, Region, boxed};
+use tokio::time::sleep;
+
+use crate::limits::BatchLimit;
+use crate::retry::RetryPolicy;
+use crate::supervisor::reconcile;
+use crate::worker::{CatalogWatch, Worker, run};
+
+/// The stores over which an account's timers in one region are spread. Changing them would hide stored timers.
+const STORES: [u32; 4] = [0, 1, 2, 3];
+/// How long a claim postpones a timer.
+const CLAIM_MS: u64 = 30_000;
+/// The timers of one store that fire concurrently.
+const BATCH: BatchLimit = BatchLimit {
+    records: 512,
+    bytes: 4 << 20,
+};
+/// The resolution of timers.
+const TICK_MS: u64 = 1_000;
+/// If a result cannot be stored, its timer fires again.
+const COMPLETION_RETRY: RetryPolicy =
+    RetryPolicy::new(Duration::from_millis(200), Duration::from_secs(1))
+        .with_age(Duration::from_millis(CLAIM_MS));
+
+/// The timers of one kind in an account and region.
+#[derive(Clone, Copy)]
+pub struct Timers<'a> {
+    /// The cluster.
+    pub broker: &'a Broker,
+    /// The handler's [`TimerHandler::KIND`].
+    pub kind: &'static str,
+    /// The owner.
+    pub account: AccountId,
+    /// The region.
+    pub region: &'a Region,
+}
+
+impl Timers<'_> {
+    /// Whether every member supports timers. After an upgrade, this takes an hour.
+    pub fn are_supported(broker: &Broker) -> bool {
+        broker.format() >= levada_engine::TIMER_FORMAT
+    }
+
+    /// The regions in which an account has stored timers.
+    pub fn regions(broker: &Broker, kind: &str, account: AccountId) -> Vec<Region> {
+        let mut regions: Vec<_> = broker
+            .blob_stores(&format!("{kind}:{account}:"))
+            .iter()
+            .filter_map(region_of)
+            .collect();
+        regions.sort();
+        regions.dedup();
+        regions
+    }
+
+    fn store_name(&self, number: u32) -> String {
+        format!("{}:{}:{}:{number}", self.kind, self.account, self.region)
+    }
+
+    fn store_name_for(&self, key: &str) -> String {
+        self.store_name(partition_of_group(key, &STORES).map_or(0, |number| number.0))
+    }
+
+    /// The stores in the local catalog.
+    pub fn stores(&self) -> Vec<BlobStore> {
+        STORES
+            .into_iter()
+            .filter_map(|number| self.broker.blob_store(&self.store_name(number)))
+            .collect()
+    }
+
+    /// The store for a key, if the local catalog has it.
+    pub fn store(&self, key: &str) -> Option<BlobStore> {
+        self.broker.blob_store(&self.store_name_for(key))
+    }
+
+    /// Like [`Self::store`], but creates a missing store.
+    ///
+    /// # Errors
+    /// The catalog is unavailable, or the account has reached its metadata quota.
+    #[boxed]
+    pub async fn open(&self, key: &str) -> Result<BlobStore, RouteError> {
+        if let Some(store) = self.store(key) {
+            return Ok(store);
+        }
+        // A refusal means that another request has created it.
+        let _ = self
+            .broker
+            .create_blob_store(&self.store_name_for(key), self.account, BTreeMap::new())
+            .await?;
+        self.broker.catch_up_catalog().await?;
+        self.store(key).ok_or(RouteError::Unavailable)
+    }
+
+    /// Creates or replaces a timer without data.
+    ///
+    /// # Errors
+    /// The store is unavailable.
+    #[boxed]
+    pub async fn set(&self, key: &str, due_at: u64) -> Result<(), RouteError> {
+        let write = BlobWrite {
+            due_at,
+            ..BlobWrite::put(key, Bytes::new())
+        };
+        self.broker
+            .write_blobs(&self.open(key).await?, Vec::new(), vec![write], None)
+            .await
+            .map(drop)
+    }
+}
+
+fn region_of(store: &BlobStore) -> Option<Region> {
+    store.name().split(':').nth(2)?.parse().ok()
+}
+
+/// A timer that is due.
+pub struct Timer<'a> {
+    /// The owner.
+    pub account: AccountId,
+    /// The region.
+    pub region: &'a Region,
+    /// The blob's key.
+    pub key: &'a str,
+    /// The blob's value, which is in memory.
+    pub state: &'a [u8],
+    /// The blob's data, which is on disk.
+    pub data: Bytes,
+}
+
+/// What happens to a timer after it has fired.
+pub enum NextTimer {
+    /// It gets this due time and state. With time 0, it is retained but never due.
+    At(u64, Bytes),
+    /// It is deleted.
+    Delete,
+}
+
+/// Handles one kind of timer.
+pub trait TimerHandler: Clone + Send + Sync + 'static {
+    /// The prefix of the stores' names, and the name of the workers.
+    const KIND: &'static str;
+
+    /// After an error, the timer fires again when its claim expires.
+    fn fire(&self, timer: Timer<'_>) -> impl Future<Output = Result<NextTimer, RouteError>> + Send;
+}
+
+/// Fires the timers in the partitions that this node leads.
+pub async fn run_timers<H: TimerHandler>(broker: &Broker, handler: H) -> Infallible {
+    reconcile(broker, H::KIND, |workers| {
+        for store in broker.blob_stores(&format!("{}:", H::KIND)) {
+            if let Some(region) = region_of(&store).filter(|_| broker.leads_part(store.partition()))
+            {
+                workers.start(
+                    store.id(),
+                    (),
+                    StoreWorker {
+                        broker: broker.clone(),
+                        handler: handler.clone(),
+                        store,
+                        region,
+                    },
+                    StoreWorker::run,
+                );
+            }
+        }
+    })
+    .await
+}
+
+#[derive(Clone)]
+struct StoreWorker<H> {
+    broker: Broker,
+    handler: H,
+    store: BlobStore,
+    region: Region,
+}
+
+impl<H: TimerHandler> StoreWorker<H> {
+    async fn run(mut self) {
+        let partition = self.store.partition();
+        let leadership = CatalogWatch(self.broker.clone(), |broker: &Broker| {
+            broker.leads_part(partition).then_some(())
+        });
+        // `report` never returns an error.
+        let _ = run(leadership.0.shutdown(), &leadership, &mut self).await;
+    }
+
+    /// Returns the new version, or `None` if the timer has changed.
+    async fn write(
+        &self,
+        key: &str,
+        version: u64,
+        next: &NextTimer,
+    ) -> Result<Option<u64>, RouteError> {
+        let write = match next {
+            NextTimer::At(due_at, state) => BlobWrite {
+                due_at: *due_at,
+                sources: vec![key.to_owned()],
+                ..BlobWrite::put(key, state.clone())
+            },
+            NextTimer::Delete => BlobWrite::delete(key),
+        };
+        let outcome = self
+            .broker
+            .write_blobs(
+                &self.store,
+                vec![BlobCondition::version(key, version)],
+                vec![write],
+                None,
+            )
+            .await?;
+        Ok(outcome
+            .failed_condition
+            .is_none()
+            .then_some(outcome.version))
+    }
+
+    async fn fire(&self, blob: &Blob) -> Result<(), RouteError> {
+        let claim = NextTimer::At(self.broker.now_ms() + CLAIM_MS, blob.value.clone());
+        let Some(version) = self.write(&blob.key, blob.version, &claim).await? else {
+            return Ok(());
+        };
+        let data = match blob.chunks.first() {
+            Some(chunk) => self.broker.read_blob_chunk(&self.store, *chunk).await?,
+            None => Some(Bytes::new()),
+        };
+        // The timer was just deleted, or its block awaits repair.
+        let Some(data) = data else { return Ok(()) };
+        let next = self
+            .handler
+            .fire(Timer {
+                account: self.store.owner(),
+                region: &self.region,
+                key: &blob.key,
+                state: &blob.value,
+                data,
+            })
+            .await?;
+        COMPLETION_RETRY
+            .run(|| self.write(&blob.key, version, &next), |_| true)
+            .await
+            .map(drop)
+    }
+}
+
+impl<H: TimerHandler> Worker<()> for StoreWorker<H> {
+    type Batch = Vec<Blob>;
+    type Error = RouteError;
+
+    async fn read(&mut self, (): &()) -> Result<Vec<Blob>, RouteError> {
+        loop {
+            let now_ms = self.broker.now_ms().max(1);
+            let request = ListBlobs {
+                due_by: now_ms,
+                count_max: BATCH.records as u64,
+                ..ListBlobs::default()
+            };
+            let mut due = self
+                .broker
+                .list_led_blobs(&self.store, request)
+                .unwrap_or_default()
+                .blobs;
+            if !due.is_empty() {
+                due.truncate(BATCH.fit(&due, |blob| blob.size() as usize));
+                return Ok(due);
+            }
+            sleep(Duration::from_millis(TICK_MS - now_ms % TICK_MS)).await;
+        }
+    }
+
+    async fn deliver(&mut self, (): &(), due: Vec<Blob>) -> Result<(), RouteError> {
+        // Handlers must see every change that was acknowledged before the due time.
+        self.broker.catch_up_catalog().await?;
+        join_all(due.iter().map(|blob| self.fire(blob)))
+            .await
+            .into_iter()
+            .collect()
+    }
+
+    async fn report(&mut self, (): &(), error: RouteError) -> Result<(), RouteError> {
+        tracing::warn!(%error, store = self.store.name(), "failed to fire a timer; it will be retried");
+        Ok(())
+    }
+}

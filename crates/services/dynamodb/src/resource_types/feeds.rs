@@ -1,0 +1,98 @@
+//! The `StreamSpecification` and `KinesisStreamSpecification` of a table in a stack.
+
+use levada_host::Failure;
+use levada_host::stacks::{Physical, StackContext};
+use levada_host::table_streams::TableStream;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::service::API;
+
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct StreamSpecification {
+    stream_view_type: String,
+}
+
+#[derive(Clone, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct KinesisSpecification {
+    stream_arn: String,
+    approximate_creation_date_time_precision: Option<String>,
+}
+
+impl StreamSpecification {
+    pub(super) fn input(&self) -> Value {
+        json!({"StreamEnabled": true, "StreamViewType": self.stream_view_type})
+    }
+}
+
+/// The table's enabled stream, or else its active destination.
+async fn current(
+    cx: &StackContext<'_>,
+    table: &str,
+    is_public: bool,
+) -> Result<Option<TableStream>, Failure> {
+    cx.host.broker().catch_up_catalog().await?;
+    let mut streams =
+        TableStream::list(cx.host.broker(), cx.account, cx.region, Some(table)).into_iter();
+    Ok(streams
+        .find(|stream| stream.is_public() == is_public && !stream.stream.row.is_closed_feed()))
+}
+
+/// Another view type requires a new stream.
+pub(super) async fn configure_stream(
+    cx: &StackContext<'_>,
+    table: &mut Physical,
+    wanted: Option<&StreamSpecification>,
+) -> Result<(), Failure> {
+    let view_type = current(cx, &table.id, true)
+        .await?
+        .map(|stream| stream.view_type());
+    if view_type != wanted.map(|wanted| wanted.stream_view_type.as_str()) {
+        for step in [json!({"StreamEnabled": false})]
+            .into_iter()
+            .chain(wanted.map(StreamSpecification::input))
+        {
+            cx.call(
+                &API,
+                "UpdateTable",
+                json!({"TableName": table.id, "StreamSpecification": step}),
+            )
+            .await?;
+        }
+    }
+    table.attributes.remove("StreamArn");
+    if let Some(stream) = current(cx, &table.id, true).await? {
+        table.set("StreamArn", stream.arn());
+    }
+    Ok(())
+}
+
+pub(super) async fn configure_destination(
+    cx: &StackContext<'_>,
+    table: &str,
+    wanted: Option<&KinesisSpecification>,
+) -> Result<(), Failure> {
+    let mut active = current(cx, table, false)
+        .await?
+        .map(|stream| stream.feed.destination);
+    if let Some(arn) = active.take_if(|arn| wanted.is_none_or(|wanted| wanted.stream_arn != *arn)) {
+        cx.call(
+            &API,
+            "DisableKinesisStreamingDestination",
+            json!({"TableName": table, "StreamArn": arn}),
+        )
+        .await?;
+    }
+    let Some(wanted) = wanted else { return Ok(()) };
+    let verb = active.map_or("Enable", |_| "Update");
+    let input = json!({
+        "TableName": table,
+        "StreamArn": wanted.stream_arn,
+        format!("{verb}KinesisStreamingConfiguration"): {"ApproximateCreationDateTimePrecision": wanted.approximate_creation_date_time_precision},
+    });
+    cx.call(&API, &format!("{verb}KinesisStreamingDestination"), input)
+        .await
+        .map(drop)
+}

@@ -1,0 +1,294 @@
+//! The four actions. A stream has one shard, which closes when the stream is disabled.
+
+use levada_host::auth::access::AccessRequest;
+use levada_host::auth::resource::Arn;
+use levada_host::seal::{Fields, Kind};
+use levada_host::table_streams::{ChangeEvent, TableStream};
+use levada_host::{Context, Failure, pagination};
+use levada_wire::{AwsError, Encoded};
+use serde::Serialize;
+
+use crate::shapes::{
+    self, Action, ErrorKind, KeyType, Request, Response, ShardIteratorType, StreamStatus,
+    StreamViewType,
+};
+
+// Source of these limits: the DynamoDB Streams API reference.
+pub(crate) const RECORDS_BYTES_MAX: usize = 1 << 20;
+const RECORDS_MAX: u32 = 1_000;
+const STREAMS_LISTED_MAX: u32 = 100;
+const ITERATOR_LIFETIME_MS: u64 = 15 * 60_000;
+
+pub(crate) async fn execute(cx: Context<'_>, request: Request) -> Result<Encoded, Failure> {
+    let response = match request {
+        Request::GetRecords(input) => return get_records(cx, input).await,
+        Request::DescribeStream(input) => Response::DescribeStream(describe(cx, input).await?),
+        Request::GetShardIterator(input) => {
+            Response::GetShardIterator(get_iterator(cx, input).await?)
+        }
+        Request::ListStreams(input) => Response::ListStreams(list(cx, input).await?),
+    };
+    Ok(response.encode(cx.protocol, cx.request_id))
+}
+
+fn not_found(what: &str, name: &str) -> AwsError {
+    ErrorKind::ResourceNotFound.error(format!(
+        "Requested resource not found: {what}: {name} not found"
+    ))
+}
+
+fn trimmed() -> Failure {
+    ErrorKind::TrimmedDataAccess
+        .error("The records at this position have expired. Continue from TRIM_HORIZON.")
+        .into()
+}
+
+fn authorize(cx: Context<'_>, action: Action, resource: &str) -> Result<(), AwsError> {
+    let owner = Arn::parse(resource).map_or(cx.caller.account, |arn| arn.account);
+    cx.host.access.permit(
+        cx.caller,
+        AccessRequest {
+            action: &format!("dynamodb:{action}"),
+            resource,
+            owner,
+            keys: &[],
+            tags: None,
+        },
+    )
+}
+
+async fn open(cx: Context<'_>, action: Action, text: &str) -> Result<TableStream, Failure> {
+    authorize(cx, action, text)?;
+    let broker = cx.host.broker();
+    let find = || {
+        TableStream::find(
+            broker,
+            &Arn::parse(text).filter(|arn| arn.region == cx.caller.region)?,
+        )
+    };
+    if let Some(stream) = find().filter(|_| action == Action::GetRecords) {
+        return Ok(stream);
+    }
+    broker.catch_up_catalog().await?;
+    Ok(find().ok_or_else(|| not_found("Stream", text))?)
+}
+
+async fn list(
+    cx: Context<'_>,
+    input: shapes::ListStreamsInput,
+) -> Result<shapes::ListStreamsOutput, Failure> {
+    let table = input.table_name.as_deref();
+    authorize(
+        cx,
+        Action::ListStreams,
+        &cx.caller.regional_arn(
+            "dynamodb",
+            &format!("table/{}/stream/*", table.unwrap_or("*")),
+        ),
+    )?;
+    cx.host.broker().catch_up_catalog().await?;
+    let mut streams = TableStream::list(
+        cx.host.broker(),
+        cx.caller.account,
+        &cx.caller.region,
+        table,
+    );
+    streams.retain(|stream| {
+        stream.is_public() && Some(stream.arn()) > input.exclusive_start_stream_arn
+    });
+    streams.sort_by_cached_key(TableStream::arn);
+    let last_evaluated_stream_arn = pagination::truncate(
+        &mut streams,
+        input.limit.unwrap_or(u32::MAX).min(STREAMS_LISTED_MAX) as usize,
+        TableStream::arn,
+    );
+    let summary = |stream: TableStream| shapes::Stream {
+        stream_arn: Some(stream.arn()),
+        table_name: Some(stream.table),
+        stream_label: Some(stream.label),
+    };
+    Ok(shapes::ListStreamsOutput {
+        streams: Some(streams.into_iter().map(summary).collect()),
+        last_evaluated_stream_arn,
+    })
+}
+
+async fn describe(
+    cx: Context<'_>,
+    input: shapes::DescribeStreamInput,
+) -> Result<shapes::DescribeStreamOutput, Failure> {
+    let stream = open(cx, Action::DescribeStream, &input.stream_arn).await?;
+    let horizon = cx
+        .host
+        .broker()
+        .shard_ends(&stream.shard, None)
+        .await?
+        .horizon;
+    let last = stream.shard.end.checked_sub(1);
+    let shard = shapes::Shard {
+        shard_id: Some(stream.shard_id()),
+        sequence_number_range: Some(shapes::SequenceNumberRange {
+            starting_sequence_number: Some(stream.sequence_number(horizon)),
+            ending_sequence_number: last.map(|last| stream.sequence_number(last.max(horizon))),
+        }),
+        parent_shard_id: None,
+    };
+    let is_listed = input.shard_filter.is_none() && shard.shard_id > input.exclusive_start_shard_id;
+    let key = stream
+        .key
+        .hash
+        .iter()
+        .chain(&stream.key.range)
+        .zip([KeyType::Hash, KeyType::Range]);
+    let description = shapes::StreamDescription {
+        stream_arn: Some(input.stream_arn),
+        stream_status: Some(match last {
+            Some(_) => StreamStatus::Disabled,
+            None if stream.stream.row.is_closed_feed() => StreamStatus::Disabling,
+            None => StreamStatus::Enabled,
+        }),
+        stream_view_type: StreamViewType::from_name(stream.view_type()),
+        creation_request_date_time: Some(stream.stream.created_at()),
+        key_schema: Some(
+            key.map(|(part, key_type)| shapes::KeySchemaElement {
+                attribute_name: part.name.clone(),
+                key_type,
+            })
+            .collect(),
+        ),
+        shards: Some(Vec::from_iter(is_listed.then_some(shard))),
+        stream_label: Some(stream.label),
+        table_name: Some(stream.table),
+        last_evaluated_shard_id: None,
+    };
+    Ok(shapes::DescribeStreamOutput {
+        stream_description: Some(description),
+    })
+}
+
+/// Position 0 is the oldest record at the time of the read.
+fn iterator(cx: Context<'_>, stream: &TableStream, position: u64) -> String {
+    let mut fields = [cx.host.now_ms(), stream.shard.epoch(), position]
+        .map(u64::to_be_bytes)
+        .concat();
+    fields.extend(stream.arn().bytes());
+    cx.host.seal().seal(Kind::TableShardIterator, &fields)
+}
+
+async fn get_iterator(
+    cx: Context<'_>,
+    input: shapes::GetShardIteratorInput,
+) -> Result<shapes::GetShardIteratorOutput, Failure> {
+    let stream = open(cx, Action::GetShardIterator, &input.stream_arn).await?;
+    if input.shard_id != stream.shard_id() {
+        return Err(not_found("Shard", &input.shard_id).into());
+    }
+    let (ends, kind) = (
+        cx.host
+            .broker()
+            .shard_ends(&stream.shard, input.timestamp)
+            .await?,
+        input.shard_iterator_type,
+    );
+    let invalid = |member| {
+        ErrorKind::Validation.error(format!(
+            "ShardIteratorType {kind} requires a valid {member}."
+        ))
+    };
+    let position = match kind {
+        ShardIteratorType::TrimHorizon => 0,
+        ShardIteratorType::Latest => ends.next,
+        ShardIteratorType::AtTimestamp => input
+            .timestamp
+            .map(|_| ends.since)
+            .ok_or_else(|| invalid("Timestamp"))?,
+        ShardIteratorType::AtSequenceNumber | ShardIteratorType::AfterSequenceNumber => {
+            let number = input
+                .sequence_number
+                .as_deref()
+                .and_then(TableStream::parse_sequence_number);
+            let (epoch, position) = number
+                .filter(|(epoch, position)| {
+                    stream.shard.resume_position(*position, *epoch) <= ends.next
+                })
+                .ok_or_else(|| invalid("SequenceNumber"))?;
+            let position = stream.shard.resume_position(
+                position.saturating_add((kind == ShardIteratorType::AfterSequenceNumber).into()),
+                epoch,
+            );
+            if position < ends.horizon {
+                return Err(trimmed());
+            }
+            position.min(ends.next)
+        }
+    };
+    Ok(shapes::GetShardIteratorOutput {
+        shard_iterator: Some(iterator(cx, &stream, position)),
+    })
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Records<'a> {
+    records: Vec<ChangeEvent<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_shard_iterator: Option<String>,
+}
+
+async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<Encoded, Failure> {
+    let fields = cx
+        .host
+        .seal()
+        .open(Kind::TableShardIterator, &input.shard_iterator)
+        .unwrap_or_default();
+    let mut fields = Fields(&fields);
+    let (Some(issued_ms), Some(epoch), Some(position), Some(arn)) =
+        (fields.u64(), fields.u64(), fields.u64(), fields.text())
+    else {
+        return Err(ErrorKind::Validation
+            .error("Invalid ShardIterator. Request one with GetShardIterator.")
+            .into());
+    };
+    let stream = open(cx, Action::GetRecords, &arn).await?;
+    if cx.host.now_ms().saturating_sub(issued_ms) > ITERATOR_LIFETIME_MS {
+        return Err(ErrorKind::ExpiredIterator
+            .error(
+                "The iterator is older than 15 minutes. Request a new one with GetShardIterator.",
+            )
+            .into());
+    }
+    let from = stream.shard.resume_position(position, epoch);
+    let read = cx
+        .host
+        .broker()
+        .read_shard_current(
+            &stream.shard,
+            from.max(1),
+            input.limit.unwrap_or(RECORDS_MAX) as usize,
+            RECORDS_BYTES_MAX,
+        )
+        .await?;
+    // A shard that a recovery has recreated starts at a higher position, in a new epoch.
+    if from > 0
+        && epoch == stream.shard.epoch()
+        && read
+            .records
+            .first()
+            .map_or(read.next, |first| first.position)
+            > from
+    {
+        return Err(trimmed());
+    }
+    let output = Records {
+        records: read
+            .records
+            .iter()
+            .map(|record| stream.event(record.position, record.sent_at, &record.payload))
+            .collect(),
+        next_shard_iterator: (!read.at_end).then(|| iterator(cx, &stream, read.next)),
+    };
+    Ok(Encoded::ok(
+        cx.protocol,
+        serde_json::to_vec(&output).map_err(|_| AwsError::internal_failure())?,
+    ))
+}

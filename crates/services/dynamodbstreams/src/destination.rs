@@ -1,0 +1,202 @@
+//! Copies a change feed to its Kinesis destination, in order within each partition key. The table's leader does the work.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_broker::{Broker, DropReason, RouteError};
+use levada_engine::proto::{self, ChangeFeed, ShardRow};
+use levada_host::Host;
+use levada_host::delivery::{ErrorKind, Record, Route};
+use levada_host::table_streams::{Images, SENDER, TableStream};
+use levada_types::PartitionId;
+use levada_worker::{
+    BatchLimit, Batching, CatalogWatch, Pending, Settled, StreamHandler, StreamReader, reconcile,
+    send_in_order,
+};
+use serde::Serialize;
+
+const BATCH: BatchLimit = BatchLimit {
+    records: 500,
+    bytes: 256 * 1024,
+};
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct KinesisChange<'a> {
+    aws_region: &'a str,
+    #[serde(rename = "eventID")]
+    event_id: String,
+    event_name: &'a str,
+    user_identity: (),
+    record_format: &'a str,
+    table_name: &'a str,
+    dynamodb: TimedImages,
+    event_source: &'a str,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct TimedImages {
+    #[serde(flatten)]
+    images: Images,
+    approximate_creation_date_time_precision: &'static str,
+}
+
+fn is_owner(broker: &Broker, stream: &TableStream) -> bool {
+    !stream.is_public() && broker.leads_part(PartitionId(stream.shard.partition))
+}
+
+pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
+    let broker = host.broker();
+    reconcile(broker, "table-destination", |workers| {
+        let streams = broker
+            .streams_where(&|row| row.table.is_some())
+            .map(Arc::new)
+            .filter_map(TableStream::new);
+        for stream in streams.filter(|stream| is_owner(broker, stream)) {
+            workers.start(
+                stream.feed.stream,
+                (),
+                Destination {
+                    host: Arc::clone(host),
+                    table_arn: stream.table_arn(),
+                    stream,
+                },
+                Destination::run,
+            );
+        }
+    })
+    .await
+}
+
+#[derive(Clone)]
+struct Destination {
+    host: Arc<Host>,
+    stream: TableStream,
+    table_arn: String,
+}
+
+impl Destination {
+    async fn run(self) {
+        let (broker, stream) = (self.host.broker(), self.stream.feed.stream);
+        let reader = StreamReader {
+            broker,
+            id: &format!("table-destination-{stream}"),
+            stream,
+            owner: (SENDER.service, &self.table_arn),
+            starts: &BTreeMap::new(),
+            created_ms: 0,
+        };
+        let feed = CatalogWatch(broker.clone(), |broker: &Broker| {
+            TableStream::with_id(broker, stream)
+                .filter(|stream| is_owner(broker, stream))
+                .map(|stream| stream.feed)
+        });
+        reader.drain(&feed, &self).await;
+        if TableStream::with_id(broker, stream).is_none() {
+            // A failure leaves only a few bytes behind.
+            let _ = broker.remove_checkpoints(reader.id).await;
+        }
+    }
+
+    fn route(&self) -> Route<'_> {
+        SENDER.route(
+            self.stream.stream.account,
+            &self.table_arn,
+            &self.stream.feed.destination,
+        )
+    }
+
+    fn record(&self, feed: &ChangeFeed, record: &proto::Record) -> Record {
+        let mut event = self
+            .stream
+            .event(record.position, record.sent_at, &record.payload);
+        let (per_ms, precision) = if feed.has_microseconds {
+            (1_000, "MICROSECOND")
+        } else {
+            (1, "MILLISECOND")
+        };
+        event.dynamodb.images.approximate_creation_date_time = record.sent_at * per_ms;
+        let change = KinesisChange {
+            aws_region: event.aws_region,
+            event_id: event.event_id,
+            event_name: event.event_name,
+            user_identity: (),
+            record_format: "application/json",
+            table_name: &self.stream.table,
+            dynamodb: TimedImages {
+                images: event.dynamodb.images,
+                approximate_creation_date_time_precision: precision,
+            },
+            event_source: event.event_source,
+        };
+        Record {
+            key: Some(record.group.clone()),
+            span: record.span_context(),
+            ..Record::new(serde_json::to_vec(&change).unwrap_or_default())
+        }
+    }
+}
+
+impl StreamHandler<ChangeFeed> for Destination {
+    fn batching(&self, _: &ChangeFeed) -> Batching {
+        Batching {
+            limit: BATCH,
+            window: Duration::ZERO,
+            in_flight_bytes_max: BATCH.bytes,
+        }
+    }
+
+    async fn handle(
+        &self,
+        feed: &ChangeFeed,
+        _: &ShardRow,
+        pending: &mut [Pending],
+    ) -> Vec<Option<Settled>> {
+        let (route, keys): (_, Vec<_>) = (
+            self.route(),
+            pending
+                .iter()
+                .map(|each| Some(each.record.group.as_str()))
+                .collect(),
+        );
+        let send = |round: Vec<usize>| {
+            self.host.deliver_batch(
+                &route,
+                round
+                    .into_iter()
+                    .map(|index| self.record(feed, &pending[index].record))
+                    .collect(),
+            )
+        };
+        let results = send_in_order(&keys, send).await.into_iter().zip(&*pending);
+        let retention_ms = u64::from(self.stream.stream.row.retention_hours) * 3_600_000;
+        results
+            .map(|(result, Pending { record, .. })| match result? {
+                Ok(_) => Some(Settled::confirmed()),
+                // The owner has half the retention to raise the stream's record size, before later changes are at risk.
+                Err(error)
+                    if error.kind == ErrorKind::Invalid
+                        && self.host.now_ms() > record.sent_at + retention_ms / 2 =>
+                {
+                    Some(Settled::dropped(
+                        self.host.broker(),
+                        SENDER.service,
+                        &self.table_arn,
+                        DropReason::Rejected,
+                        1,
+                    ))
+                }
+                Err(_) => None,
+            })
+            .collect()
+    }
+
+    fn report(&self, _: &ChangeFeed, error: RouteError) {
+        self.host
+            .deliveries
+            .set(&self.route(), Some(&error.to_string()));
+    }
+}

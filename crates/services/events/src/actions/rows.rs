@@ -1,0 +1,101 @@
+//! Authorizes and performs the operations that connections and API destinations share.
+
+use levada_host::{Failure, random};
+use levada_wire::AwsError;
+
+use super::call::{Call, Edit};
+use crate::api_destinations::model::{Row, Settings};
+use crate::limits::CONNECTIONS_MAX;
+use crate::model::{SERVICE, row_prefix};
+use crate::shapes::ErrorKind;
+
+fn row_name(call: Call<'_>, name: &str) -> String {
+    row_prefix(call.caller.account, &call.caller.region) + name
+}
+
+/// As on AWS, policies for these actions name a resource without its UUID. Returns that ARN.
+pub(super) fn authorize<T: Settings>(call: Call<'_>, name: &str) -> Result<String, AwsError> {
+    let arn = call
+        .caller
+        .regional_arn(SERVICE, &format!("{}/{name}", T::TYPE));
+    call.authorize(&arn, None, &[]).map(|()| arn)
+}
+
+pub(super) fn not_found<T: Settings>(name: &str) -> AwsError {
+    ErrorKind::ResourceNotFound.error(format!(
+        "Failed to describe the {}(s). {} '{name}' does not exist.",
+        T::TYPE,
+        T::SUBJECT
+    ))
+}
+
+pub(super) fn read<T: Settings>(call: Call<'_>, name: &str) -> Result<Row<T>, Failure> {
+    authorize::<T>(call, name)?;
+    Ok(call
+        .broker()
+        .try_document(&row_name(call, name))?
+        .ok_or_else(|| not_found::<T>(name))?)
+}
+
+pub(super) fn list<T: Settings>(
+    call: Call<'_>,
+    prefix: Option<&str>,
+) -> Result<Vec<Row<T>>, AwsError> {
+    call.authorize_account()?;
+    Ok(call
+        .broker()
+        .documents(&row_name(call, prefix.unwrap_or_default()))
+        .into_iter()
+        .map(|(_, row)| row)
+        .collect())
+}
+
+pub(super) async fn create<T: Settings>(
+    call: Call<'_>,
+    mut settings: T,
+    validate: Edit<'_, T>,
+) -> Result<Row<T>, Failure> {
+    let (name, now_ms) = (settings.name().clone(), call.host.now_ms());
+    let arn = format!("{}/{}", authorize::<T>(call, &name)?, random::uuid().text());
+    call.host.check_upgraded("API destinations")?;
+    validate(&mut settings)?;
+    let new = Row {
+        arn,
+        settings,
+        created_ms: now_ms,
+        modified_ms: now_ms,
+    };
+    call.change(
+        row_name(call, &name),
+        &|row| match row.replace(new.clone()) {
+            Some(_) => Err(ErrorKind::ResourceAlreadyExists
+                .error(format!("{} '{name}' already exists.", T::SUBJECT))),
+            None => call.check_count(T::KIND, &row_name(call, ""), CONNECTIONS_MAX),
+        },
+    )
+    .await?;
+    Ok(new)
+}
+
+pub(super) async fn update<T: Settings>(
+    call: Call<'_>,
+    name: &str,
+    edit: Edit<'_, T>,
+) -> Result<Row<T>, Failure> {
+    authorize::<T>(call, name)?;
+    call.change::<Row<T>>(row_name(call, name), &|row| {
+        let row = row.as_mut().ok_or_else(|| not_found::<T>(name))?;
+        // Cached tokens depend on each version having its own time.
+        row.modified_ms = call.host.now_ms().max(row.modified_ms + 1);
+        edit(&mut row.settings)
+    })
+    .await?;
+    read(call, name)
+}
+
+pub(super) async fn delete<T: Settings>(call: Call<'_>, name: &str) -> Result<Row<T>, Failure> {
+    let row = read(call, name)?;
+    call.delete::<Row<T>>(row_name(call, name))
+        .await
+        .map(|()| row)
+}

@@ -1,0 +1,119 @@
+//! Obtains and caches access tokens with the client credentials grant (RFC 6749, section 4.4). Each node has its own tokens.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use levada_host::Host;
+use levada_host::delivery::{DeliveryError, ErrorKind};
+use levada_outbound::Standing;
+use serde::Deserialize;
+
+use super::model::Connection;
+use super::request::{Request, form};
+use crate::shapes::CreateConnectionOAuthRequestParameters as Parameters;
+
+const TOKENS_MAX: usize = 1_024;
+const RESPONSE_BYTES_MAX: usize = 32 * 1024;
+/// The lifetime of a token without `expires_in`, and the longest time for which any is used.
+const LIFETIME_SECS_MAX: u64 = 3_600;
+/// How long a failure is cached, so that waiting deliveries do not each repeat it.
+const FAILURE_MS: u64 = 1_000;
+
+/// The last result, and when it expires.
+type Slot = tokio::sync::Mutex<Option<(Result<String, DeliveryError>, u64)>>;
+
+/// By the connection's modification time and ARN, so that outdated versions are evicted first.
+#[derive(Default)]
+pub(super) struct Tokens(Mutex<BTreeMap<(u64, String), Arc<Slot>>>);
+
+#[derive(Deserialize)]
+struct TokenResponse {
+    access_token: String,
+    #[serde(default, deserialize_with = "levada_shapes::lenient")]
+    expires_in: Option<u64>,
+}
+
+impl Tokens {
+    fn slot(&self, connection: &Connection) -> Arc<Slot> {
+        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if slots.len() > TOKENS_MAX {
+            slots.pop_first();
+        }
+        Arc::clone(
+            slots
+                .entry((connection.modified_ms, connection.arn.clone()))
+                .or_default(),
+        )
+    }
+
+    /// A cached token other than the `rejected` one, or else a new token.
+    pub(super) async fn get(
+        &self,
+        host: &Host,
+        connection: &Connection,
+        parameters: &Parameters,
+        rejected: Option<&String>,
+    ) -> Result<String, DeliveryError> {
+        let slot = self.slot(connection);
+        let mut cached = slot.lock().await;
+        if let Some((result, expires_ms)) = &*cached
+            && host.now_ms() < *expires_ms
+            && !result.as_ref().is_ok_and(|token| Some(token) == rejected)
+        {
+            return result.clone();
+        }
+        let (result, lifetime_ms) = match fetch(host, parameters).await {
+            // A token is renewed after nine tenths of its lifetime.
+            Ok(response) => (
+                Ok(response.access_token),
+                response
+                    .expires_in
+                    .unwrap_or(u64::MAX)
+                    .min(LIFETIME_SECS_MAX)
+                    * 900,
+            ),
+            Err(error) => (
+                Err(ErrorKind::Failed.error(format!(
+                    "Failed to obtain an OAuth token for connection {}: {error}",
+                    connection.settings.name
+                ))),
+                FAILURE_MS,
+            ),
+        };
+        *cached = Some((result.clone(), host.now_ms() + lifetime_ms));
+        result
+    }
+}
+
+async fn fetch(host: &Host, parameters: &Parameters) -> Result<TokenResponse, DeliveryError> {
+    let (mut request, client) = (
+        Request::new(
+            parameters.http_method.name(),
+            &parameters.authorization_endpoint,
+        )?,
+        &parameters.client_parameters,
+    );
+    request.set_header("content-type", "application/x-www-form-urlencoded")?;
+    request
+        .fields
+        .insert("grant_type".to_owned(), "client_credentials".to_owned());
+    request.add_connection_parameters(parameters.o_auth_http_parameters.clone())?;
+    // Servers reject a client that authenticates in two ways.
+    if !request.fields.contains_key("client_secret") {
+        request.set_basic_auth(&client.client_id, &client.client_secret)?;
+    }
+    let body = if request.is_form() {
+        form(&request.fields)
+    } else {
+        serde_json::to_string(&request.fields).unwrap_or_default()
+    };
+    let response = request
+        .send(&host.outbound.client, Standing::Healthy, body.into())
+        .await?;
+    let token = (response.body.len() <= RESPONSE_BYTES_MAX)
+        .then(|| serde_json::from_slice::<TokenResponse>(&response.body).ok())
+        .flatten();
+    token
+        .filter(|token| !token.access_token.contains(char::is_control))
+        .ok_or_else(|| ErrorKind::Failed.error("The response is not JSON with an access_token."))
+}

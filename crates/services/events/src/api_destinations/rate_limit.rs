@@ -1,0 +1,91 @@
+//! Spaces the requests to a destination evenly. One node assigns all their start times, so the limit applies to the cluster.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use levada_broker::{Broker, HomeKind};
+use levada_host::delivery::{DeliveryError, ErrorKind};
+use tokio::time::{Instant, sleep};
+
+use super::model::Destination;
+
+/// How far ahead a start time can be. A waiting request has already loaded its settings.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+const RPC_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The next free start time of each destination. Entries that are in the past are removed.
+#[derive(Default)]
+struct StartTimes(BTreeMap<String, Instant>);
+
+impl StartTimes {
+    /// Returns the time to wait.
+    fn reserve(&mut self, arn: String, rate: u32, now: Instant) -> Option<Duration> {
+        self.0.retain(|_, next| *next > now);
+        let next = self.0.entry(arn).or_insert(now);
+        let wait = Some(*next - now).filter(|wait| *wait <= WAIT_MAX)?;
+        *next += Duration::from_secs(1) / rate.max(1);
+        Some(wait)
+    }
+}
+
+/// Handles the reservations of all nodes for the destinations that this node owns.
+pub(crate) fn serve(broker: &Broker) {
+    let times = Mutex::new(StartTimes::default());
+    broker.answer_at_home(
+        HomeKind::RateLimits,
+        Arc::new(move |request| {
+            let mut times = times.lock().unwrap_or_else(PoisonError::into_inner);
+            let wait = serde_json::from_slice(&request)
+                .ok()
+                .and_then(|(arn, rate)| times.reserve(arn, rate, Instant::now()));
+            Box::pin(ready(serde_json::to_vec(&wait).unwrap_or_default().into()))
+        }),
+    );
+}
+
+/// Waits until a request may start.
+pub(super) async fn acquire(
+    broker: &Broker,
+    destination: &Destination,
+) -> Result<(), DeliveryError> {
+    let request = serde_json::to_vec(&(&destination.arn, destination.rate())).unwrap_or_default();
+    let response = broker
+        .ask_home(
+            HomeKind::RateLimits,
+            broker.home_of(&destination.arn),
+            request.into(),
+            RPC_TIMEOUT,
+        )
+        .await?;
+    let wait = serde_json::from_slice(&response).map_err(|_| {
+        ErrorKind::Throttled.error(format!(
+            "Events are waiting for the API destination's limit of {} requests per second.",
+            destination.rate()
+        ))
+    })?;
+    sleep(wait).await;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_are_spaced_evenly_without_a_burst_after_a_pause() {
+        let (mut times, start) = (StartTimes::default(), Instant::now());
+        let mut waits = |secs| {
+            Vec::from_iter(
+                std::iter::from_fn(|| {
+                    times.reserve("a".to_owned(), 2, start + Duration::from_secs(secs))
+                })
+                .map(|wait| wait.as_millis()),
+            )
+        };
+        assert_eq!(waits(0), [0, 500, 1_000, 1_500, 2_000]);
+        assert_eq!(waits(1), [1_500, 2_000]);
+        assert_eq!(waits(60), [0, 500, 1_000, 1_500, 2_000]);
+    }
+}

@@ -1,0 +1,216 @@
+//! Builds and sends a request to a destination or a token endpoint. Errors quote no value and no response, which could be secret.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use http::{HeaderMap, HeaderName, HeaderValue, Method};
+use levada_host::delivery::{DeliveryError, ErrorKind, HttpParameters};
+use levada_host::stacks::encode;
+use levada_outbound::{
+    Answer, Call, CallError, Client, Endpoint, Origin, Report, Standing, Version,
+};
+
+use crate::shapes::ConnectionHttpParameters;
+
+/// Source: "API destinations as targets in Amazon EventBridge".
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The response of an enrichment or a token endpoint.
+pub(super) const RESPONSE_BYTES_MAX: usize = 1 << 20;
+/// These headers control the connection or the framing of the request. As on AWS, they are removed.
+const RESERVED_HEADERS: [&str; 10] = [
+    "connection",
+    "content-encoding",
+    "content-length",
+    "expect",
+    "host",
+    "proxy-authorization",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+
+#[derive(Clone)]
+pub(crate) struct Request {
+    endpoint: Endpoint,
+    method: Method,
+    headers: HeaderMap,
+    query: BTreeMap<String, String>,
+    /// The connection's `BodyParameters`.
+    pub(super) fields: BTreeMap<String, String>,
+}
+
+impl Request {
+    pub(crate) fn new(method: &str, url: &str) -> Result<Self, DeliveryError> {
+        let endpoint = Endpoint::parse(url)
+            .ok()
+            .filter(|endpoint| endpoint.user().is_none() && !endpoint.host().contains('*'));
+        Ok(Self {
+            endpoint: endpoint.ok_or_else(|| ErrorKind::Invalid.error("An endpoint must be an http:// or https:// URL with a fixed host and without credentials."))?,
+            method: method.parse().unwrap_or_default(),
+            headers: HeaderMap::from_iter([(http::header::USER_AGENT, HeaderValue::from_static("Amazon/EventBridge/ApiDestinations"))]),
+            query: BTreeMap::new(),
+            fields: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn has_body(&self) -> bool {
+        !matches!(self.method, Method::GET | Method::HEAD)
+    }
+
+    pub(super) fn is_form(&self) -> bool {
+        self.headers.get("content-type").is_some_and(|value| {
+            value
+                .as_bytes()
+                .starts_with(b"application/x-www-form-urlencoded")
+        })
+    }
+
+    pub(super) fn set_header(&mut self, name: &str, value: &str) -> Result<(), DeliveryError> {
+        let (name, mut value) = HeaderName::try_from(name)
+            .ok()
+            .zip(HeaderValue::try_from(value).ok())
+            .ok_or_else(|| {
+                ErrorKind::Invalid
+                    .error(format!("The header {name:?} has an invalid name or value."))
+            })?;
+        value.set_sensitive(true);
+        if !RESERVED_HEADERS.contains(&name.as_str()) {
+            self.headers.insert(name, value);
+        }
+        Ok(())
+    }
+
+    pub(super) fn set_basic_auth(
+        &mut self,
+        user: &str,
+        password: &str,
+    ) -> Result<(), DeliveryError> {
+        self.set_header(
+            "authorization",
+            &format!(
+                "Basic {}",
+                BASE64_STANDARD.encode(format!("{user}:{password}"))
+            ),
+        )
+    }
+
+    /// Adds the parameters of a rule's target or of a pipe. An event cannot change the structure of the URL.
+    pub(super) fn add_target_parameters(
+        &mut self,
+        parameters: HttpParameters,
+    ) -> Result<(), DeliveryError> {
+        let (mut pieces, mut values) = (
+            self.endpoint.path_and_query().split('*'),
+            parameters.path.iter(),
+        );
+        let mut path = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            let value = values
+                .next()
+                .filter(|value| !matches!(value.as_str(), "" | "." | ".."));
+            path += &encode(value.ok_or_else(|| {
+                ErrorKind::Invalid.error(
+                    "PathParameterValues must provide a path segment for each * in the endpoint.",
+                )
+            })?);
+            path += piece;
+        }
+        self.endpoint = self.endpoint.with_path(path);
+        self.query.extend(parameters.query);
+        parameters
+            .headers
+            .iter()
+            .try_for_each(|(name, value)| self.set_header(name, value))
+    }
+
+    /// They replace earlier values with the same names.
+    pub(super) fn add_connection_parameters(
+        &mut self,
+        parameters: Option<ConnectionHttpParameters>,
+    ) -> Result<(), DeliveryError> {
+        let parameters = parameters.unwrap_or_default();
+        self.query.extend(
+            parameters
+                .query_string_parameters
+                .into_iter()
+                .flatten()
+                .filter_map(|each| each.key.zip(each.value)),
+        );
+        self.fields.extend(
+            parameters
+                .body_parameters
+                .into_iter()
+                .flatten()
+                .filter_map(|each| each.key.zip(each.value)),
+        );
+        let mut headers = parameters
+            .header_parameters
+            .into_iter()
+            .flatten()
+            .filter_map(|each| each.key.zip(each.value));
+        headers.try_for_each(|(name, value)| self.set_header(&name, &value))
+    }
+
+    /// Returns a successful response. An error has a report unless no attempt was made.
+    pub(super) async fn send(
+        self,
+        client: &Client,
+        standing: Standing,
+        body: Bytes,
+    ) -> Result<Answer, DeliveryError> {
+        let mut path = self.endpoint.path_and_query().to_owned();
+        if !self.query.is_empty() {
+            path.push(if path.contains('?') { '&' } else { '?' });
+            path += &form(&self.query);
+        }
+        let call = Call {
+            endpoint: &self.endpoint.with_path(path),
+            origin: Origin::User,
+            standing,
+            version: Version::Http1,
+            party: None,
+            body: if self.has_body() { body } else { Bytes::new() },
+            method: self.method,
+            headers: self.headers,
+        };
+        let report = match client
+            .call_within(call, TIMEOUT, RESPONSE_BYTES_MAX + 1)
+            .await
+        {
+            Ok(response) if response.status.is_success() => return Ok(response),
+            Ok(response) => Report {
+                detail: format!(
+                    "{} responded with status {}.",
+                    self.endpoint.host(),
+                    response.status
+                ),
+                ..response.report()
+            },
+            Err(error @ CallError::NoSocket(_)) => {
+                return Err(ErrorKind::Throttled.error(error.to_string()));
+            }
+            Err(error) => error.into(),
+        };
+        let kind = match report.status {
+            None | Some(401 | 407 | 408 | 409 | 500..) => ErrorKind::Failed,
+            Some(403) => ErrorKind::Denied,
+            Some(404) => ErrorKind::NotFound,
+            Some(429) => ErrorKind::Throttled,
+            Some(_) => ErrorKind::Invalid,
+        };
+        Err(DeliveryError {
+            report: Some(Box::new(report.clone())),
+            ..kind.error(report.detail)
+        })
+    }
+}
+
+pub(super) fn form(pairs: &BTreeMap<String, String>) -> String {
+    form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(pairs)
+        .finish()
+}

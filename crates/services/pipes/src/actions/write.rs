@@ -1,0 +1,263 @@
+//! The actions that change pipes.
+
+use levada_broker::Document as _;
+use levada_host::delivery::Source;
+use levada_host::{Failure, random, tags};
+use levada_types::Timestamp;
+use levada_wire::AwsError;
+
+use super::call::{Call, invalid};
+use super::read::states;
+use crate::limits::PIPES_MAX;
+use crate::model::PipeRow;
+use crate::pipe::Pipe;
+use crate::shapes::{
+    self, CreatePipeRequest, DeletePipeResponse as Changed, ErrorKind,
+    KinesisStreamStartPosition as Start, PipeState, RequestedPipeState,
+    RequestedPipeStateDescribeResponse, UpdatePipeRequest,
+};
+
+/// As on AWS, the response reports a transition, although that is already complete.
+fn changed(row: PipeRow, transition: PipeState) -> Changed {
+    Changed {
+        desired_state: Some(states(&row).0),
+        current_state: Some(transition),
+        creation_time: Some(Timestamp::from_millis(row.created_ms)),
+        last_modified_time: Some(Timestamp::from_millis(row.modified_ms)),
+        arn: Some(row.arn),
+        name: Some(row.settings.name),
+    }
+}
+
+/// Workers detect an update by its time.
+fn touch(call: Call<'_>, row: &mut PipeRow) {
+    row.modified_ms = call.host.now_ms().max(row.modified_ms + 1);
+}
+
+/// Validates a new version, and checks that the caller may connect its source to its destinations.
+async fn check(call: Call<'_>, row: &mut PipeRow) -> Result<(), Failure> {
+    // Empty values remove a setting.
+    let settings = &mut row.settings;
+    settings.enrichment.take_if(|arn| arn.is_empty());
+    if let Some(source) = &mut settings.source_parameters {
+        source
+            .filter_criteria
+            .take_if(|criteria| criteria.filters.as_ref().is_none_or(Vec::is_empty));
+        for stream in source
+            .kinesis_stream_parameters
+            .iter_mut()
+            .chain(&mut source.dynamo_db_stream_parameters)
+        {
+            stream
+                .dead_letter_config
+                .take_if(|config| config.arn.is_none());
+        }
+    }
+    Pipe::new(row.clone()).map_err(invalid)?;
+    call.host
+        .authorize_source(call.caller, &row.route(&row.settings.source))
+        .await?;
+    for arn in row.destinations() {
+        let route = row.route(arn);
+        call.host.authorize_route(call.caller, &route).await?;
+        call.host
+            .resolve_target(&route)
+            .ok_or_else(|| invalid(format!("{arn} is not a valid target.")))?;
+    }
+    Ok(())
+}
+
+pub(super) async fn create(
+    call: Call<'_>,
+    mut settings: CreatePipeRequest,
+) -> Result<Changed, Failure> {
+    let (name, new_tags, now_ms, broker) = (
+        settings.name.clone(),
+        settings.tags.take().unwrap_or_default(),
+        call.host.now_ms(),
+        call.host.broker(),
+    );
+    call.caller.note_tags(tags::added(&new_tags));
+    call.host.access.permit_new(
+        call.caller,
+        "pipes:CreatePipe",
+        &call.arn(&name),
+        "pipes:TagResource",
+    )?;
+    call.host.check_upgraded("Pipes")?;
+    settings
+        .desired_state
+        .get_or_insert(RequestedPipeState::Running);
+    let mut row = PipeRow {
+        arn: call.arn(&name),
+        uuid: random::uuid().text().to_string(),
+        settings,
+        tags: new_tags,
+        created_ms: now_ms,
+        modified_ms: now_ms,
+        ..PipeRow::default()
+    };
+    check(call, &mut row).await?;
+    if let Source::Stream(stream) = row.clone().source(call.host).map_err(invalid)? {
+        let parameters = row.stream_parameters().cloned().unwrap_or_default();
+        row.stream = Some(stream.row.stream);
+        for shard in stream.shards() {
+            // Without a time, `since` is the end of the shard.
+            let ends = broker
+                .shard_ends(shard, parameters.starting_position_timestamp)
+                .await?;
+            row.starts.insert(
+                shard.number,
+                if parameters.starting_position == Some(Start::TrimHorizon) {
+                    ends.horizon
+                } else {
+                    ends.since
+                },
+            );
+        }
+    }
+    call.change(&name, &|stored| match stored.replace(row.clone()) {
+        Some(_) => Err(ErrorKind::Conflict.error(format!("Pipe {name} already exists."))),
+        None if broker
+            .values(PipeRow::KIND, &call.row_name(""), None, PIPES_MAX)
+            .len()
+            >= PIPES_MAX =>
+        {
+            Err(ErrorKind::ServiceQuotaExceeded.error(format!(
+                "An account can have at most {PIPES_MAX} pipes in a region."
+            )))
+        }
+        None => Ok(()),
+    })
+    .await?;
+    Ok(changed(row, PipeState::Creating))
+}
+
+/// Omitted members keep their values. A group of parameters is replaced as a whole, except for the starting position.
+fn updated(
+    old: CreatePipeRequest,
+    input: UpdatePipeRequest,
+) -> Result<CreatePipeRequest, AwsError> {
+    let mut source_parameters = old.source_parameters;
+    if let Some(new) = input.source_parameters {
+        let source = source_parameters.get_or_insert_default();
+        source.filter_criteria = new.filter_criteria.or(source.filter_criteria.take());
+        source.sqs_queue_parameters = new
+            .sqs_queue_parameters
+            .or(source.sqs_queue_parameters.take());
+        for (stored, new) in [
+            (
+                &mut source.kinesis_stream_parameters,
+                new.kinesis_stream_parameters,
+            ),
+            (
+                &mut source.dynamo_db_stream_parameters,
+                new.dynamo_db_stream_parameters,
+            ),
+        ] {
+            let Some(mut new) = new else { continue };
+            let old = stored.take().unwrap_or_default();
+            if new.starting_position.is_some() && new.starting_position != old.starting_position {
+                return Err(invalid(
+                    "StartingPosition cannot be changed. Create a new pipe.",
+                ));
+            }
+            (new.starting_position, new.starting_position_timestamp) =
+                (old.starting_position, old.starting_position_timestamp);
+            *stored = Some(new);
+        }
+    }
+    Ok(CreatePipeRequest {
+        description: input.description.or(old.description),
+        desired_state: input.desired_state.or(old.desired_state),
+        enrichment: input.enrichment.or(old.enrichment),
+        enrichment_parameters: input.enrichment_parameters.or(old.enrichment_parameters),
+        target: input.target.unwrap_or(old.target),
+        target_parameters: input.target_parameters.or(old.target_parameters),
+        log_configuration: input.log_configuration.or(old.log_configuration),
+        role_arn: input.role_arn,
+        source_parameters,
+        ..old
+    })
+}
+
+pub(super) async fn update(call: Call<'_>, input: UpdatePipeRequest) -> Result<Changed, Failure> {
+    let old = call.load(&input.name)?;
+    let mut new = PipeRow {
+        settings: updated(old.settings.clone(), input)?,
+        ..old.clone()
+    };
+    check(call, &mut new).await?;
+    let row = call
+        .modify(&old.settings.name, &|row| {
+            if row.settings != old.settings {
+                return Err(ErrorKind::Conflict
+                    .error("The pipe was changed concurrently. Retry the request."));
+            }
+            row.settings = new.settings.clone();
+            touch(call, row);
+            Ok(())
+        })
+        .await?;
+    Ok(changed(row, PipeState::Updating))
+}
+
+pub(super) async fn set_state(
+    call: Call<'_>,
+    name: &str,
+    state: RequestedPipeState,
+) -> Result<Changed, Failure> {
+    let row = call
+        .modify(name, &|row| {
+            if row.settings.desired_state.replace(state) != Some(state) {
+                touch(call, row);
+            }
+            Ok(())
+        })
+        .await?;
+    let transition = if row.is_running() {
+        PipeState::Starting
+    } else {
+        PipeState::Stopping
+    };
+    Ok(changed(row, transition))
+}
+
+pub(super) async fn delete(call: Call<'_>, name: &str) -> Result<Changed, Failure> {
+    let row = call.load(name)?;
+    call.change(name, &|stored| {
+        stored.take_if(|stored| stored.uuid == row.uuid);
+        Ok(())
+    })
+    .await?;
+    call.host.broker().remove_checkpoints(&row.uuid).await?;
+    Ok(Changed {
+        desired_state: Some(RequestedPipeStateDescribeResponse::Deleted),
+        ..changed(row, PipeState::Deleting)
+    })
+}
+
+pub(super) async fn tag(
+    call: Call<'_>,
+    input: shapes::TagResourceRequest,
+) -> Result<shapes::TagResourceResponse, Failure> {
+    call.caller.note_tags(tags::added(&input.tags));
+    call.modify(call.name_in(&input.resource_arn)?, &|row| {
+        tags::merge(&mut row.tags, &input.tags, "pipe").map_err(invalid)
+    })
+    .await?;
+    Ok(Default::default())
+}
+
+pub(super) async fn untag(
+    call: Call<'_>,
+    input: shapes::UntagResourceRequest,
+) -> Result<shapes::UntagResourceResponse, Failure> {
+    call.caller.note_tags(tags::removed(&input.tag_keys));
+    call.modify(call.name_in(&input.resource_arn)?, &|row| {
+        row.tags.retain(|key, _| !input.tag_keys.contains(key));
+        Ok(())
+    })
+    .await?;
+    Ok(Default::default())
+}

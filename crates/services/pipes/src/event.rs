@@ -1,0 +1,134 @@
+//! A message or record on its way through a pipe.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
+use levada_engine::proto::{Record, ShardRow};
+use levada_host::expressions::JsonPath;
+use levada_host::remote::Message;
+use levada_host::table_streams::TableStream;
+use levada_host::trace::SpanContext;
+use levada_host::{clock, sequence_number};
+use levada_types::json::compact;
+use levada_wire::kinesis::ShardId;
+use levada_wire::message::MessageAttributeMap;
+use serde_json::json;
+
+use crate::model::PipeRow;
+
+#[derive(Default)]
+pub(crate) struct Event {
+    /// Its `messageId` or `eventID`.
+    pub(crate) id: String,
+    /// The sequence number of a stream record.
+    pub(crate) sequence_number: String,
+    /// What a target receives by default: JSON without whitespace.
+    pub(crate) json: String,
+    /// The member of `json` that embeds the producer's data, and that data.
+    pub(crate) payload: Option<(&'static str, Bytes)>,
+    pub(crate) attributes: MessageAttributeMap,
+    /// The message group or partition key.
+    pub(crate) key: Option<String>,
+    /// Whether it must follow earlier events with its key.
+    pub(crate) is_ordered: bool,
+    pub(crate) deduplication_id: Option<String>,
+    /// The storage that its deletion frees in this cluster.
+    pub(crate) freed_bytes: usize,
+    pub(crate) trace: String,
+    pub(crate) span: Option<SpanContext>,
+}
+
+impl Event {
+    pub(crate) fn of_message(row: &PipeRow, mut message: Message, json: String) -> Self {
+        Self {
+            id: message.message_id,
+            json,
+            payload: Some(("body", message.body.into())),
+            attributes: message
+                .message_attributes
+                .into_iter()
+                .map(|(name, value)| (name, value.into()))
+                .collect(),
+            key: message.attributes.remove("MessageGroupId"),
+            is_ordered: row.settings.source.ends_with(".fifo"),
+            deduplication_id: message.attributes.remove("MessageDeduplicationId"),
+            trace: message
+                .attributes
+                .remove("AWSTraceHeader")
+                .unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn of_record(
+        row: &PipeRow,
+        table: Option<&TableStream>,
+        shard: &ShardRow,
+        record: &Record,
+    ) -> Self {
+        let common = Self {
+            key: Some(record.group.clone()),
+            is_ordered: true,
+            span: record.span_context(),
+            ..Self::default()
+        };
+        if let Some(table) = table {
+            let event = table.event(record.position, record.sent_at, &record.payload);
+            return Self {
+                json: serde_json::to_string(&event).unwrap_or_default(),
+                id: event.event_id,
+                sequence_number: table.sequence_number(record.position),
+                ..common
+            };
+        }
+        let number = sequence_number(shard, record.position).to_string();
+        let id = format!("{}:{number}", ShardId(shard.number.into()));
+        let json = json!({
+            "kinesisSchemaVersion": "1.0",
+            "partitionKey": record.group,
+            "sequenceNumber": number,
+            "data": BASE64_STANDARD.encode(&record.payload),
+            "approximateArrivalTimestamp": clock::seconds(record.sent_at),
+            "eventSource": "aws:kinesis",
+            "eventVersion": "1.0",
+            "eventID": id,
+            "eventName": "aws:kinesis:record",
+            "invokeIdentityArn": row.settings.role_arn,
+            "awsRegion": row.settings.source.split(':').nth(3),
+            "eventSourceARN": row.settings.source,
+        });
+        Self {
+            id,
+            sequence_number: number,
+            json: json.to_string(),
+            payload: Some(("data", record.payload.clone())),
+            ..common
+        }
+    }
+
+    pub(crate) fn ordering_key(&self) -> Option<&str> {
+        self.is_ordered
+            .then(|| self.key.as_deref().unwrap_or_default())
+    }
+
+    /// The event as filters and paths see it: its payload is decoded, and parsed if it is an object or array.
+    pub(crate) fn parsed(&self) -> Cow<'_, str> {
+        let replaced = self.payload.as_ref().and_then(|(member, payload)| {
+            let text = str::from_utf8(payload).ok()?;
+            let value = compact(text)
+                .ok()
+                .filter(|json| json.starts_with(['{', '[']))
+                .unwrap_or_else(|| json!(text).to_string());
+            // The member precedes all of the producer's own keys, and quotes inside strings are escaped.
+            let (before, rest) = self.json.split_once(&format!("\"{member}\":"))?;
+            let encoded = JsonPath::parse("$")?.select(rest)?;
+            Some(format!(
+                "{before}\"{member}\":{value}{}",
+                &rest[encoded.len()..]
+            ))
+        });
+        replaced.map_or(Cow::Borrowed(&self.json), Cow::Owned)
+    }
+}

@@ -1,0 +1,14 @@
+//! The limits of pipes.
+
+/// Pipes in an account and region. Source: "EventBridge Pipes quotas".
+pub(crate) const PIPES_MAX: usize = 1_000;
+/// The events of one invocation. It is below the payload limit of a function.
+pub(crate) const BATCH_BYTES_MAX: usize = 5 << 20;
+/// The output of an input template. Queues accept no larger message.
+pub(crate) const RENDERED_BYTES_MAX: usize = 1 << 20;
+/// The events in an enrichment's response: the largest batch.
+pub(crate) const ENRICHED_EVENTS_MAX: usize = 10_000;
+/// Source data in flight for one pipe.
+pub(crate) const PIPE_BYTES_MAX: usize = 32 << 20;
+/// Source data in flight on a node. Its pipes get equal shares, and at least one record each.
+pub(crate) const NODE_BYTES_MAX: usize = 256 << 20;

@@ -1,0 +1,182 @@
+//! A validated pipe in the form in which workers run it.
+
+use std::sync::Arc;
+
+use levada_broker::Broker;
+use levada_policy::pattern::{Pattern, PatternIndex};
+use levada_worker::CatalogWatch;
+
+use crate::model::PipeRow;
+use crate::shapes::{KinesisStreamStartPosition as Start, PipeTargetParameters};
+use crate::stage::{Kind, Stage};
+
+/// The current version of a pipe, while it is running on this node.
+pub(crate) type PipeWatch = CatalogWatch<Box<dyn Fn(&Broker) -> Option<Arc<Pipe>> + Send + Sync>>;
+
+pub(crate) struct Pipe {
+    pub(crate) row: PipeRow,
+    /// An event passes if any pattern matches, or if there are none.
+    pub(crate) patterns: Vec<Pattern>,
+    pub(crate) index: PatternIndex,
+    pub(crate) enrichment: Option<Stage>,
+    pub(crate) target: Stage,
+}
+
+impl PartialEq for Pipe {
+    fn eq(&self, other: &Self) -> bool {
+        self.row.modified_ms == other.row.modified_ms
+    }
+}
+
+impl Pipe {
+    /// The error is the message of a `ValidationException`.
+    pub(crate) fn new(row: PipeRow) -> Result<Self, String> {
+        check_source(&row)?;
+        let settings = &row.settings;
+        let filters = settings
+            .source_parameters
+            .iter()
+            .flat_map(|source| &source.filter_criteria)
+            .flat_map(|criteria| criteria.filters.iter().flatten());
+        let patterns: Result<Vec<_>, _> = filters
+            .map(|filter| Pattern::parse(filter.pattern.as_deref().unwrap_or_default()))
+            .collect();
+        let (patterns, mut index) = (
+            patterns.map_err(|error| format!("Invalid filter pattern: {error}"))?,
+            PatternIndex::default(),
+        );
+        patterns
+            .iter()
+            .enumerate()
+            .for_each(|(number, pattern)| index.insert(number, pattern));
+        let pipe = Self {
+            enrichment: settings
+                .enrichment
+                .as_deref()
+                .map(|arn| enrichment(&row, arn))
+                .transpose()?,
+            target: Stage::new(
+                &row,
+                &settings.target,
+                settings.target_parameters.clone().unwrap_or_default(),
+            )?,
+            patterns,
+            index,
+            row,
+        };
+        pipe.check_keys().map(|()| pipe)
+    }
+
+    fn is_enriched_in_batches(&self) -> bool {
+        self.enrichment
+            .as_ref()
+            .is_some_and(|stage| stage.kind == Kind::Function)
+    }
+
+    /// Whether one event can make a whole batch fail.
+    pub(crate) fn invokes_function(&self) -> bool {
+        self.target.kind == Kind::Function || self.is_enriched_in_batches()
+    }
+
+    /// By default, a target gets the source's group or partition key. A function's output has neither.
+    fn check_keys(&self) -> Result<(), String> {
+        let is_ordered =
+            self.row.source_service() != "sqs" || self.row.settings.source.ends_with(".fifo");
+        let (parameters, is_enriched) = (&self.target.parameters, self.is_enriched_in_batches());
+        let group = parameters
+            .sqs_queue_parameters
+            .as_ref()
+            .and_then(|queue| queue.message_group_id.as_deref());
+        let member = match self.target.kind {
+            Kind::Stream if is_enriched && parameters.kinesis_stream_parameters.is_none() => {
+                "KinesisStreamParameters.PartitionKey"
+            }
+            _ if self.target.is_fifo()
+                && (is_enriched || !is_ordered)
+                && group.is_none_or(str::is_empty) =>
+            {
+                "SqsQueueParameters.MessageGroupId"
+            }
+            _ => return Ok(()),
+        };
+        Err(format!(
+            "TargetParameters.{member} is required for {}.",
+            self.target.arn
+        ))
+    }
+}
+
+fn enrichment(row: &PipeRow, arn: &str) -> Result<Stage, String> {
+    if !Stage::new(row, arn, PipeTargetParameters::default())
+        .is_ok_and(|stage| matches!(stage.kind, Kind::Function | Kind::Api))
+    {
+        return Err(format!(
+            "{arn} is not a supported enrichment. Use a function or an API destination."
+        ));
+    }
+    let own = row
+        .settings
+        .enrichment_parameters
+        .clone()
+        .unwrap_or_default();
+    let mut stage = Stage::new(
+        row,
+        arn,
+        PipeTargetParameters {
+            input_template: own.input_template,
+            http_parameters: own.http_parameters,
+            ..PipeTargetParameters::default()
+        },
+    )?;
+    stage.awaits_response = true;
+    Ok(stage)
+}
+
+fn check_source(row: &PipeRow) -> Result<(), String> {
+    let (source, parameters) = (
+        &row.settings.source,
+        row.settings.source_parameters.clone().unwrap_or_default(),
+    );
+    for (member, is_set, service) in [
+        (
+            "SqsQueueParameters",
+            parameters.sqs_queue_parameters.is_some(),
+            "sqs",
+        ),
+        (
+            "KinesisStreamParameters",
+            parameters.kinesis_stream_parameters.is_some(),
+            "kinesis",
+        ),
+        (
+            "DynamoDBStreamParameters",
+            parameters.dynamo_db_stream_parameters.is_some(),
+            "dynamodb",
+        ),
+    ] {
+        match (is_set, row.source_service() == service) {
+            (true, false) => {
+                return Err(format!(
+                    "{member} is not supported for the source {source}."
+                ));
+            }
+            (false, true) if service != "sqs" => {
+                return Err(format!(
+                    "SourceParameters.{member} is required for the source {source}."
+                ));
+            }
+            _ => {}
+        }
+    }
+    let start = row
+        .stream_parameters()
+        .map(|stream| (stream.starting_position, stream.starting_position_timestamp));
+    let is_valid_dead_letter =
+        |arn: &str| matches!(arn.split(':').nth(2), Some("sqs" | "sns")) && !arn.ends_with(".fifo");
+    Err(match start {
+        _ if *source == row.settings.target => "The source and the target must differ.",
+        _ if !row.dead_letter_arn().is_none_or(is_valid_dead_letter) => "DeadLetterConfig must specify a standard queue or topic.",
+        None | Some((Some(Start::AtTimestamp), Some(_)) | (Some(Start::Latest | Start::TrimHorizon), None)) => return Ok(()),
+        Some(_) => "StartingPosition is required. AT_TIMESTAMP requires StartingPositionTimestamp, and no other position accepts it.",
+    }.to_owned())
+}

@@ -1,0 +1,42 @@
+//! Reports pipes with their sources and destinations to the topology page and the health checks.
+
+use levada_host::Host;
+use levada_host::admin::ViewError;
+use levada_host::topology::{Edge, Graph, NODES_MAX, Node};
+use levada_types::AccountId;
+
+use crate::model::PipeRow;
+
+pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, ViewError> {
+    let mut graph = Graph::default();
+    for (_, row) in host
+        .broker()
+        .documents::<PipeRow>(&format!("{account}:"))
+        .into_iter()
+        .take(NODES_MAX)
+    {
+        let (is_disabled, error) = (!row.is_running(), row.source_error(host));
+        let backlog = match row.reader(host.broker()) {
+            Some(reader) if error.is_none() => reader.backlog().await.ok(),
+            _ => None,
+        };
+        graph.nodes.push(Node {
+            is_placeholder: false,
+            ..Node::placeholder(&row.arn)
+        });
+        graph.edges.push(Edge {
+            is_disabled,
+            backlog,
+            error: error.filter(|_| !is_disabled),
+            ..Edge::new(&row.settings.source, &row.arn)
+        });
+        for arn in row.destinations() {
+            graph.edges.push(Edge {
+                is_disabled,
+                is_dead_letter: row.dead_letter_arn() == Some(arn),
+                ..host.edge(&row.route(arn))
+            });
+        }
+    }
+    Ok(graph)
+}

@@ -1,0 +1,222 @@
+//! A stream or a table's stream as a pipe's source. A failing record blocks its shard until a limit of the pipe is reached.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use levada_broker::{DropReason, RouteError};
+use levada_engine::proto::ShardRow;
+use levada_host::clock;
+use levada_host::delivery::{Record, Source};
+use levada_host::table_streams::TableStream;
+use levada_host::trace::StepKind;
+use levada_wire::kinesis::{HashKey, ShardId};
+use levada_worker::{Batching, Pending, Settled, StreamHandler};
+use serde_json::json;
+
+use super::context::Context;
+use crate::event::Event;
+use crate::model::{PipeRow, SERVICE};
+use crate::pipe::Pipe;
+use crate::pipeline::{self, Outcome, Unsettled};
+use crate::shapes::PipeSourceKinesisStreamParameters as Parameters;
+
+const BATCH_SIZE_DEFAULT: u32 = 100;
+/// During an outage, the checkpoint is stored and the records' age is checked at this interval.
+const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(30);
+/// A dead letter includes an event up to this size, which fits into a topic's default limit when escaped.
+const DEAD_LETTER_EVENT_BYTES_MAX: usize = 100 * 1024;
+
+fn parameters(pipe: &Pipe) -> Parameters {
+    pipe.row.stream_parameters().cloned().unwrap_or_default()
+}
+
+/// The limit that a record has exceeded. Deployment tools send an age of 0 for an unset one.
+fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Option<DropReason> {
+    let age_secs = (now_ms.saturating_sub(pending.record.sent_at) / 1_000) as i64;
+    match (
+        parameters.maximum_retry_attempts,
+        parameters.maximum_record_age_in_seconds,
+    ) {
+        (Some(max @ 0..), _) if i64::from(pending.failures) > max => {
+            Some(DropReason::RetriesExhausted)
+        }
+        (_, Some(max @ 1..)) if age_secs > max => Some(DropReason::Expired),
+        _ => None,
+    }
+}
+
+impl StreamHandler<Arc<Pipe>> for Context {
+    fn batching(&self, pipe: &Arc<Pipe>) -> Batching {
+        let stream = parameters(pipe);
+        self.batching_of(
+            stream.batch_size.unwrap_or(BATCH_SIZE_DEFAULT)
+                * stream.parallelization_factor.unwrap_or(1),
+            stream.maximum_batching_window_in_seconds,
+        )
+    }
+
+    async fn handle(
+        &self,
+        pipe: &Arc<Pipe>,
+        shard: &ShardRow,
+        records: &mut [Pending],
+    ) -> Vec<Option<Settled>> {
+        let (row, parameters, mut results) =
+            (&pipe.row, parameters(pipe), vec![None; records.len()]);
+        let Some(Source::Stream(stream)) = row.report_source(&self.host, row.source(&self.host))
+        else {
+            return results;
+        };
+        let table = TableStream::new(stream);
+        let shard_id = table.as_ref().map_or_else(
+            || ShardId(shard.number.into()).to_string(),
+            TableStream::shard_id,
+        );
+        let events: Vec<_> = records
+            .iter()
+            .map(|pending| Event::of_record(row, table.as_ref(), shard, &pending.record))
+            .collect();
+        let lane_count = parameters.parallelization_factor.unwrap_or(1) as usize;
+        let mut lanes = vec![Vec::new(); lane_count];
+        for (index, pending) in records.iter().enumerate() {
+            let Some(reason) = exceeded_limit(&parameters, pending, self.host.now_ms()) else {
+                lanes[HashKey::of_partition_key(&pending.record.group).0 as usize % lane_count]
+                    .push(index);
+                continue;
+            };
+            results[index] = self
+                .give_up(
+                    row,
+                    &events[index],
+                    (&shard_id, pending.record.sent_at),
+                    reason,
+                )
+                .await;
+            if results[index].is_none() {
+                break;
+            }
+        }
+        for (index, outcome) in join_all(
+            lanes
+                .into_iter()
+                .map(|lane| self.process_lane(pipe, &events, lane)),
+        )
+        .await
+        .concat()
+        {
+            records[index].failures += u32::from(matches!(outcome, Err(Unsettled::Failed(_))));
+            results[index] = outcome.ok();
+        }
+        results
+    }
+
+    fn report(&self, pipe: &Arc<Pipe>, error: RouteError) {
+        pipe.row.report_source::<()>(&self.host, Err(error.into()));
+    }
+}
+
+impl Context {
+    /// Processes the events at the indexes `lane` in batches, up to the first failure. Bisecting does not count as a failure.
+    async fn process_lane(
+        &self,
+        pipe: &Arc<Pipe>,
+        events: &[Event],
+        mut lane: Vec<usize>,
+    ) -> Vec<(usize, Outcome)> {
+        let (parameters, mut results) = (parameters(pipe), Vec::new());
+        let mut size = parameters.batch_size.unwrap_or(BATCH_SIZE_DEFAULT) as usize;
+        while !lane.is_empty() {
+            let indexes: Vec<_> = lane.drain(..size.min(lane.len())).collect();
+            let batch: Vec<_> = indexes.iter().map(|index| &events[*index]).collect();
+            let outcomes =
+                pipeline::process(&self.host, &self.watch, pipe, OUTAGE_WAIT_MAX, &batch).await;
+            let failures = outcomes
+                .iter()
+                .filter(|outcome| matches!(outcome, Err(Unsettled::Failed(_))))
+                .count();
+            let (settled, unsettled): (Vec<_>, Vec<_>) = indexes
+                .into_iter()
+                .zip(outcomes)
+                .partition(|(_, outcome)| outcome.is_ok());
+            results.extend(settled);
+            if failures > 1
+                && pipe.invokes_function()
+                && parameters.on_partial_batch_item_failure.is_some()
+            {
+                size = unsettled.len().div_ceil(2);
+                lane.splice(..0, unsettled.into_iter().map(|(index, _)| index));
+            } else if !unsettled.is_empty() {
+                results.extend(unsettled);
+                break;
+            }
+        }
+        results
+    }
+
+    /// Reports a record to the dead-letter destination, or counts it as dropped if there is none.
+    async fn give_up(
+        &self,
+        row: &PipeRow,
+        event: &Event,
+        (shard_id, arrived_ms): (&str, u64),
+        reason: DropReason,
+    ) -> Option<Settled> {
+        let condition = if reason == DropReason::Expired {
+            "RecordAgeExceeded"
+        } else {
+            "RetryAttemptsExhausted"
+        };
+        let kind = row
+            .dead_letter_arn()
+            .map_or(StepKind::Dropped, |_| StepKind::DeadLettered);
+        let span = event.span.map(|parent| {
+            self.host
+                .tracer
+                .step(parent, kind, &row.arn)
+                .detail(condition)
+                .record()
+        });
+        let Some(arn) = row.dead_letter_arn() else {
+            return Some(Settled::dropped(
+                self.host.broker(),
+                SERVICE,
+                &row.arn,
+                reason,
+                1,
+            ));
+        };
+        let batch_info = if row.source_service() == "kinesis" {
+            "KinesisBatchInfo"
+        } else {
+            "DDBStreamBatchInfo"
+        };
+        let body = json!({
+            "version": "1.0",
+            "timestamp": clock::iso_ms(self.host.now_ms()),
+            "context": {"partnerResourceArn": row.arn, "condition": condition},
+            batch_info: {
+                "shardId": shard_id,
+                "startSequenceNumber": event.sequence_number,
+                "endSequenceNumber": event.sequence_number,
+                "approximateArrivalOfFirstRecord": clock::iso_ms(arrived_ms),
+                "approximateArrivalOfLastRecord": clock::iso_ms(arrived_ms),
+                "batchSize": 1,
+                "streamArn": row.settings.source,
+            },
+            // Queues reject these two characters.
+            "payload": (event.json.len() <= DEAD_LETTER_EVENT_BYTES_MAX && !event.json.contains(['\u{FFFE}', '\u{FFFF}'])).then_some(&event.json),
+        });
+        self.host
+            .deliver(
+                &row.route(arn),
+                Record {
+                    span,
+                    ..Record::new(body.to_string())
+                },
+            )
+            .await
+            .ok()
+            .map(|_| Settled::confirmed())
+    }
+}

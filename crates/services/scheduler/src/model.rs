@@ -1,0 +1,202 @@
+//! The stored groups and schedules. The default group exists even without a row.
+
+use levada_broker::{BlobStore, Broker, Document, RouteError, decode_row};
+use levada_engine::proto::{Blob, ListBlobs};
+use levada_host::auth::resource::Arn;
+use levada_host::tags::Tags;
+use levada_types::{AccountId, Region};
+use levada_wire::AwsError;
+use levada_worker::Timers;
+use serde::{Deserialize, Serialize};
+
+use crate::shapes::{CreateScheduleInput, ErrorKind};
+
+pub(crate) const SERVICE: &str = "scheduler";
+pub(crate) const DEFAULT_GROUP: &str = "default";
+/// A timer's key is `GROUP/NAME`, its data a [`Schedule`], and its state a [`Progress`].
+pub(crate) const TIMER_KIND: &str = "schedules";
+
+/// Identifies a group.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupKey<'a> {
+    pub(crate) account: AccountId,
+    pub(crate) region: &'a Region,
+    pub(crate) name: &'a str,
+}
+
+impl<'a> GroupKey<'a> {
+    pub(crate) fn from_arn(arn: &'a Arn<'a>) -> Option<Self> {
+        Some(Self {
+            account: arn.account,
+            region: &arn.region,
+            name: arn.resource.strip_prefix("schedule-group/")?,
+        })
+    }
+
+    pub(crate) fn row_name(self) -> String {
+        format!("{}:{}:{}", self.account, self.region, self.name)
+    }
+
+    fn arn_of(self, resource_type: &str) -> String {
+        let Self {
+            account,
+            region,
+            name,
+        } = self;
+        format!(
+            "arn:{}:{SERVICE}:{region}:{account}:{resource_type}/{name}",
+            region.partition()
+        )
+    }
+
+    pub(crate) fn arn(self) -> String {
+        self.arn_of("schedule-group")
+    }
+
+    pub(crate) fn schedule_arn(self, name: &str) -> String {
+        format!("{}/{name}", self.arn_of("schedule"))
+    }
+
+    pub(crate) fn timer_key(self, name: &str) -> String {
+        format!("{}/{name}", self.name)
+    }
+
+    /// The timers of all groups in the account and region.
+    pub(crate) const fn timers(self, broker: &'a Broker) -> Timers<'a> {
+        Timers {
+            broker,
+            kind: TIMER_KIND,
+            account: self.account,
+            region: self.region,
+        }
+    }
+
+    pub(crate) fn or_implicit(self, stored: Option<Group>) -> Option<Group> {
+        stored.or_else(|| {
+            (self.name == DEFAULT_GROUP).then(|| Group {
+                name: DEFAULT_GROUP.to_owned(),
+                ..Group::default()
+            })
+        })
+    }
+
+    /// The group in the local catalog.
+    pub(crate) fn find(self, broker: &Broker) -> Result<Option<Group>, RouteError> {
+        Ok(self.or_implicit(broker.try_document(&self.row_name())?))
+    }
+
+    pub(crate) fn is_active(self, broker: &Broker) -> Result<bool, RouteError> {
+        Ok(self.find(broker)?.is_some_and(|group| !group.is_deleting))
+    }
+
+    pub(crate) fn not_found(self) -> AwsError {
+        ErrorKind::ResourceNotFound.error(format!("Schedule group {} does not exist.", self.name))
+    }
+
+    /// Up to `max` of the group's timers whose names start with `prefix` and whose keys follow `after`, in order.
+    pub(crate) async fn list(
+        self,
+        broker: &Broker,
+        prefix: &str,
+        after: &str,
+        max: usize,
+    ) -> Result<Vec<(BlobStore, Blob)>, RouteError> {
+        let request = ListBlobs {
+            prefix: self.timer_key(prefix),
+            from: format!("{after}\0"),
+            count_max: max as u64,
+            ..ListBlobs::default()
+        };
+        let mut found = Vec::new();
+        for store in self.timers(broker).stores() {
+            found.extend(
+                broker
+                    .list_blobs(&store, request.clone())
+                    .await?
+                    .blobs
+                    .into_iter()
+                    .map(|blob| (store.clone(), blob)),
+            );
+        }
+        found.sort_by(|a, b| a.1.key.cmp(&b.1.key));
+        found.truncate(max);
+        Ok(found)
+    }
+}
+
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Group {
+    pub(crate) name: String,
+    pub(crate) created_ms: u64,
+    pub(crate) client_token: Option<String>,
+    pub(crate) tags: Tags,
+    /// Set until all its schedules have been deleted.
+    pub(crate) is_deleting: bool,
+}
+
+impl Document for Group {
+    const KIND: &'static str = "scheduler/group";
+}
+
+impl Group {
+    /// The groups of an account and region, in order of name.
+    pub(crate) fn all(broker: &Broker, account: AccountId, region: &Region) -> Vec<Self> {
+        let key = |name| GroupKey {
+            account,
+            region,
+            name,
+        };
+        let stored = broker
+            .documents::<Self>(&key("").row_name())
+            .into_iter()
+            .map(|(_, group)| group);
+        let mut groups: Vec<_> = stored.chain(key(DEFAULT_GROUP).or_implicit(None)).collect();
+        groups.sort_by(|a, b| a.name.cmp(&b.name));
+        groups.dedup_by(|a, b| a.name == b.name);
+        groups
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Schedule {
+    pub(crate) settings: CreateScheduleInput,
+    pub(crate) created_ms: u64,
+    pub(crate) modified_ms: u64,
+    /// The time from which a rate counts.
+    pub(crate) start_ms: u64,
+}
+
+impl Schedule {
+    /// `None` if the schedule has been replaced or deleted since `blob` was read.
+    pub(crate) async fn read(
+        broker: &Broker,
+        store: &BlobStore,
+        blob: &Blob,
+    ) -> Result<Option<Self>, RouteError> {
+        let data = broker
+            .read_blob_chunk(store, blob.chunks.first().copied().unwrap_or_default())
+            .await?;
+        data.map(|data| decode_row("schedule", &blob.key, &data))
+            .transpose()
+    }
+}
+
+/// The next or current invocation of a schedule. Never reuse a field number.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(crate) struct Progress {
+    /// Its scheduled time; 0 once the schedule has completed.
+    #[prost(uint64, tag = "1")]
+    pub(crate) scheduled_ms: u64,
+    #[prost(uint32, tag = "2")]
+    pub(crate) failures: u32,
+    /// When its age started to count, once it has failed.
+    #[prost(uint64, tag = "3")]
+    pub(crate) since_ms: u64,
+    /// The due time of an attempt that a failure has postponed.
+    #[prost(uint64, tag = "4")]
+    pub(crate) postponed_to_ms: u64,
+    /// The entries of a batch request that were delivered.
+    #[prost(uint32, tag = "5")]
+    pub(crate) delivered: u32,
+}

@@ -1,0 +1,246 @@
+//! Invokes the target of a due schedule. A retry is another due time of the same timer, so invocations stay in order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use levada_broker::{DropReason, RouteError, decode_row};
+use levada_host::auth::resource::Arn;
+use levada_host::delivery::{DeliveryError, ErrorKind, Record, Route};
+use levada_host::trace::{SpanContext, StepKind};
+use levada_host::{Caller, Host, clock};
+use levada_wire::message::MessageAttributeValue;
+use levada_worker::{Disposition, Failures, NextTimer, RetryPolicy, Settled, Timer, TimerHandler};
+use prost::Message as _;
+
+use crate::limits::{EVENT_AGE_SECS_MAX, RETRIES_MAX};
+use crate::model::{GroupKey, Progress, SERVICE, Schedule, TIMER_KIND};
+use crate::shapes::ActionAfterCompletion;
+use crate::target::Invocation;
+use crate::timetable::Timetable;
+
+/// With these delays, the default number of retries lasts slightly longer than the default maximum age.
+const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
+/// After an outage, every invocation of this period is made. All older ones are made as one.
+const CATCH_UP_MS: u64 = 300_000;
+
+#[derive(Clone)]
+pub(crate) struct Schedules(pub(crate) Arc<Host>);
+
+impl TimerHandler for Schedules {
+    const KIND: &'static str = TIMER_KIND;
+
+    async fn fire(&self, timer: Timer<'_>) -> Result<NextTimer, RouteError> {
+        let group = GroupKey {
+            account: timer.account,
+            region: timer.region,
+            name: timer.key.split('/').next().unwrap_or_default(),
+        };
+        if !group.is_active(self.0.broker())? {
+            return Ok(NextTimer::Delete);
+        }
+        let schedule: Schedule = decode_row("schedule", timer.key, &timer.data)?;
+        let timetable = Timetable::new(&schedule).map_err(RouteError::Unreadable)?;
+        let mut progress = Progress::decode(timer.state)
+            .map_err(|error| RouteError::Unreadable(error.to_string()))?;
+        let (now_ms, due_ms) = (self.0.now_ms(), progress.scheduled_ms + timetable.offset_ms);
+        let delay_ms = now_ms.saturating_sub(due_ms.max(progress.postponed_to_ms));
+        // The time for which the cluster was unavailable does not count toward the maximum age.
+        progress.since_ms = progress.since_ms.max(due_ms) + delay_ms;
+        if let Disposition::RetryAfter(delay) = self.attempt(group, &schedule, &mut progress).await
+        {
+            progress.postponed_to_ms = now_ms + delay.as_millis() as u64;
+            return Ok(NextTimer::At(
+                progress.postponed_to_ms,
+                progress.encode_to_vec().into(),
+            ));
+        }
+        let missed_ms = (progress.since_ms - due_ms).saturating_sub(CATCH_UP_MS);
+        Ok(match timetable.next(progress.scheduled_ms + missed_ms) {
+            Some(scheduled_ms) => {
+                let next_ms = scheduled_ms + timetable.offset_ms;
+                let next = Progress {
+                    scheduled_ms,
+                    postponed_to_ms: if next_ms < now_ms { now_ms } else { 0 },
+                    ..Progress::default()
+                };
+                NextTimer::At(next_ms.max(now_ms), next.encode_to_vec().into())
+            }
+            None if schedule.settings.action_after_completion
+                == Some(ActionAfterCompletion::Delete) =>
+            {
+                NextTimer::Delete
+            }
+            None => NextTimer::At(0, Progress::default().encode_to_vec().into()),
+        })
+    }
+}
+
+impl Schedules {
+    async fn attempt(
+        &self,
+        group: GroupKey<'_>,
+        schedule: &Schedule,
+        progress: &mut Progress,
+    ) -> Disposition {
+        let (host, invocation) = (
+            &self.0,
+            Invocation::new(
+                group,
+                schedule,
+                progress.scheduled_ms,
+                progress.failures + 1,
+            ),
+        );
+        let span = host.tracer.sample(
+            &Caller::internal(group.account, group.region.clone()),
+            group.account,
+            &|| group.arn(),
+        );
+        let span = span.map(|span| {
+            host.tracer
+                .finish(span, StepKind::Accepted, &invocation.group_arn)
+                .id(&invocation.id)
+                .detail(&format!("The schedule {} is due.", schedule.settings.name))
+                .record()
+        });
+        let Err(error) = self
+            .deliver(&invocation, span, &mut progress.delivered)
+            .await
+        else {
+            return Disposition::Settled(Settled::confirmed());
+        };
+        progress.failures += 1;
+        let failures = Failures {
+            count: progress.failures,
+            age: Duration::from_millis(host.now_ms().saturating_sub(progress.since_ms)),
+            is_permanent: match error.kind {
+                // AWS never retries these errors. Without a dead-letter queue that would lose the invocation.
+                ErrorKind::NotFound | ErrorKind::Denied => invocation.dead_letter_arn().is_some(),
+                kind => kind == ErrorKind::Invalid,
+            },
+        };
+        let policy = invocation.target.retry_policy.clone().unwrap_or_default();
+        // A failure of the cluster does not exhaust the retries.
+        RETRY
+            .with_retries(
+                (error.kind != ErrorKind::Unavailable)
+                    .then(|| policy.maximum_retry_attempts.unwrap_or(RETRIES_MAX)),
+            )
+            .with_age(Duration::from_secs(
+                policy
+                    .maximum_event_age_in_seconds
+                    .unwrap_or(EVENT_AGE_SECS_MAX)
+                    .into(),
+            ))
+            .retry_or_dead_letter(failures, |reason| {
+                self.give_up(
+                    &invocation,
+                    Record {
+                        span,
+                        ..dead_letter(&invocation, &error, reason, failures.count - 1)
+                    },
+                    reason,
+                )
+            })
+            .await
+    }
+
+    async fn deliver(
+        &self,
+        invocation: &Invocation<'_>,
+        span: Option<SpanContext>,
+        delivered: &mut u32,
+    ) -> Result<(), DeliveryError> {
+        let (host, records) = (
+            &self.0,
+            invocation
+                .records()
+                .map_err(|message| ErrorKind::Invalid.error(message))?,
+        );
+        for (arn, record) in records.into_iter().skip(*delivered as usize) {
+            let route = invocation.route(&arn);
+            self.admit(invocation, &route, &record).await?;
+            host.deliver(&route, Record { span, ..record }).await?;
+            *delivered += 1;
+        }
+        Ok(())
+    }
+
+    /// A one-time schedule was admitted when it was stored. It must fire in a full account, which may be full of schedules.
+    async fn admit(
+        &self,
+        invocation: &Invocation<'_>,
+        route: &Route<'_>,
+        record: &Record,
+    ) -> Result<(), DeliveryError> {
+        if invocation.is_one_time {
+            return Ok(());
+        }
+        self.0.admit_copy(route, record.body.len()).await
+    }
+
+    async fn give_up(
+        &self,
+        invocation: &Invocation<'_>,
+        mut record: Record,
+        reason: DropReason,
+    ) -> Option<Settled> {
+        let (host, source, queue) = (&self.0, &invocation.group_arn, invocation.dead_letter_arn());
+        let kind = queue.map_or(StepKind::Dropped, |_| StepKind::DeadLettered);
+        record.span = record.span.map(|parent| {
+            host.tracer
+                .step(parent, kind, source)
+                .detail("No further attempt is made.")
+                .record()
+        });
+        let Some(queue) = queue else {
+            return Some(Settled::dropped(host.broker(), SERVICE, source, reason, 1));
+        };
+        let mut route = invocation.route(queue);
+        // The role's policy may be the reason for the failure. Only another account needs the role.
+        route
+            .role
+            .take_if(|_| Arn::parse(queue).is_some_and(|queue| queue.account == route.account));
+        self.admit(invocation, &route, &record).await.ok()?;
+        host.deliver(&route, record)
+            .await
+            .ok()
+            .map(|_| Settled::confirmed())
+    }
+}
+
+/// The input, with the attributes of "Configuring a schedule's dead-letter queue in EventBridge Scheduler".
+fn dead_letter(
+    invocation: &Invocation<'_>,
+    error: &DeliveryError,
+    reason: DropReason,
+    retries: u32,
+) -> Record {
+    let condition = match reason {
+        DropReason::Expired => "MaximumEventAgeInSeconds",
+        DropReason::RetriesExhausted => "MaximumRetryAttempts",
+        _ => "",
+    };
+    let attributes = [
+        ("ERROR_CODE", error.code()),
+        (
+            "ERROR_MESSAGE",
+            &error.message.replace(char::is_control, " "),
+        ),
+        ("EXECUTION_ID", &invocation.id),
+        ("EXHAUSTED_RETRY_CONDITION", condition),
+        ("IS_PAYLOAD_TRUNCATED", "false"),
+        ("RETRY_ATTEMPTS", &retries.to_string()),
+        ("SCHEDULED_TIME", &clock::iso(invocation.scheduled_ms)),
+        ("SCHEDULE_ARN", &invocation.schedule_arn),
+        ("TARGET_ARN", &invocation.target.arn),
+    ];
+    let attributes = attributes
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
+        .map(|(name, value)| (name.to_owned(), MessageAttributeValue::string(value)));
+    Record {
+        attributes: attributes.collect(),
+        ..Record::new(invocation.input())
+    }
+}

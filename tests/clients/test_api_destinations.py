@@ -1,0 +1,103 @@
+"""API destinations and their connections."""
+
+import base64
+import itertools
+import json
+
+import pytest
+from support.aws import eventually, refused
+from support.endpoints import HttpEndpoint
+from support.events import Rule
+from support.guarded import ROLE, guarded_cluster
+from support.pipes import API_KEY, PASSWORD, api_destination, messages
+from support.tracing import Account
+
+BASIC = "Basic " + base64.b64encode(f"user:{PASSWORD}".encode()).decode()
+
+
+@pytest.fixture
+def events(root):
+    return root.aws("events")
+
+
+@pytest.fixture
+def server():
+    with HttpEndpoint() as server:
+        yield server
+
+
+def rule(events, arn, **members):
+    return Rule(events, {"Arn": arn, "RoleArn": ROLE, "InputPath": "$.detail"} | members)
+
+
+def test_a_request_has_the_parameters_of_the_connection_and_the_target(root, events, server):
+    secret = [{"Key": "secret", "Value": PASSWORD, "IsValueSecret": True}]
+    parameters = dict.fromkeys(["HeaderParameters", "QueryStringParameters", "BodyParameters"], secret)
+    auth = {"BasicAuthParameters": {"Username": "user", "Password": PASSWORD}, "InvocationHttpParameters": parameters}
+    statuses = [200, 503]
+    server.answer = lambda request: (statuses.pop(), PASSWORD, {})
+    arn = api_destination(events, server.url + "/orders/*", "BASIC", auth, "basic")
+    http = {"PathParameterValues": ["$.detail.id"], "HeaderParameters": {"secret": "other", "Host": "other"}, "QueryStringParameters": {"a": "b"}}
+    event_id = rule(events, arn, HttpParameters=http).put({"id": "../x?y"})
+    for request in (server.next(), server.next()):
+        assert request.path == f"/orders/..%2Fx%3Fy?a=b&secret={PASSWORD}"
+        assert [request.headers[name] for name in ("Authorization", "secret", "Host")] == [BASIC, PASSWORD, server.url.removeprefix("http://")]
+        assert request.document == {"id": "../x?y", "secret": PASSWORD}
+
+    visible = [events.describe_connection(Name="basic"), events.list_connections(), root.steps(event_id, "delivered"), root.nodes[0].log_text()]
+    assert PASSWORD not in str(visible)
+
+
+def test_an_oauth_token_is_reused_until_it_is_rejected(events, server):
+    tokens = map(str, itertools.count())
+    server.answer = lambda request: 401 if request.document["n"] == 2 and request.headers["Authorization"] == "Bearer 0" else 200
+    with HttpEndpoint(lambda _: (200, json.dumps({"access_token": next(tokens), "expires_in": "3600"}), {})) as issuer:
+        oauth = {"AuthorizationEndpoint": issuer.url, "HttpMethod": "POST", "ClientParameters": {"ClientID": "user", "ClientSecret": PASSWORD}}
+        sender = rule(events, api_destination(events, server.url, "OAUTH_CLIENT_CREDENTIALS", {"OAuthParameters": oauth}))
+        for number in range(3):
+            sender.put({"n": number})
+            assert server.next().headers["Authorization"] == "Bearer 0"
+        assert server.next().headers["Authorization"] == "Bearer 1"
+        request = issuer.next()
+        assert (request.form, request.headers["Authorization"]) == ({"grant_type": "client_credentials"}, BASIC)
+
+
+def test_events_wait_while_their_connection_is_deauthorized(root, events, server):
+    sender = rule(events, api_destination(events, server.url, name="rotated"))
+    events.deauthorize_connection(Name="rotated")
+    assert events.describe_api_destination(Name="rotated")["ApiDestinationState"] == "INACTIVE"
+    assert "deauthorized" in str(root.steps(sender.put({}), "failed"))
+    events.update_connection(Name="rotated", AuthParameters={"ApiKeyAuthParameters": {"ApiKeyName": "X-Key", "ApiKeyValue": "new"}})
+    assert server.next().headers["X-Key"] == "new"
+
+
+def test_the_rate_limit_uses_up_no_retries(root, events, server):
+    sender = rule(events, api_destination(events, server.url, name="slow", InvocationRateLimitPerSecond=1), RetryPolicy={"MaximumRetryAttempts": 0})
+    events.put_events(Entries=[sender.entry({"n": number}) for number in range(10)])
+    eventually(lambda: 'result="throttled"' in root.nodes[0].text("/metrics"))
+    events.update_api_destination(Name="slow", InvocationRateLimitPerSecond=100)
+    assert {server.next().document["n"] for _ in range(10)} == set(range(10))
+
+
+@pytest.mark.parametrize("status", [302, 400])
+def test_a_redirect_or_a_client_error_is_dead_lettered(root, events, server, status):
+    dead, server.answer = root.queue(), lambda _: (status, "", {"Location": server.url + "/other"})
+    rule(events, api_destination(events, server.url), DeadLetterConfig={"Arn": dead.arn}).put({})
+    assert str(status) in messages(dead)[0]["MessageAttributes"]["ERROR_MESSAGE"]["StringValue"]
+    assert server.arrived.qsize() == 1
+
+
+def test_the_address_guard_applies(server):
+    with guarded_cluster(LEVADA_PARTITIONS="2", LEVADA_DELIVERY_ALLOW_LOOPBACK="false") as cluster:
+        account = Account(cluster.nodes)
+        events = account.aws("events")
+        assert "delivery blocked" in str(account.steps(rule(events, api_destination(events, server.url)).put({}), "failed"))
+        assert server.nothing_came()
+
+
+def test_another_account_cannot_use_a_connection(root, events, server):
+    other = root.other("111122223333").aws("events")
+    arn = events.create_connection(Name="private", AuthorizationType="API_KEY", AuthParameters=API_KEY)["ConnectionArn"]
+    with refused("ResourceNotFoundException"):
+        other.create_api_destination(Name="foreign", ConnectionArn=arn, InvocationEndpoint=server.url, HttpMethod="POST")
+    assert other.list_connections()["Connections"] == []

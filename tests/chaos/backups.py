@@ -14,13 +14,14 @@ from typing import Any
 from support.nodes import Node, free_ports
 from support.operate import levada
 from support.relay import Clients, Relay
+from support.remotes import remote_config
 
 from chaos.cellar import Cellar
 from chaos.deliveries import Deliveries
-from chaos.events import Events
 from chaos.faults.members import KEYS
 from chaos.functions import Functions, call_lambda
 from chaos.objects import Objects
+from chaos.producers import Producers
 from chaos.world import DIES_WITH_US, SECURED, World
 
 RELAY_INTERVAL_S = 0.2
@@ -44,7 +45,7 @@ class Backups:
     cellar: Cellar
     objects: Objects
     deliveries: Deliveries
-    events: Events
+    producers: list[Producers]
     functions: list[Functions]
     say: Callable[[str], None]
     # The number of object writes that had begun when the last backup ended.
@@ -75,7 +76,7 @@ class Backups:
         assert not self.wait(), self.wait()
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir()
-        checks = [self._expect_messages(), self._expect_events(), *map(self._expect_invocations, self.functions)]
+        checks = [self._expect_messages(), *map(self._expect_numbers, self.producers), *map(self._expect_invocations, self.functions)]
         checks.append(self._expect_objects())
         location = self.world.directory / "incremental" if is_incremental else self.directory / "full"
         flags = ["--incremental", "--keep=2"] if is_incremental else []
@@ -87,8 +88,9 @@ class Backups:
         self.pending = self.executor.submit(self._check, location, checks)
 
     def _check(self, location: Path, checks: list[Check]) -> list[str]:
-        environment = SECURED | {"LEVADA_S3_BUILT_IN": "true"}
-        node = Node(self.directory, free_ports(1)[0], wrap=DIES_WITH_US, environment=environment)
+        environment = SECURED | {"LEVADA_S3_BUILT_IN": "true"} | self.world.delivery_settings()
+        [port] = free_ports(1)
+        node = Node(self.directory, port, extra_config=remote_config("self", f"http://127.0.0.1:{port}"), wrap=DIES_WITH_US, environment=environment)
         levada("restore", location, "--data", node.data_dir, environment=environment)
         with contextlib.ExitStack() as stack:
             stack.callback(node.kill)
@@ -106,9 +108,9 @@ class Backups:
 
         return check
 
-    def _expect_events(self) -> Check:
-        acknowledged = {name: set(numbers) for name, numbers in self.events.acknowledged.items()}
-        return lambda endpoint: detached(self.events, endpoints=itertools.repeat(endpoint), acknowledged=acknowledged).count()[0]
+    def _expect_numbers(self, workload: Producers) -> Check:
+        acknowledged = {name: set(numbers) for name, numbers in workload.acknowledged.items()}
+        return lambda endpoint: detached(workload, endpoints=itertools.repeat(endpoint), acknowledged=acknowledged).count()[0]
 
     def _expect_invocations(self, original: Functions) -> Check:
         handled = self.directory / original.name

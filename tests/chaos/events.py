@@ -7,70 +7,28 @@ import base64
 import gzip
 import itertools
 import json
-import threading
 import time
-from collections.abc import Callable, Sequence
-from typing import Any
+from collections.abc import Sequence
 
-from support.sqs import Client, ServiceError, Unknown
+from chaos.producers import ARRIVE_TIMEOUT_S, ROLE, THINK_S, Producers, arn
 
 NAME = "chaos-events"
 QUEUES = HEALTHY, FLAKY = "rule-healthy", "rule-flaky"
 DENY = {"Effect": "Deny", "Principal": {"Service": "events.amazonaws.com"}, "Action": "sqs:*", "Resource": "*"}
-THINK_S, TOGGLE_S, CALL_TIMEOUT_S, START_TIMEOUT_S = 0.3, 10, 10, 60
-# Longer than the longest delay between two retries.
-ARRIVE_TIMEOUT_S = 700
+TOGGLE_S = 10
 
 
-def arn(service: str, resource: str) -> str:
-    return f"arn:aws:{service}:us-east-1:000000000000:{resource}"
-
-
-class Events:
+class Events(Producers):
     """The resources and their producers. Use as a context; `count` verifies the deliveries."""
 
     def __init__(self, endpoints: Sequence[str], slowdown: float = 1) -> None:
-        self.endpoints, self.think_s = itertools.cycle(endpoints), THINK_S * slowdown
-        self.numbers, self.stopping = itertools.count(), threading.Event()
+        super().__init__(endpoints, slowdown, (*QUEUES, NAME))
         self.policies = itertools.cycle([json.dumps({"Statement": [DENY]}), ""])
-        self.acknowledged: dict[str, set[int]] = {name: set() for name in (*QUEUES, NAME)}
-        self.crashed: list[str] = []
 
     def __enter__(self) -> "Events":
         self._create()
-        steps = [(self._put_event, self.think_s), (self._put_log_event, self.think_s), (self._toggle, TOGGLE_S)]
-        self.threads = [threading.Thread(target=self._repeat, args=step, daemon=True) for step in steps]
-        for thread in self.threads:
-            thread.start()
+        self._start((self._put_event, self.think_s), (self._put_log_event, self.think_s), (self._toggle, TOGGLE_S))
         return self
-
-    def __exit__(self, *_: object) -> None:
-        self.stopping.set()
-        for thread in self.threads:
-            thread.join()
-
-    def _try(self, service: str, action: str, **members: Any) -> Any:
-        """The response of the next node, or None after an error that a fault can cause."""
-        client = Client(next(self.endpoints), timeout_s=CALL_TIMEOUT_S, service=service)
-        try:
-            return client.call(action, **members)
-        except Unknown:
-            return None
-        except ServiceError as error:
-            if error.code in ("ResourceInUseException", "ResourceAlreadyExistsException"):
-                return {}
-            if error.status < 500 and "Throttl" not in error.code:
-                raise
-            return None
-        finally:
-            client.close()
-
-    def _call(self, service: str, action: str, **members: Any) -> Any:
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while (response := self._try(service, action, **members)) is None:
-            assert time.monotonic() < deadline, f"{action} keeps failing"
-            time.sleep(0.1)
-        return response
 
     def _create(self) -> None:
         self._call("kinesis", "CreateStream", StreamName=NAME, ShardCount=1)
@@ -89,15 +47,8 @@ class Events:
             filterName=NAME,
             filterPattern="",
             destinationArn=arn("kinesis", f"stream/{NAME}"),
-            roleArn="arn:aws:iam::000000000000:role/any",
+            roleArn=ROLE,
         )
-
-    def _repeat(self, step: Callable[[], None], interval_s: float) -> None:
-        try:
-            while not self.stopping.wait(interval_s):
-                step()
-        except Exception as error:  # An error that no fault explains fails the run.
-            self.crashed.append(f"events: {type(error).__name__}: {error}")
 
     def _put_event(self) -> None:
         number = next(self.numbers)
@@ -116,15 +67,6 @@ class Events:
 
     def _toggle(self) -> None:
         self._try("sqs", "SetQueueAttributes", QueueUrl=self.urls[FLAKY], Attributes={"Policy": next(self.policies)})
-
-    def _receive(self, name: str) -> list[int]:
-        response = self._call(
-            "sqs", "ReceiveMessage", QueueUrl=self.urls[name], MaxNumberOfMessages=10, WaitTimeSeconds=1
-        )
-        messages = response.get("Messages", [])
-        if entries := [{"Id": str(n), "ReceiptHandle": message["ReceiptHandle"]} for n, message in enumerate(messages)]:
-            self._call("sqs", "DeleteMessageBatch", QueueUrl=self.urls[name], Entries=entries)
-        return [int(message["Body"]) for message in messages]
 
     def _read_stream(self) -> list[int]:
         time.sleep(THINK_S)

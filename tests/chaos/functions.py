@@ -24,12 +24,12 @@ START_TIMEOUT_S = 60
 ARRIVE_TIMEOUT_S = 300
 
 
-def call_lambda(endpoint, method, path, document, headers=None):
+def call_lambda(endpoint, method, path, document, headers=None, service="lambda"):
     """One signed request, without retries."""
     host, body = endpoint.removeprefix("http://"), json.dumps(document).encode()
     connection = http.client.HTTPConnection(host, timeout=CALL_TIMEOUT_S)
     try:
-        connection.request(method, path, body, sign(method, path, "", {"Host": host, **(headers or {})}, body, service="lambda"))
+        connection.request(method, path, body, sign(method, path, "", {"Host": host, **(headers or {})}, body, service=service))
         response = connection.getresponse()
         text = response.read().decode()
     except (OSError, http.client.HTTPException) as error:

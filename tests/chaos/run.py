@@ -15,6 +15,7 @@ from chaos.faults import KINDS, Course, family_of
 from chaos.faults.base import carry_through
 from chaos.functions import Functions
 from chaos.leases import Leases
+from chaos.pipes import Pipes, echo_server
 from chaos.probe import Probe
 from chaos.tiered import TieredStream
 
@@ -68,7 +69,9 @@ class Run:
             Functions(endpoints, self.world.directory, slowdown) as functions,
             self._hosted(slowdown, load) as hosted,
             Events(endpoints, slowdown) as events,
-            self._backups(slowdown, cellar, objects, deliveries, events, [functions, hosted]) as self.world.backups,
+            echo_server(self.world.bucket[0]) as echo_url,
+            Pipes(endpoints, slowdown, echo_url) as pipes,
+            self._backups(slowdown, cellar, objects, deliveries, [events, pipes], [functions, hosted]) as self.world.backups,
             TieredStream(self.world, load, slowdown) if self.world.s3 else nullcontext() as tiered,
             Probe(self.world.directory / "probe", self.history) as self.probe,
         ):
@@ -84,7 +87,7 @@ class Run:
                 while time.monotonic() < end and not self.wrong and (count is None or len(self.done) < count):
                     self._one(course.next(self.world), load)
                     self.wrong = load.violations() + catalog.crashed + leases.crashed + deliveries.crashed
-                    self.wrong += functions.crashed + events.crashed + self._panics()
+                    self.wrong += functions.crashed + events.crashed + pipes.crashed + self._panics()
                     if not self.wrong and len(self.done) % self.drain_every == 0:
                         self._drain(load)
                         load.resume()
@@ -97,7 +100,9 @@ class Run:
                 if not self.wrong:
                     self._handle(functions)
                 if not self.wrong:
-                    self._verify_events(events)
+                    self._verify_numbers("events", "rules and log filters", events)
+                if not self.wrong:
+                    self._verify_numbers("pipes", "schedules, table streams and pipes", pipes)
                 if not self.wrong and hosted:
                     self._verify_hosted(hosted)
                 if not self.wrong and objects:
@@ -138,17 +143,17 @@ class Run:
         self.history.mark("functions", kept=len(functions.acknowledged), found=found, wrong=self.wrong)
         self.say(f"{len(functions.acknowledged)} records acknowledged, {found} handled by the function, {len(self.wrong)} wrong")
 
-    def _verify_events(self, events):
-        self.wrong, expected, found = events.count()
-        self.history.mark("events", kept=expected, found=found, wrong=self.wrong)
-        self.say(f"rules and log filters: {expected} deliveries expected, {found} found, {len(self.wrong)} wrong")
+    def _verify_numbers(self, name, title, workload):
+        self.wrong, expected, found = workload.count()
+        self.history.mark(name, kept=expected, found=found, wrong=self.wrong)
+        self.say(f"{title}: {expected} deliveries expected, {found} found, {len(self.wrong)} wrong")
 
-    def _backups(self, slowdown, cellar, objects, deliveries, events, functions):
+    def _backups(self, slowdown, cellar, objects, deliveries, producers, functions):
         if "restore" not in self.names:
             return nullcontext()
         from chaos.backups import Backups  # only this fault needs boto3
 
-        return Backups(self.world, slowdown, cellar, objects, deliveries, events, list(filter(None, functions)), self.say)
+        return Backups(self.world, slowdown, cellar, objects, deliveries, producers, list(filter(None, functions)), self.say)
 
     def _hosted(self, slowdown, load):
         if not self.world.has_host:

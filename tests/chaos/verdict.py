@@ -12,7 +12,7 @@ STALL_S = 0.3
 # Of the many clients one always ends a call within this, be it in vain: else nothing ran here at all.
 SILENCE_S = 5.0
 # What is counted once, at the end.
-COUNTED = ("cellar", "deliveries", "events", "functions", "hosted", "objects", "tiering")
+COUNTED = ("cellar", "deliveries", "events", "functions", "hosted", "objects", "pipes", "tiering")
 
 
 class Verdict:
@@ -118,6 +118,8 @@ class Verdict:
             lines.append("hosted function: {kept} records acknowledged, {found} handled; {updates} code updates".format_map(hosted))
         if routed := self.counted.get("events"):
             lines.append("rules and log filters: {kept} deliveries expected, {found} found".format_map(routed))
+        if piped := self.counted.get("pipes"):
+            lines.append("schedules, table streams and pipes: {kept} deliveries expected, {found} found".format_map(piped))
         if objects := self.counted.get("objects"):
             lines.append("objects: {kept} writes acknowledged, {found} notified".format_map(objects))
         if tiered := self.counted.get("tiering"):

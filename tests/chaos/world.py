@@ -8,6 +8,7 @@ import shutil
 
 from support.nodes import PROBE_TIMEOUT_S, Cluster, Node, free_ports
 from support.operate import levada
+from support.remotes import remote_config
 from support.sqs import ACCESS_KEY, SECRET_KEY
 
 from chaos import disks, network, shim
@@ -91,6 +92,10 @@ class World(Cluster):
         """The address of the store that delivery streams write into."""
         return (self.network.host(network.CLIENTS), BUCKET_PORT) if self.network else ("127.0.0.1", self.ports[-1])
 
+    def delivery_settings(self):
+        """Lets nodes deliver to the workloads' servers."""
+        return {"LEVADA_DELIVERY_ALLOW": self.bucket[0]} if self.network else {}
+
     def _store(self):
         host, port = self.bucket
         keys = {"LEVADA_S3_ACCESS_KEY": "any", "LEVADA_S3_SECRET_KEY": "any"}
@@ -110,14 +115,14 @@ class World(Cluster):
         if self.library:
             self.shims[number] = shim.Shim(self.library, directory / "control")
         host, http_port, peer_port = self._address(number)
-        environment = SECURED | REPAIR | self.settings | self._store() | self._certificates(number)
+        environment = SECURED | REPAIR | self.settings | self._store() | self.delivery_settings() | self._certificates(number)
         return Node(
             directory,
             http_port,
             peer_port,
             members,
             number,
-            CONFIG,
+            CONFIG + remote_config("self", f"http://{host}:{http_port}"),
             host=host,
             disk=disk,
             wrap=[*(self.network.wrap(number) if self.network else ()), *DIES_WITH_US],

@@ -88,7 +88,7 @@ impl Timers<'_> {
         self.broker.blob_store(&self.store_name_for(key))
     }
 
-    /// Like [`Self::store`], but creates a missing store.
+    /// Like [`Self::store`], but creates the missing stores.
     ///
     /// # Errors
     /// The catalog is unavailable, or the account has reached its metadata quota.
@@ -97,12 +97,17 @@ impl Timers<'_> {
         if let Some(store) = self.store(key) {
             return Ok(store);
         }
-        // A refusal means that another request has created it.
-        let _ = self
-            .broker
-            .create_blob_store(&self.store_name_for(key), self.account, BTreeMap::new())
-            .await?;
-        self.broker.catch_up_catalog().await?;
+        // Stores that are created concurrently would all be placed in the same partition, so they are created in order.
+        for name in STORES.map(|number| self.store_name(number)) {
+            if self.broker.blob_store(&name).is_none() {
+                // A refusal means that another request has created it.
+                let _ = self
+                    .broker
+                    .create_blob_store(&name, self.account, BTreeMap::new())
+                    .await?;
+                self.broker.catch_up_catalog().await?;
+            }
+        }
         self.store(key).ok_or(RouteError::Unavailable)
     }
 

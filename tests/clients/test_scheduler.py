@@ -2,11 +2,14 @@
 
 import json
 import time
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest
+from support import boto
 from support.aws import eventually, refused
 from support.guarded import ACCOUNT, User, denied, fresh, may, may_not, policy
+from support.nodes import Cluster
 from support.pipes import at, bodies, documents, messages, schedule, size
 
 QUEUE, UNIVERSAL = f"arn:aws:sqs:us-east-1:{ACCOUNT}:absent", "arn:aws:scheduler:::aws-sdk:"
@@ -116,3 +119,12 @@ def test_a_schedule_gives_no_access_that_its_creator_lacks(root, scheduler):
     assert names(other.aws("scheduler")) == []
     with denied("sqs:SendMessage"):
         other.aws("scheduler").create_schedule(**schedule(queue.arn, RoleArn=other.role("scheduler")))
+
+
+def test_concurrent_first_schedules_are_spread_over_partitions():
+    with Cluster(1, partitions=4) as cluster, ThreadPoolExecutor(16) as pool:
+        scheduler = boto.client("scheduler", cluster.endpoints[0])
+        before = cluster.nodes[0].document("/_levada/status")["partitions"]
+        list(pool.map(lambda _: scheduler.create_schedule(**schedule(QUEUE, at(3600))), range(96)))
+        after = cluster.nodes[0].document("/_levada/status")["partitions"]
+    assert all(new["applied_index"] > old["applied_index"] for old, new in zip(before, after, strict=True))

@@ -9,6 +9,7 @@ import time
 from collections import defaultdict
 
 import pytest
+from botocore.exceptions import ClientError
 from support import nodes
 from support.backups import back_up, restored
 from support.balancer import Balancer
@@ -95,7 +96,7 @@ def test_only_listed_accounts_and_permitted_users_can_use_an_endpoint(pair):
     edge, central = pair
     other, local, remote = edge.other("111122223333"), edge.queue().arn, central_arn(central.queue().arn)
     for direction in (1, -1):
-        with denied("not configured for account 111122223333"):
+        with pytest.raises(ClientError, match="not configured for account 111122223333"):
             create_pipe(other.aws("pipes"), *[other.queue().arn, remote][::direction], RoleArn=other.role("pipes"))
         with denied(remote):
             create_pipe(User(edge.nodes[0], may("pipes:*", "iam:PassRole"), may("sqs:*", on="arn:aws:sqs:*:*:*"))("pipes"), *[local, remote][::direction])

@@ -16,7 +16,7 @@ from support.operate import levada
 from support.quotas import Tenant
 
 # These are stored in tables, and count as data.
-STORED_BYTES = {"CreatePlatformApplication", "CreatePlatformEndpoint"}
+STORED_BYTES = {"CreatePlatformApplication", "CreatePlatformEndpoint", "CreateSchedule"}
 # A fixed limit applies to their number in an account.
 COUNTED = {"CreateAccountAlias", "CreateChangeSet", "CreateLogStream", "CreateStack"}
 

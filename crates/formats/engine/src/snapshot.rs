@@ -141,14 +141,27 @@ impl QueueRows<'_> {
         &mut self,
         part: u8,
         entries: impl IntoIterator<Item = T>,
+        write: impl FnMut(&mut Writer, T),
+    ) {
+        self.put_all_in_rows_of(ROW_BYTES, part, entries, write);
+    }
+
+    /// Like [`Self::put_all`], but ends a row once it has `row_bytes`.
+    pub(crate) fn put_all_in_rows_of<T>(
+        &mut self,
+        row_bytes: usize,
+        part: u8,
+        entries: impl IntoIterator<Item = T>,
         mut write: impl FnMut(&mut Writer, T),
     ) {
         let mut row = Writer::default();
         let mut suffix = 0;
         for entry in entries {
             write(&mut row, entry);
-            if row.0.len() >= ROW_BYTES {
-                self.put(part, suffix, std::mem::take(&mut row).finish());
+            if row.0.len() >= row_bytes {
+                // A copy has no spare capacity, which would double the snapshot's memory.
+                self.put(part, suffix, Bytes::copy_from_slice(&row.0));
+                row.0.clear();
                 suffix += 1;
             }
         }
@@ -195,6 +208,11 @@ impl<'a> Reader<'a> {
 
     pub(crate) fn is_empty(&self) -> bool {
         self.rest.is_empty()
+    }
+
+    /// The number of unread bytes.
+    pub(crate) fn remaining(&self) -> usize {
+        self.rest.len()
     }
 
     pub(crate) fn u64(&mut self) -> Result<u64, RestoreError> {

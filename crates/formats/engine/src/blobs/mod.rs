@@ -5,14 +5,12 @@
 //!
 //! A blob with a due time is a timer (ADR 81). The engine only indexes it; a worker lists the blobs that are due.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
-use std::sync::Arc;
+mod index;
 
 use bytes::Bytes;
 use levada_types::{QueueId, Timestamp};
-use prost::Message as _;
 
+use self::index::{Entry, Index};
 use crate::effects::Effects;
 use crate::log::Log;
 use crate::proto::{Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, Record};
@@ -30,6 +28,9 @@ const CHUNK_OVERHEAD_BYTES: usize = 64;
 /// A page ends with the blob that reaches this size.
 const PAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
 
+/// The size of the index's rows in a snapshot. sled's cache exceeds its limit by hundreds of pages of up to 16 rows (ADR 3).
+const INDEX_ROW_BYTES: usize = 2 * 1024;
+
 /// Parts of the rows in a snapshot. They follow the table's own rows.
 pub(crate) const PART_VERSION: u8 = 0x10;
 const PART_BLOBS: u8 = 0x11;
@@ -46,12 +47,9 @@ pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
 
 pub(crate) struct Blobs {
     pub(crate) log: Log,
-    /// Each [`Blob`] without its key. It stays encoded, which takes half the memory.
-    blobs: BTreeMap<Arc<str>, Box<[u8]>>,
-    /// The keys of the timers, by due time.
-    timers: BTreeSet<(u64, Arc<str>)>,
+    index: Index,
     pub(crate) last_version: u64,
-    /// The estimated memory of `blobs`.
+    /// The estimated memory of `index`.
     pub(crate) metadata_bytes: u64,
     /// The data of the blobs that are not retired.
     pub(crate) data_bytes: u64,
@@ -61,8 +59,7 @@ impl Blobs {
     pub(crate) fn new(table: QueueId) -> Self {
         Self {
             log: Log::with_quantum(table, u64::MAX),
-            blobs: BTreeMap::new(),
-            timers: BTreeSet::new(),
+            index: Index::default(),
             last_version: 0,
             metadata_bytes: 0,
             data_bytes: 0,
@@ -74,17 +71,16 @@ impl Blobs {
         &'a self,
         prefix: &'a str,
         from: &str,
-    ) -> impl Iterator<Item = (&'a str, &'a [u8])> + use<'a> {
-        self.blobs
-            .range::<str, _>((Bound::Included(from.max(prefix)), Bound::Unbounded))
-            .map(|(key, blob)| (&**key, &**blob))
-            .take_while(move |(key, _)| key.starts_with(prefix))
+    ) -> impl Iterator<Item = Entry<'a>> + use<'a> {
+        self.index
+            .iter_from(from.max(prefix))
+            .take_while(move |entry| entry.key.starts_with(prefix))
     }
 
     pub(crate) fn holds(&self, condition: &BlobCondition) -> bool {
         let first = self.range(&condition.key, "").next();
-        let found = first.filter(|(key, _)| condition.is_prefix || *key == condition.key);
-        let version = found.map_or(0, |(_, blob)| unpack(blob).version);
+        let found = first.filter(|entry| condition.is_prefix || entry.key == condition.key);
+        let version = found.map_or(0, |entry| entry.metadata().version);
         (condition.version_min..=condition.version_max).contains(&version)
     }
 
@@ -92,7 +88,7 @@ impl Blobs {
         let Some(value) = write.value else {
             let keys = if write.is_prefix {
                 self.range(&write.key, "")
-                    .map(|(key, _)| key.to_owned())
+                    .map(|entry| entry.key.to_owned())
                     .collect()
             } else {
                 vec![write.key]
@@ -142,7 +138,7 @@ impl Blobs {
             return;
         };
         match retired_key(&blob.chunks) {
-            Some(retired) if retire && retired != key && !self.blobs.contains_key(&*retired) => {
+            Some(retired) if retire && retired != key && !self.index.contains(&retired) => {
                 self.create(
                     &retired,
                     Blob {
@@ -175,35 +171,20 @@ impl Blobs {
     fn insert(&mut self, key: &str, blob: &Blob) {
         self.metadata_bytes += metadata_bytes(key, blob);
         self.data_bytes += data_bytes(key, blob);
-        let key = Arc::from(key);
-        if blob.due_at != 0 {
-            self.timers.insert((blob.due_at, Arc::clone(&key)));
-        }
-        self.blobs.insert(key, blob.encode_to_vec().into());
+        self.index.insert(key, blob);
     }
 
     fn remove(&mut self, key: &str) -> Option<Blob> {
-        let (shared_key, blob) = self.blobs.remove_entry(key)?;
-        let blob = unpack(&blob);
-        self.timers.remove(&(blob.due_at, shared_key));
+        let blob = self.index.remove(key)?;
         self.metadata_bytes -= metadata_bytes(key, &blob);
         self.data_bytes -= data_bytes(key, &blob);
         Some(blob)
     }
 
     fn list_due(&self, request: &ListBlobs) -> BlobPage {
-        let due = self
-            .timers
-            .iter()
-            .take_while(|(due_at, _)| *due_at <= request.due_by);
-        let blobs = due.filter_map(|(_, key)| {
-            Some(Blob {
-                key: key.to_string(),
-                ..unpack(self.blobs.get(key)?)
-            })
-        });
+        let due = self.index.due(request.due_by, request.count_max as usize);
         BlobPage {
-            blobs: blobs.take(request.count_max as usize).collect(),
+            blobs: due.into_iter().map(Entry::blob).collect(),
             ..BlobPage::default()
         }
     }
@@ -214,17 +195,19 @@ impl Blobs {
         }
         let (prefix, delimiter) = (&*request.prefix, &*request.delimiter);
         let (mut page, mut bytes) = (BlobPage::default(), 0);
-        let mut next = self.range(prefix, &request.from).next();
-        while let Some((key, blob)) = next {
+        let mut entries = self.range(prefix, &request.from);
+        let mut next = entries.next();
+        while let Some(entry @ Entry { key, encoded }) = next {
             let end = key[prefix.len()..]
                 .find(delimiter)
                 .filter(|_| !delimiter.is_empty());
             let group = end.map(|end| &key[..prefix.len() + end + delimiter.len()]);
             next = match group {
-                Some(group) => self
-                    .range(prefix, &format!("{group}{}", char::MAX))
-                    .find(|(other, _)| !other.starts_with(group)),
-                None => self.range(prefix, key).nth(1),
+                Some(group) => {
+                    entries = self.range(prefix, &format!("{group}{}", char::MAX));
+                    entries.find(|other| !other.key.starts_with(group))
+                }
+                None => entries.next(),
             };
             if group.is_some_and(|group| *group < *request.from) {
                 continue;
@@ -239,11 +222,8 @@ impl Blobs {
             if let Some(group) = group {
                 page.prefixes.push(group.to_owned());
             } else {
-                bytes += blob.len();
-                page.blobs.push(Blob {
-                    key: key.to_owned(),
-                    ..unpack(blob)
-                });
+                bytes += encoded.len();
+                page.blobs.push(entry.blob());
             }
         }
         page
@@ -254,12 +234,19 @@ impl Blobs {
         let Some((positions, _)) = self.log.discard_block(first) else {
             return 0;
         };
-        let is_lost = |chunk: &BlobChunk| positions.contains(&chunk.position);
-        let damaged = self
-            .blobs
-            .iter()
-            .filter(|(_, blob)| unpack(blob).chunks.iter().any(is_lost));
-        let keys: Vec<_> = damaged.map(|(key, _)| key.clone()).collect();
+        self.discard(|position| positions.contains(&position))
+    }
+
+    /// Removes every blob that has lost a chunk, and returns their number.
+    fn discard(&mut self, is_lost: impl Fn(u64) -> bool) -> u64 {
+        let damaged = self.index.iter_from("").filter(|entry| {
+            entry
+                .metadata()
+                .chunks
+                .iter()
+                .any(|chunk| is_lost(chunk.position))
+        });
+        let keys: Vec<_> = damaged.map(|entry| entry.key.to_owned()).collect();
         for key in &keys {
             self.delete(key, false, Timestamp::ZERO, &mut Effects::default());
         }
@@ -274,9 +261,9 @@ impl Blobs {
         let mut version = Writer::default();
         version.u64(self.last_version);
         rows.put(PART_VERSION, 0, version.finish());
-        rows.put_all(PART_BLOBS, &self.blobs, |writer, (key, blob)| {
-            writer.bytes(key.as_bytes());
-            writer.bytes(blob);
+        let entries = self.index.iter_from("");
+        rows.put_all_in_rows_of(INDEX_ROW_BYTES, PART_BLOBS, entries, |writer, entry| {
+            entry.write(writer)
         });
         self.log.encode(&mut rows.with_part_offset(PART_LOG));
     }
@@ -291,28 +278,31 @@ impl Blobs {
         let mut reader = Reader::new(value, "blob");
         match part {
             PART_VERSION => self.last_version = reader.u64()?,
-            PART_BLOBS => {
-                while !reader.is_empty() {
-                    let key = reader.str()?;
-                    let blob: Blob = decode(reader.bytes()?, "blob")?;
-                    let is_invalid = |chunk: &BlobChunk| chunk.length > u64::from(u32::MAX);
-                    if self.blobs.contains_key(key) || blob.chunks.iter().any(is_invalid) {
-                        return Err(RestoreError::Row("blob"));
-                    }
-                    self.insert(key, &blob);
-                }
-            }
+            PART_BLOBS => self.load_index_row(value)?,
             _ => self
                 .log
                 .load(part.saturating_sub(PART_LOG), suffix, value)?,
         }
         Ok(())
     }
-}
 
-/// Cannot fail, because [`Blobs::insert`] has encoded the blob.
-fn unpack(encoded: &[u8]) -> Blob {
-    Blob::decode(encoded).unwrap_or_default()
+    fn load_index_row(&mut self, row: &[u8]) -> Result<(), RestoreError> {
+        let mut reader = Reader::new(row, "blob");
+        let mut previous = self.index.last_key();
+        while !reader.is_empty() {
+            let key = reader.str()?;
+            let blob: Blob = decode(reader.bytes()?, "blob")?;
+            let is_invalid = |chunk: &BlobChunk| chunk.length > u64::from(u32::MAX);
+            if previous >= Some(key) || blob.chunks.iter().any(is_invalid) {
+                return Err(RestoreError::Row("blob"));
+            }
+            previous = Some(key);
+            self.metadata_bytes += metadata_bytes(key, &blob);
+            self.data_bytes += data_bytes(key, &blob);
+        }
+        self.index.append(row);
+        Ok(())
+    }
 }
 
 fn metadata_bytes(key: &str, blob: &Blob) -> u64 {

@@ -120,6 +120,25 @@ fn a_lost_block_removes_only_its_blob() {
     assert_eq!(effects.dropped, [blocks[1]]);
 }
 
+#[test]
+fn an_index_row_must_continue_the_key_order() {
+    let row = |keys: &[&str]| {
+        let mut writer = Writer::default();
+        for key in keys {
+            Entry { key, encoded: &[] }.write(&mut writer);
+        }
+        writer.finish()
+    };
+    for keys in [&["b"][..], &["a"], &["d", "c"], &["c", "c"]] {
+        let mut blobs = Blobs::new(TABLE);
+        blobs.load(PART_BLOBS, 0, &row(&["", "b"])).unwrap();
+        assert_eq!(
+            blobs.load(PART_BLOBS, 1, &row(keys)),
+            Err(RestoreError::Row("blob"))
+        );
+    }
+}
+
 proptest! {
     #[test]
     fn every_live_position_belongs_to_one_blob(writes in vec(any_write(), 0..40)) {
@@ -127,7 +146,7 @@ proptest! {
         for write in writes.into_iter().chain([BlobWrite::delete_prefix("")]) {
             blobs.write(write, Timestamp::ZERO, &mut effects);
             let mut owned = BTreeSet::new();
-            for chunk in blobs.blobs.values().flat_map(|blob| super::unpack(blob).chunks) {
+            for chunk in blobs.index.iter_from("").flat_map(|entry| entry.metadata().chunks) {
                 prop_assert!(owned.insert(chunk.position) && blobs.log.is_live(chunk.position));
             }
             prop_assert_eq!(owned.len() as u64, blobs.log.live_count());

@@ -1,6 +1,7 @@
-"""Full disks, and the space that deleted messages free."""
+"""Full disks, and the space that deleted messages, schedules and objects free."""
 
 import contextlib
+import math
 import random
 
 import pytest
@@ -9,6 +10,7 @@ from chaos import disks
 from support.aws import attributes, client, receive_all
 from support.backups import Dataset, back_up, restored, small_cluster
 from support.operate import eventually, leads, levada
+from support.pipes import at, schedule
 
 MIB = 1 << 20
 
@@ -121,6 +123,38 @@ def test_sparse_blocks_are_compacted_and_their_messages_stay_intact(tmp_path):
         queue.check(node.start())
     with restored(tmp_path / "backup") as copy:
         queue.check(copy)
+
+
+def test_a_few_remaining_schedules_and_objects_do_not_retain_their_blocks(tmp_path):
+    texts = {f"item-{n}": random.Random(n).randbytes(30_000).hex() for n in range(600)}
+    # About half of the blocks have one of these.
+    remaining = dict(list(texts.items())[::10])
+
+    def check(node):
+        s3, scheduler = client("s3", node.endpoint), client("scheduler", node.endpoint)
+        for name, text in remaining.items():
+            assert s3.get_object(Bucket="small", Key=name)["Body"].read().decode() == text
+            assert scheduler.get_schedule(Name=name)["Target"]["Input"] == text
+
+    with small_cluster(1, {"LEVADA_PARTITIONS": "1"}) as cluster:
+        [node] = cluster.nodes
+        s3, scheduler = client("s3", node.endpoint), client("scheduler", node.endpoint)
+        s3.create_bucket(Bucket="small")
+        for name, text in texts.items():
+            s3.put_object(Bucket="small", Key=name, Body=text)
+            scheduler.create_schedule(**schedule("arn:aws:sqs:us-east-1:000000000000:later", at(86_400), Input=text) | {"Name": name})
+        # The checkpoint after 64 MiB writes all blocks.
+        eventually(lambda: 60 * MIB < block_bytes(node.data_dir) < math.inf)
+        back_up(node, tmp_path / "backup")
+        for name in texts.keys() - remaining.keys():
+            s3.delete_object(Bucket="small", Key=name)
+            scheduler.delete_schedule(Name=name)
+        eventually(lambda: block_bytes(node.data_dir) < 20 * MIB, 150, lambda: f"{block_bytes(node.data_dir)} bytes remain")
+        back_up(node, tmp_path / "backup")
+        node.kill()
+        check(node.start())
+    with restored(tmp_path / "backup") as copy:
+        check(copy)
 
 
 @pytest.mark.slow

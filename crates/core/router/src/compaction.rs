@@ -1,4 +1,4 @@
-//! Rewrites blocks without their deleted messages, so that a few remaining messages do not retain a whole backlog's space.
+//! Rewrites blocks without their deleted messages and blobs, so that a few remaining ones do not retain a whole backlog's space.
 //!
 //! Each node compacts its own blocks. A block keeps its ID, and every version of it has all records that are still live.
 

@@ -239,11 +239,16 @@ impl Recovery<'_> {
             let id = block_id(state.id(), *block);
             match self.read_block(id) {
                 Ok(records) => {
-                    state.adopt_compacted_block(*block, &records);
+                    let blobs = state.adopt_compacted_block(*block, &records);
+                    if blobs > 0 {
+                        let reason = "they were deleted or replaced after the surviving replica had stopped replicating";
+                        lost.entry(block.queue).or_insert((0, reason.to_owned())).0 += blobs;
+                    }
                     new.put_block(id, records.to_vec())?;
                 }
                 Err(error) => {
-                    lost.entry(block.queue).or_insert((0, error)).0 += state.discard_block(*block)
+                    lost.entry(block.queue).or_insert((0, error.to_string())).0 +=
+                        state.discard_block(*block)
                 }
             }
             if done.is_multiple_of(BLOCKS_PER_STEP) {

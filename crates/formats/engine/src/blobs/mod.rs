@@ -6,11 +6,13 @@
 //! A blob with a due time is a timer (ADR 81). The engine only indexes it; a worker lists the blobs that are due.
 
 mod index;
+mod positions;
 
 use bytes::Bytes;
 use levada_types::{QueueId, Timestamp};
 
 use self::index::{Entry, Index};
+use self::positions::PositionSet;
 use crate::effects::Effects;
 use crate::log::Log;
 use crate::proto::{Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, Record};
@@ -48,6 +50,8 @@ pub fn retired_key(chunks: &[BlobChunk]) -> Option<String> {
 pub(crate) struct Blobs {
     pub(crate) log: Log,
     index: Index,
+    /// The positions of all chunks. The log only counts the live records of a block.
+    live: PositionSet,
     pub(crate) last_version: u64,
     /// The estimated memory of `index`.
     pub(crate) metadata_bytes: u64,
@@ -60,6 +64,7 @@ impl Blobs {
         Self {
             log: Log::with_quantum(table, u64::MAX),
             index: Index::default(),
+            live: PositionSet::default(),
             last_version: 0,
             metadata_bytes: 0,
             data_bytes: 0,
@@ -75,6 +80,11 @@ impl Blobs {
         self.index
             .iter_from(from.max(prefix))
             .take_while(move |entry| entry.key.starts_with(prefix))
+    }
+
+    /// Whether a blob has a chunk at this position.
+    pub(crate) fn is_live(&self, position: u64) -> bool {
+        self.live.contains(position)
     }
 
     pub(crate) fn holds(&self, condition: &BlobCondition) -> bool {
@@ -130,6 +140,7 @@ impl Blobs {
         if has_own_block {
             self.log.seal(effects);
         }
+        self.live.insert(position);
         BlobChunk { position, length }
     }
 
@@ -150,6 +161,7 @@ impl Blobs {
             }
             _ => {
                 for chunk in blob.chunks {
+                    self.live.remove(chunk.position);
                     self.log.mark_dead(chunk.position, effects);
                 }
             }
@@ -237,6 +249,21 @@ impl Blobs {
         self.discard(|position| positions.contains(&position))
     }
 
+    /// Removes the blobs whose chunks a block lacks, because it was compacted for a later state. Returns their number.
+    pub(crate) fn adopt_compacted_block(&mut self, first: u64, present: &[u64]) -> u64 {
+        let Some(positions) = self.log.span_of(first) else {
+            return 0;
+        };
+        let is_absent = |position: u64| present.binary_search(&position).is_err();
+        if !positions
+            .clone()
+            .any(|position| self.is_live(position) && is_absent(position))
+        {
+            return 0;
+        }
+        self.discard(|position| positions.contains(&position) && is_absent(position))
+    }
+
     /// Removes every blob that has lost a chunk, and returns their number.
     fn discard(&mut self, is_lost: impl Fn(u64) -> bool) -> u64 {
         let damaged = self.index.iter_from("").filter(|entry| {
@@ -297,6 +324,9 @@ impl Blobs {
                 return Err(RestoreError::Row("blob"));
             }
             previous = Some(key);
+            for chunk in &blob.chunks {
+                self.live.insert(chunk.position);
+            }
             self.metadata_bytes += metadata_bytes(key, &blob);
             self.data_bytes += data_bytes(key, &blob);
         }

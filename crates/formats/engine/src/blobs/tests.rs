@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::Partition;
 use crate::proto::{
-    Command, ConfigureTable, DropQueue, Proposal, TableConfig, WriteBlobs, command,
+    Command, ConfigureTable, DropQueue, Proposal, Record, TableConfig, WriteBlobs, command,
 };
 
 const TABLE: QueueId = QueueId(7);
@@ -120,6 +120,56 @@ fn a_lost_block_removes_only_its_blob() {
     assert_eq!(effects.dropped, [blocks[1]]);
 }
 
+/// A partition with one block that holds the blobs `0` to `8`, at positions 1 to 9, and that block's records.
+fn partition_with_a_block() -> (Partition, Vec<Record>) {
+    let mut partition = partition();
+    let writes = (0..9).map(|n| BlobWrite::append(&n.to_string(), vec![0; 30_000].into()));
+    write(&mut partition, Vec::new(), writes.collect());
+    let records = (1..=9).map(|position| Record {
+        position,
+        ..Record::default()
+    });
+    (partition, records.collect())
+}
+
+#[test]
+fn compaction_retains_the_chunks_of_remaining_and_renamed_blobs() {
+    let (mut partition, records) = partition_with_a_block();
+    assert_eq!(partition.sparse_blocks(), []);
+    let renamed = BlobWrite {
+        sources: vec!["1".into()],
+        ..BlobWrite::put("renamed", "")
+    };
+    let deletes = (2..8).map(|n| BlobWrite::delete(n.to_string()));
+    write(
+        &mut partition,
+        Vec::new(),
+        deletes.chain([renamed]).collect(),
+    );
+    let restored = Partition::restore(partition.id(), partition.snapshot()).unwrap();
+    for partition in [partition, restored] {
+        let block = partition.blocks()[0];
+        assert_eq!(partition.sparse_blocks(), [(block, 3)]);
+        assert_eq!(
+            partition.live_positions(block, &records),
+            Some(vec![1, 2, 9])
+        );
+    }
+}
+
+#[test]
+fn adopting_a_compacted_block_removes_only_the_blobs_that_it_lacks() {
+    let (mut partition, records) = partition_with_a_block();
+    let (block, compacted) = (
+        partition.blocks()[0],
+        [2, 9].map(|position| (position, Bytes::new())),
+    );
+    assert_eq!(partition.adopt_compacted_block(block, &compacted), 7);
+    assert_eq!(keys(&partition), ["1", "8"]);
+    assert_eq!(partition.live_positions(block, &records), Some(vec![2, 9]));
+    assert_eq!(partition.adopt_compacted_block(block, &compacted), 0);
+}
+
 #[test]
 fn an_index_row_must_continue_the_key_order() {
     let row = |keys: &[&str]| {
@@ -150,6 +200,8 @@ proptest! {
                 prop_assert!(owned.insert(chunk.position) && blobs.log.is_live(chunk.position));
             }
             prop_assert_eq!(owned.len() as u64, blobs.log.live_count());
+            let live = (0..blobs.log.next_position()).filter(|position| blobs.is_live(*position));
+            prop_assert_eq!(live.collect::<BTreeSet<_>>(), owned);
         }
         prop_assert_eq!((blobs.metadata_bytes, blobs.data_bytes), (0, 0));
         prop_assert_eq!(effects.sealed.len(), effects.dropped.len());

@@ -25,6 +25,11 @@ impl Log {
         (self.next - 1).saturating_sub(self.skipped)
     }
 
+    /// The positions that the block at `first` spans.
+    pub(crate) fn span_of(&self, first: u64) -> Option<Range<u64>> {
+        Some(first..self.blocks.get(&first)?.last + 1)
+    }
+
     /// Removes a block. Returns the positions that it spanned, and the number of its live records.
     pub(crate) fn discard_block(&mut self, first: u64) -> Option<(Range<u64>, u64)> {
         let meta = self.blocks.remove(&first)?;

@@ -127,16 +127,25 @@ impl Partition {
     }
 
     /// Deletes the messages that a block lacks because it was compacted for a later state, as on a node with a full disk.
-    pub fn adopt_compacted_block(&mut self, block: BlockRef, records: &[(u64, bytes::Bytes)]) {
-        let Some(queue) = self.queues.get_mut(&block.queue) else {
-            return;
-        };
+    /// Returns the number of blobs among them. Those count as lost, because that state may have replaced them.
+    pub fn adopt_compacted_block(
+        &mut self,
+        block: BlockRef,
+        records: &[(u64, bytes::Bytes)],
+    ) -> u64 {
         let present: Vec<_> = records.iter().map(|(position, _)| *position).collect();
+        if let Some(table) = self.tables.get_mut(&block.queue) {
+            return table.blobs.adopt_compacted_block(block.first, &present);
+        }
+        let Some(queue) = self.queues.get_mut(&block.queue) else {
+            return 0;
+        };
         for deleted in queue.log.retain_in_block(block.first, &present) {
             self.transfers.drop_records(block.queue, &deleted);
             queue.discard(self.at, &mut Effects::default(), &deleted);
         }
         self.reschedule(block.queue);
+        0
     }
 
     /// The highest resource id that the partition refers to.

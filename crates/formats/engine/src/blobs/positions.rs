@@ -1,0 +1,35 @@
+//! A set of log positions that takes about one bit for each, as long as they are close together.
+
+use std::collections::BTreeMap;
+
+const WORD_BITS: u64 = u64::BITS as u64;
+
+/// The words of a bitmap that are not zero, by number.
+#[derive(Default)]
+pub(super) struct PositionSet(BTreeMap<u64, u64>);
+
+fn word_and_mask(position: u64) -> (u64, u64) {
+    (position / WORD_BITS, 1 << (position % WORD_BITS))
+}
+
+impl PositionSet {
+    pub(super) fn insert(&mut self, position: u64) {
+        let (word, mask) = word_and_mask(position);
+        *self.0.entry(word).or_default() |= mask;
+    }
+
+    pub(super) fn remove(&mut self, position: u64) {
+        let (word, mask) = word_and_mask(position);
+        if let Some(bits) = self.0.get_mut(&word) {
+            *bits &= !mask;
+            if *bits == 0 {
+                self.0.remove(&word);
+            }
+        }
+    }
+
+    pub(super) fn contains(&self, position: u64) -> bool {
+        let (word, mask) = word_and_mask(position);
+        self.0.get(&word).is_some_and(|bits| bits & mask != 0)
+    }
+}

@@ -80,10 +80,7 @@ impl<'a> Resource<'a> {
             endpoint: remote
                 .endpoint(arn.service, arn.region.as_str())
                 .map_err(|_| unsupported())?,
-            standing: host
-                .deliveries
-                .failure(route.source, route.target)
-                .map_or(Standing::Healthy, |_| Standing::Failing),
+            standing: host.deliveries.standing(route),
             host,
             remote,
             arn,

@@ -8,7 +8,7 @@ use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
     DeliveryError, DeliveryResult, ErrorKind, Record, Route, TargetInfo, Write,
 };
-use levada_outbound::{Answer, Standing};
+use levada_outbound::Answer;
 use levada_types::json::compact;
 use levada_wire::protocol::tree;
 use serde_json::Value;
@@ -87,10 +87,7 @@ impl Invoker {
     ) -> Result<Answer, DeliveryError> {
         let (Write { host, route, .. }, credentials) =
             (write, &connection.settings.auth_parameters);
-        let standing = host
-            .deliveries
-            .failure(route.source, route.target)
-            .map_or(Standing::Healthy, |_| Standing::Failing);
+        let standing = host.deliveries.standing(route);
         if let Some(basic) = &credentials.basic_auth_parameters {
             request.set_basic_auth(&basic.username, &basic.password)?;
         }

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_broker::{Broker, Channel};
+use levada_outbound::Standing;
 use levada_outbound::limits::DETAIL_BYTES_MAX;
 use levada_types::{AccountId, boxed};
 use tokio::sync::Notify;
@@ -168,6 +169,12 @@ impl Status {
             at_ms: entry.at_ms,
             message: entry.error.clone()?,
         })
+    }
+
+    /// Which of the outbound client's connection budgets a route uses.
+    pub fn standing(&self, route: &Route<'_>) -> Standing {
+        self.failure(route.source, route.target)
+            .map_or(Standing::Healthy, |_| Standing::Failing)
     }
 
     /// The source and target of each of an account's failing routes.

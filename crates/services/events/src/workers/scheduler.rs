@@ -72,7 +72,17 @@ pub(super) async fn start(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: Rul
         region: &key.bus.region,
     };
     let mut wake_ms = 0;
-    while !(Timers::are_supported(broker) && timers.set(&key.name, broker.now_ms()).await.is_ok()) {
+    let mut has_warned = false;
+    loop {
+        if Timers::are_supported(broker) {
+            match timers.set(&key.name, broker.now_ms()).await {
+                Ok(()) => break,
+                Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                    warn!(%error, rule = key.arn(), "failed to store a rule's timer; it will be retried");
+                }
+                Err(_) => {}
+            }
+        }
         if broker.now_ms() >= wake_ms && !host.process.is_draining() {
             match fire_if_due(&host, &dispatcher, &key).await {
                 Ok(next_ms) => wake_ms = next_ms,

@@ -101,3 +101,45 @@ def test_another_account_cannot_use_a_connection(root, events, server):
     with refused("ResourceNotFoundException"):
         other.create_api_destination(Name="foreign", ConnectionArn=arn, InvocationEndpoint=server.url, HttpMethod="POST")
     assert other.list_connections()["Connections"] == []
+
+
+def test_a_connection_has_the_responses_that_aws_returns(events):
+    def basic(user):
+        return {"BasicAuthParameters": {"Username": user, "Password": PASSWORD}, "InvocationHttpParameters": {}}
+
+    members = {"ConnectionArn", "ConnectionState", "CreationTime", "LastModifiedTime", "ResponseMetadata"}
+    created = events.create_connection(Name="recorded", AuthorizationType="BASIC", AuthParameters=basic("first"))
+    updated = events.update_connection(Name="recorded", AuthorizationType="BASIC", AuthParameters=basic("second"))
+    described = events.describe_connection(Name="recorded")
+    deleted = events.delete_connection(Name="recorded")
+    assert [each["ConnectionState"] for each in (created, updated, described, deleted)] == ["AUTHORIZED"] * 3 + ["DELETING"]
+    assert set(created) == members and set(updated) == set(deleted) == members | {"LastAuthorizedTime"}
+    assert set(described) == members | {"LastAuthorizedTime", "Name", "AuthorizationType", "AuthParameters", "SecretArn"}
+    assert described["AuthParameters"] == {"BasicAuthParameters": {"Username": "second"}, "InvocationHttpParameters": {}}
+    assert ":secret:events!connection/recorded/" in described["SecretArn"]
+    with refused("ResourceNotFoundException", "Failed to describe the connection(s). Connection 'recorded' does not exist."):
+        events.describe_connection(Name="recorded")
+
+
+def test_a_destination_has_the_responses_that_aws_returns(events, server):
+    arn = api_destination(events, server.url, name="listed", Description="first")
+    updated = events.update_api_destination(Name="listed", HttpMethod="PUT", Description="second")
+    assert set(updated) == {"ApiDestinationArn", "ApiDestinationState", "CreationTime", "LastModifiedTime", "ResponseMetadata"}
+    [summary] = events.list_api_destinations(NamePrefix="listed")["ApiDestinations"]
+    expected = {"ApiDestinationArn": arn, "ApiDestinationState": "ACTIVE", "HttpMethod": "PUT", "InvocationRateLimitPerSecond": 300}
+    assert expected.items() <= summary.items()
+    assert set(summary) - set(expected) == {"ConnectionArn", "CreationTime", "InvocationEndpoint", "LastModifiedTime", "Name"}
+    described = events.describe_api_destination(Name="listed")
+    assert described == summary | {"Description": "second", "ResponseMetadata": described["ResponseMetadata"]}
+    events.delete_api_destination(Name="listed")
+    with refused("ResourceNotFoundException", "Failed to describe the api-destination(s). An api-destination 'listed' does not exist."):
+        events.describe_api_destination(Name="listed")
+
+
+def test_validation_errors_have_the_text_that_aws_returns(events):
+    with refused("ValidationException", r"Value 'a b' at 'name' failed to satisfy constraint: Member must satisfy regular expression pattern: [\.\-_A-Za-z0-9]+"):
+        events.create_connection(Name="a b", AuthorizationType="API_KEY", AuthParameters=API_KEY)
+    with refused("ValidationException", "1 validation error detected: Value 'NONE' at 'authorizationType' failed to satisfy constraint: Member must satisfy enum"):
+        events.create_connection(Name="a", AuthorizationType="NONE", AuthParameters=API_KEY)
+    with refused("ValidationException", "2 validation errors detected: Value 'arn' at 'connectionArn' failed to satisfy constraint"):
+        events.create_api_destination(Name="a", ConnectionArn="arn", InvocationEndpoint="https://example.com", HttpMethod="FETCH")

@@ -128,3 +128,10 @@ def test_concurrent_first_schedules_are_spread_over_partitions():
         list(pool.map(lambda _: scheduler.create_schedule(**schedule(QUEUE, at(3600))), range(96)))
         after = cluster.nodes[0].document("/_levada/status")["partitions"]
     assert all(new["applied_index"] > old["applied_index"] for old, new in zip(before, after, strict=True))
+
+
+@pytest.mark.parametrize("fields", ["0 18 ? * MON-FRI *", "30-30 13-13 ? * 2,4,6 *", "0/1 8-8 ? * 2,3,4,5,6,7 *", "0/15 * * * ? *", "0/30 1-1 ? * 1,7 *", "0 0/2 ? * * *"])
+def test_a_cron_expression_that_aws_accepts_is_accepted(scheduler, fields):
+    request = schedule(QUEUE, f"cron({fields})")
+    scheduler.create_schedule(**request, State="DISABLED")
+    assert scheduler.get_schedule(Name=request["Name"])["ScheduleExpression"] == f"cron({fields})"

@@ -114,3 +114,17 @@ def test_reading_requires_permission_even_with_an_iterator(root, tables, streams
     assert other.aws("dynamodbstreams").list_streams()["Streams"] == []
     with denied("dynamodb:GetRecords"):
         create_pipe(other.aws("pipes"), arn, other.queue().arn, RoleArn=other.role("pipes"))
+
+
+def test_records_and_errors_have_the_form_that_aws_returns(root, tables, streams):
+    name, arn = streamed_table(tables, "NEW_IMAGE")
+    tables.put_item(TableName=name, Item=item("hello world"))
+    [record] = read(streams, arn)
+    assert (record["eventSource"], record["eventVersion"], record["dynamodb"]["StreamViewType"]) == ("aws:dynamodb", "1.1", "NEW_IMAGE")
+    # AWS counts the names and values of the keys and of each image.
+    assert record["dynamodb"]["SizeBytes"] == 2 * len("id" + "hello world")
+    missing = arn.rpartition("/")[0] + "/2024-11-18T14:36:44.149"
+    with refused("ResourceNotFoundException", f"Requested resource not found: Stream: {missing} not found"):
+        streams.describe_stream(StreamArn=missing)
+    with refused("InvalidParameterValueException", f"Stream not found: {missing}"):
+        root.aws("lambda").create_event_source_mapping(FunctionName=root.function("pass"), EventSourceArn=missing, StartingPosition="LATEST")

@@ -217,3 +217,15 @@ def test_the_examples_of_a_service_page_print_their_result(page, output, tmp_pat
 def test_the_tracing_example_prints_its_steps(tmp_path):
     (example,) = blocks(ROOT / "docs/guides/tracing.md", "sh")
     assert "accepted: topic shipments" in run_example(SHELL_SETUP + example, "sh", tmp_path)
+
+
+def test_each_guarantee_names_tests_that_exist():
+    page = ROOT / "docs/operations/guarantees.md"
+    sections = dict(part.split("\n", 1) for part in page.read_text().split("\n## ")[1:])
+    guarantees, tests = (re.findall(r"^\| ([a-z ]+) \| (.+) \|$", sections[name], re.MULTILINE)[1:] for name in ("What Levada guarantees", "Tests"))
+    assert guarantees and [area for area, _ in guarantees] == [area for area, _ in tests]
+    for area, cell in tests:
+        links = re.findall(r"\[`(\w+)`\]\((\S+?)\)", cell)
+        assert links, area
+        for name, path in links:
+            assert f"\ndef {name}(" in (page.parent / path).read_text(), name

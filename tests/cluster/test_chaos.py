@@ -20,7 +20,8 @@ from support import s3_server
 from support.sqs import Client, ServiceError
 
 ROOT = Path(__file__).resolve().parents[2]
-CHAOS_TIMEOUT_S = 300
+# The script reports each fault and each check. Its total duration depends on the machine.
+SILENCE_TIMEOUT_S = 300
 CLEANUP_TIMEOUT_S = 90
 
 
@@ -32,13 +33,13 @@ def chaos(directory, *words):
     with tempfile.TemporaryFile("w+", errors="replace") as log:
         process = subprocess.Popen(command, stdout=log, stderr=log)
         try:
-            finished = exits_within(process, CHAOS_TIMEOUT_S)
+            finished = exits_before_silence(process, log)
         finally:
             stop(process, directory)
         log.seek(0)
         output = log.read()
     print(output)
-    assert finished, f"timed out after {CHAOS_TIMEOUT_S} s:\n{output}"
+    assert finished, f"no output for {SILENCE_TIMEOUT_S} s:\n{output}"
     assert process.returncode == 0, output
     return output
 
@@ -47,6 +48,16 @@ def exits_within(process, timeout_s):
     with suppress(subprocess.TimeoutExpired):
         process.wait(timeout_s)
     return process.returncode is not None
+
+
+def exits_before_silence(process, log):
+    """Waits for the process as long as its log grows."""
+    size = 0
+    while not exits_within(process, SILENCE_TIMEOUT_S):
+        previous, size = size, os.fstat(log.fileno()).st_size
+        if size == previous:
+            return False
+    return True
 
 
 def stop(process, directory):

@@ -22,6 +22,8 @@ from support.sqs import Client, ServiceError
 ROOT = Path(__file__).resolve().parents[2]
 # The script reports each fault and each check. Its total duration depends on the machine.
 SILENCE_TIMEOUT_S = 300
+# Ends a run that keeps printing but never finishes.
+TOTAL_TIMEOUT_S = 4 * SILENCE_TIMEOUT_S
 CLEANUP_TIMEOUT_S = 90
 
 
@@ -39,7 +41,7 @@ def chaos(directory, *words):
         log.seek(0)
         output = log.read()
     print(output)
-    assert finished, f"no output for {SILENCE_TIMEOUT_S} s:\n{output}"
+    assert finished, f"no output for {SILENCE_TIMEOUT_S} s, or still running after {TOTAL_TIMEOUT_S} s:\n{output}"
     assert process.returncode == 0, output
     return output
 
@@ -51,13 +53,15 @@ def exits_within(process, timeout_s):
 
 
 def exits_before_silence(process, log):
-    """Waits for the process as long as its log grows."""
+    """Waits for the process as long as its log grows, up to TOTAL_TIMEOUT_S."""
     size = 0
-    while not exits_within(process, SILENCE_TIMEOUT_S):
+    for _ in range(TOTAL_TIMEOUT_S // SILENCE_TIMEOUT_S):
+        if exits_within(process, SILENCE_TIMEOUT_S):
+            return True
         previous, size = size, os.fstat(log.fileno()).st_size
         if size == previous:
-            return False
-    return True
+            break
+    return False
 
 
 def stop(process, directory):

@@ -27,8 +27,8 @@ const OWN_BLOCK_BYTES: usize = 64 * 1024;
 const BLOB_OVERHEAD_BYTES: usize = 128;
 /// The estimated memory of a chunk and of its block's index entry.
 const CHUNK_OVERHEAD_BYTES: usize = 64;
-/// A page ends with the blob that reaches this size.
-const PAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// A list response ends with the blob that reaches this size.
+const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// The size of the index's rows in a snapshot. sled's cache exceeds its limit by hundreds of pages of up to 16 rows (ADR 3).
 const INDEX_ROW_BYTES: usize = 2 * 1024;
@@ -225,7 +225,7 @@ impl Blobs {
                 continue;
             }
             if (page.blobs.len() + page.prefixes.len()) as u64 >= request.count_max
-                || bytes >= PAGE_BYTES_MAX
+                || bytes >= LIST_BYTES_MAX
             {
                 page.is_truncated = true;
                 break;

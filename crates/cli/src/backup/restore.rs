@@ -119,6 +119,13 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             .map(|(id, restored)| (Some(id.to_string()), restored)),
         _ => restore(from.store(), &target).map(|restored| (id, restored)),
     })?;
+    if restored.lost_blobs > 0 {
+        log(&format!(
+            "warning: the backup lacks {} schedules, S3 objects or similar items that were replaced or deleted while it ran; \
+             restore another backup if you need them",
+            restored.lost_blobs
+        ));
+    }
     if options.json {
         let document = json!({
             "id": id,
@@ -128,14 +135,16 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             "partitions": restored.partitions,
             "queues": restored.queues,
             "gaps": restored.gaps,
+            "lost_items": restored.lost_blobs,
             "may_reuse_sequence_numbers": false,
         });
         return Ok(print(&format!("{document:#}\n"))?);
     }
     let name = id.map_or_else(|| "the backup".to_owned(), |id| format!("backup {id}"));
-    let exception = match restored.gaps {
-        0 => String::new(),
-        gaps => format!(", except for {gaps} tiered objects"),
+    let exception = match (restored.gaps, restored.lost_blobs) {
+        (0, 0) => String::new(),
+        (gaps, 0) => format!(", except for {gaps} tiered objects"),
+        _ => ", except for the data in the warnings above".to_owned(),
     };
     log(&format!(
         "{name} contains all data that was acknowledged before {}{exception}",

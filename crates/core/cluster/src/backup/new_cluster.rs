@@ -37,6 +37,8 @@ pub(super) struct NewCluster {
     pub(super) blocks: BlockStore,
     /// The number of tiered objects that the backup lacks.
     pub(super) gaps: u64,
+    /// The number of blobs whose data the backup lacks.
+    pub(super) lost_blobs: u64,
     node: NodeId,
     address: String,
     partitions: Vec<Partition>,
@@ -50,7 +52,7 @@ pub(super) struct Created {
     /// The number of users' queues.
     pub(super) queues: usize,
     pub(super) gaps: u64,
-
+    pub(super) lost_blobs: u64,
     pub(super) inconsistencies: Vec<(PartitionId, Inconsistency)>,
 }
 
@@ -121,7 +123,7 @@ impl NewCluster {
             cluster: self.cluster,
             queues,
             gaps: self.gaps,
-
+            lost_blobs: self.lost_blobs,
             inconsistencies,
         })
     }
@@ -167,6 +169,7 @@ fn build(
         address: peers_address.to_owned(),
         partitions: Vec::new(),
         gaps: 0,
+        lost_blobs: 0,
         applied_indexes: BTreeMap::new(),
     };
     fill(&mut new)?;

@@ -46,6 +46,8 @@ pub struct Restored {
     pub queues: usize,
     /// The number of tiered objects that the backup lacks.
     pub gaps: u64,
+    /// The number of blobs, such as schedules and S3 objects, that changed during the backup and whose data it lacks.
+    pub lost_blobs: u64,
     /// When the backup began, in milliseconds since the epoch.
     pub began_ms: u64,
 }
@@ -73,7 +75,7 @@ impl Target<'_> {
             partitions,
             queues: created.queues,
             gaps: created.gaps,
-
+            lost_blobs: created.lost_blobs,
             began_ms,
         })
     }
@@ -138,7 +140,8 @@ impl<'a> PartitionRestore<'a> {
         }
         let records = block.records.into_iter().map(|r| (r.position, r.record));
         let records: Vec<_> = records.collect();
-        self.state.adopt_compacted_block(
+        // A block that was repaired from a peer during the backup can be compacted for a later state.
+        self.new.lost_blobs += self.state.adopt_compacted_block(
             BlockRef {
                 queue: QueueId(name.queue),
                 first: name.first,
@@ -246,3 +249,6 @@ impl<'a> PartitionRestore<'a> {
         BackupError::damaged(&self.path, reason)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -31,6 +31,7 @@ pytestmark = pytest.mark.slow
 NOISY, QUIET = "111122223333", "444455556666"
 # The limit of the Helm chart.
 MEMORY_BYTES_MAX = 2 << 30
+THROTTLED_ATTEMPTS_MAX = 20
 
 
 def send_until(stop, clients, url, results):
@@ -137,13 +138,25 @@ def site():
         yield site
 
 
+def retry_if_throttled(response, attempts, **_):
+    """Returns the seconds until a retry. The SDK's own retries would also hide server errors."""
+    is_throttled = response and "Throttl" in response[1].get("Error", {}).get("Code", "")
+    return 1 if is_throttled and attempts < THROTTLED_ATTEMPTS_MAX else None
+
+
 def test_costly_requests(site):
+    def connect_to(node, service):
+        # A node throttles a request that has waited too long for one of its account's evaluation slots.
+        noisy = site.noisy(service, node)
+        noisy.meta.events.register("needs-retry", retry_if_throttled)
+        return noisy
+
     def send_all(connect):
         for check in costly.CHECKS * 2:
             check(connect)
 
     for phase in ("costly requests", "after a restart"):
-        connections = [functools.cache(functools.partial(site.noisy, node=node)) for node in range(3)]
+        connections = [functools.cache(functools.partial(connect_to, node)) for node in range(3)]
         site.run(phase, *[functools.partial(send_all, connections[node]) for node in [0] * 8 + [1, 2]])
         site.restart()
 

@@ -9,7 +9,6 @@
 
 mod function;
 mod http;
-mod journal;
 mod load;
 mod reference;
 mod suite;
@@ -22,7 +21,6 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use http::Api;
-use journal::Journal;
 use load::Plan;
 use load::drain::Encoding;
 
@@ -41,12 +39,6 @@ enum Role {
         /// Address to listen on
         #[arg(long, default_value = "127.0.0.1:4600")]
         listen: String,
-        /// Sync each request to a journal file in this directory before responding
-        #[arg(long)]
-        journal: Option<PathBuf>,
-        /// Number of journal replicas, 1 or 3. With 3, each request waits for two
-        #[arg(long, default_value_t = 1, requires = "journal")]
-        copies: usize,
     },
     /// Act as a no-op function under `levada functions run`, and report each event to the benchmark
     Function {
@@ -68,9 +60,6 @@ struct SuiteArguments {
     /// Path of the levada binary to compare with in the `builds` scenario
     #[arg(long, env = "LEVADA_BIN_OLD")]
     old_binary: Option<PathBuf>,
-    /// Path of the ferrokinesis binary to compare with in the stream scenarios
-    #[arg(long, env = "FERROKINESIS_BIN")]
-    ferrokinesis: Option<PathBuf>,
     /// Parent directory for the servers' temporary data directories
     #[arg(long, default_value = "target")]
     directory: PathBuf,
@@ -157,11 +146,7 @@ struct LoadArguments {
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().role {
-        Role::Reference {
-            listen,
-            journal,
-            copies,
-        } => reference(&listen, journal, copies),
+        Role::Reference { listen } => reference(&listen),
         Role::Function { tell } => function::run(&tell),
         Role::Load(arguments) => load(&arguments),
         Role::Suite(arguments) => suite(arguments),
@@ -175,19 +160,14 @@ fn main() -> ExitCode {
     }
 }
 
-fn reference(listen: &str, journal: Option<PathBuf>, copies: usize) -> Result<(), String> {
-    let start = |directory: PathBuf| {
-        let started = Journal::start(&directory, copies);
-        started.map_err(|error| format!("{}: {error}", directory.display()))
-    };
-    let journal = journal.map(start).transpose()?;
+fn reference(listen: &str) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
     runtime.map_err(|error| error.to_string())?.block_on(async {
         let listener = tokio::net::TcpListener::bind(listen).await;
         let listener = listener.map_err(|error| format!("cannot listen on {listen}: {error}"))?;
-        reference::serve(listener, reference::Bare, journal)
+        reference::serve(listener, reference::Bare)
             .await
             .map_err(|error| error.to_string())
     })
@@ -203,7 +183,6 @@ fn suite(arguments: SuiteArguments) -> Result<(), String> {
     let options = suite::Options {
         binary: arguments.binary,
         old_binary: arguments.old_binary,
-        ferrokinesis: arguments.ferrokinesis,
         directory: arguments.directory,
         quick: arguments.quick,
         scenarios: arguments.scenarios,

@@ -20,7 +20,6 @@ use serde::{Deserialize, Deserializer, Serialize};
 use tokio::net::TcpListener;
 
 use crate::http::Api;
-use crate::journal::Journal;
 
 /// Shards of the streams of the figures: on three nodes each leads one.
 pub(crate) const STREAM_SHARDS: u32 = 3;
@@ -51,17 +50,13 @@ impl Handler for Bare {
     }
 }
 
-/// Serves until the process ends. With a `journal` a request is answered when that has it.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    handler: impl Handler,
-    journal: Option<Journal>,
-) -> std::io::Result<()> {
+/// Serves until the process ends.
+pub(crate) async fn serve(listener: TcpListener, handler: impl Handler) -> std::io::Result<()> {
     loop {
         let (stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
-        let (handler, journal) = (handler.clone(), journal.clone());
-        let service = service_fn(move |request| respond(request, handler.clone(), journal.clone()));
+        let handler = handler.clone();
+        let service = service_fn(move |request| respond(request, handler.clone()));
         let connection = hyper::server::conn::http1::Builder::new()
             .serve_connection(TokioIo::new(stream), service);
         // A client that goes away in the middle is its own affair.
@@ -72,7 +67,6 @@ pub(crate) async fn serve(
 async fn respond(
     request: Request<Incoming>,
     handler: impl Handler,
-    journal: Option<Journal>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let (status, body) = if request.method() == Method::GET {
         (StatusCode::OK, Vec::new())
@@ -90,14 +84,7 @@ async fn respond(
             })
             .unwrap_or("");
         match body.collect().await {
-            Ok(body) => {
-                let body = body.to_bytes();
-                let answer = handler.answer(action, &body);
-                match journal {
-                    Some(journal) if !journal.keep(body).await => refuse("JournalFailed"),
-                    _ => answer,
-                }
-            }
+            Ok(body) => handler.answer(action, &body.to_bytes()),
             Err(_) => refuse("IncompleteBody"),
         }
     };

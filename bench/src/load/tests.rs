@@ -143,7 +143,7 @@ impl Handler for Shard {
 async fn endpoint(handler: impl Handler) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    tokio::spawn(serve(listener, handler, None));
+    tokio::spawn(serve(listener, handler));
     address
 }
 

@@ -8,14 +8,10 @@ mod backlog;
 mod backup;
 mod backup_latency;
 mod builds;
-mod console;
-mod console_scale;
 mod delivery;
 pub(crate) mod events;
 mod failover;
 mod fifo;
-mod floor;
-mod function_host;
 mod functions;
 mod idle;
 mod metrics;
@@ -29,13 +25,11 @@ mod seaweedfs;
 mod security;
 mod server;
 mod slow_disk;
-mod stacks;
 pub(crate) mod streams;
 mod table;
 mod throughput;
 pub(crate) mod topics;
 mod tracing;
-mod users;
 mod video;
 
 use std::path::{Path, PathBuf};
@@ -55,15 +49,13 @@ const CONNECTIONS: usize = 64;
 /// The message of all figures.
 const MESSAGE_BYTES: usize = 1024;
 
-/// These run only by their names: five need other programs, one an hour, one gigabytes of /dev/shm.
-const BY_NAME: [&str; 7] = [
+/// These run only when specified by name: four need other programs, and one takes an hour.
+const BY_NAME: [&str; 5] = [
     "tiering",
     "builds",
     "peers",
     "peers-bulk",
-    "elasticmq",
     "delivery-outage",
-    "floor",
 ];
 
 /// Every scenario by its name, in the order in which they run.
@@ -78,10 +70,6 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "three nodes: SendMessage and SendMessageBatch at 64 connections, against the reference",
     ),
     (
-        "floor",
-        "one and three nodes: sends, compared with a bare journal and with nodes whose files are in memory",
-    ),
-    (
         "builds",
         "one and three nodes: sends, batches and receives, against the build in LEVADA_BIN_OLD",
     ),
@@ -93,7 +81,6 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "keys",
         "one node: SendMessage by a user with a policy, against a node without authentication",
     ),
-    ("users", "one node: 100,000 users and 10,000 policies"),
     ("tracing", "three nodes: the cost of message tracing"),
     (
         "quotas",
@@ -147,11 +134,11 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     ),
     (
         "streams",
-        "one node: PutRecord and PutRecords at 64 connections, against the reference and ferrokinesis",
+        "one node: PutRecord and PutRecords at 64 connections, against the reference",
     ),
     (
         "streams-three",
-        "three nodes: PutRecord and PutRecords at 64 connections, against the reference and ferrokinesis",
+        "three nodes: PutRecord and PutRecords at 64 connections, against the reference",
     ),
     (
         "streams-backlog",
@@ -166,10 +153,6 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "three nodes: from put to GetRecords with continuous polling, and to SubscribeToShard",
     ),
     (
-        "streams-idle",
-        "three nodes: CPU and memory of 1,000 shards",
-    ),
-    (
         "delivery",
         "one node: PutRecordBatch delivery to an object store, against PutRecords; 1,000 idle delivery streams",
     ),
@@ -182,24 +165,8 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "one and three nodes: function invocation latency and throughput, and 1,000 idle event source mappings",
     ),
     (
-        "function-host",
-        "one node: cold starts and warm invocations of uploaded Python functions",
-    ),
-    (
-        "stacks",
-        "one node: creating stacks of 20 and 500 resources",
-    ),
-    (
         "metrics",
         "one node: storing an hour of metrics for 10,000 queues, and querying a day of one metric",
-    ),
-    (
-        "console",
-        "one node: console latency under load, and the console's effect on send throughput",
-    ),
-    (
-        "console-scale",
-        "one node: console pages with 10,000 queues, and a search of 1,000,000 messages",
     ),
     (
         "video",
@@ -212,10 +179,6 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
     (
         "peers-bulk",
         "three nodes: batches and streams, plain and with production security, against NATS and Kafka (scripts/bench --peers)",
-    ),
-    (
-        "elasticmq",
-        "one node: SendMessage, against ElasticMQ (scripts/bench --peers)",
     ),
     (
         "events",
@@ -233,14 +196,6 @@ pub(crate) const SCENARIOS: &[(&str, &str)] = &[
         "topics-filtered",
         "one node: Publish to 10,000 subscriptions, ten of which have a matching filter policy",
     ),
-    (
-        "topics-dead",
-        "one node: 1,000,000 messages for an unreachable endpoint",
-    ),
-    (
-        "topics-many",
-        "three nodes: 100,000 topics and 1,000,000 subscriptions",
-    ),
 ];
 
 /// How to run.
@@ -249,8 +204,6 @@ pub(crate) struct Options {
     pub(crate) binary: PathBuf,
     /// Another build of it, to compare with.
     pub(crate) old_binary: Option<PathBuf>,
-    /// Ferrokinesis, to compare with.
-    pub(crate) ferrokinesis: Option<PathBuf>,
     /// Where the suite makes its directory.
     pub(crate) directory: PathBuf,
     /// Use shorter runs and smaller backlogs: for a look, not for a record.
@@ -263,7 +216,6 @@ pub(crate) struct Options {
 struct Bench {
     binary: PathBuf,
     old_binary: Option<PathBuf>,
-    ferrokinesis: Option<PathBuf>,
     directory: PathBuf,
     quick: bool,
     table: Table,
@@ -328,14 +280,6 @@ impl Bench {
 
     async fn reference(&self) -> Result<Server, String> {
         Server::reference(&self.directory).await
-    }
-
-    /// An error says why there is none.
-    async fn ferrokinesis(&self) -> Result<Server, String> {
-        match &self.ferrokinesis {
-            Some(program) => Server::ferrokinesis(program, &self.directory).await,
-            None => Err("scripts/bench --ferrokinesis installs it".to_owned()),
-        }
     }
 
     fn seconds(&self, full: u64, quick: u64) -> Duration {
@@ -410,7 +354,6 @@ pub(crate) async fn run(options: Options) -> Result<(), String> {
     let mut bench = Bench {
         binary: options.binary,
         old_binary: options.old_binary,
-        ferrokinesis: options.ferrokinesis,
         directory: directory.path().to_path_buf(),
         quick: options.quick,
         table: Table::default(),
@@ -453,13 +396,11 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "one" => throughput::one(bench).await,
         "latency" => throughput::latency(bench).await,
         "three" => throughput::three(bench).await,
-        "floor" => floor::floor(bench).await,
         "builds" => builds::builds(bench).await,
         "slow-disk" => slow_disk::slow_disk(bench).await,
         "keys" => security::keys(bench).await,
         "quotas" => quotas::quotas(bench).await,
         "tracing" => tracing::tracing(bench).await,
-        "users" => users::users(bench).await,
         "encryption" => security::encryption(bench).await,
         "steady" => throughput::steady(bench).await,
         "consume" => throughput::consume(bench).await,
@@ -476,27 +417,19 @@ async fn scenario(bench: &mut Bench, name: &str) -> Result<(), String> {
         "streams-backlog" => streams::backlog::backlog(bench).await,
         "tiering" => streams::tiering::tiering(bench).await,
         "streams-tail" => streams::tail::tail(bench).await,
-        "streams-idle" => streams::idle::idle(bench).await,
         "delivery" => delivery::delivery(bench).await,
         "delivery-outage" => outage::outage(bench).await,
-        "function-host" => function_host::function_host(bench).await,
         "functions" => functions::functions(bench).await,
-        "stacks" => stacks::stacks(bench).await,
         "metrics" => metrics::metrics(bench).await,
-        "console-scale" => console_scale::run(bench).await,
-        "console" => console::console(bench).await,
         "video" => video::video(bench).await,
         "peers" => peers::peers(bench).await,
         "peers-bulk" => peers::bulk::bulk(bench).await,
-        "elasticmq" => peers::elasticmq::elasticmq(bench).await,
         "receipt" => receipt::receipt(bench).await,
         "fifo" => fifo::fifo(bench).await,
         "fan-out" => topics::fan_out::fan_out(bench).await,
         "events" => events::events(bench).await,
         "topics" => topics::throughput::topics(bench).await,
         "topics-filtered" => topics::filtered::filtered(bench).await,
-        "topics-dead" => topics::dead::dead(bench).await,
-        "topics-many" => topics::many::many(bench).await,
         other => Err(format!("unknown scenario {other}")),
     }
 }

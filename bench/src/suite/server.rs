@@ -1,4 +1,4 @@
-//! The processes that the suite measures: nodes of Levada, the reference and ferrokinesis, each on a free port with
+//! The processes that the suite measures: nodes of Levada, the reference and other brokers, each on a free port with
 //! its directory and its log under the suite's. Dropping one kills it.
 
 use std::fmt::Write as _;
@@ -43,7 +43,6 @@ pub(crate) struct Server {
     program: PathBuf,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    ready_path: &'static str,
     log: PathBuf,
     child: Child,
     started: Instant,
@@ -52,45 +51,13 @@ pub(crate) struct Server {
 impl Server {
     /// The reference, from this very binary.
     pub(crate) async fn reference(directory: &Path) -> Result<Self, String> {
-        Self::reference_with(directory, &[]).await
-    }
-
-    /// The same, which keeps each request in a journal of so many copies.
-    pub(crate) async fn journal(directory: &Path, copies: usize) -> Result<Self, String> {
-        let (path, copies) = (directory.display().to_string(), copies.to_string());
-        Self::reference_with(directory, &["--journal", &path, "--copies", &copies]).await
-    }
-
-    async fn reference_with(directory: &Path, options: &[&str]) -> Result<Self, String> {
         let http = free_address()?;
         let program = std::env::current_exe()
             .map_err(|error| format!("failed to locate this executable: {error}"))?;
-        let arguments = [&["reference", "--listen", &http], options].concat();
+        let arguments = ["reference", "--listen", &http];
         let arguments = arguments.into_iter().map(str::to_owned).collect();
         let log = directory.join("reference.log");
         let mut server = Self::spawn(http, program, arguments, Vec::new(), log)?;
-        server.ready().await?;
-        Ok(server)
-    }
-
-    /// Ferrokinesis, which keeps everything in memory: without logs, and with streams that are there at once. Its port is
-    /// all that it lets one choose of where it listens.
-    pub(crate) async fn ferrokinesis(program: &Path, directory: &Path) -> Result<Self, String> {
-        let http = free_address()?;
-        let port = http.rsplit(':').next().unwrap_or_default();
-        let options = [
-            ("--port", port),
-            ("--log-level", "off"),
-            ("--shard-limit", "1000"),
-            ("--create-stream-ms", "0"),
-            ("--delete-stream-ms", "0"),
-        ];
-        let arguments = options.iter().flat_map(|(name, value)| [*name, *value]);
-        let arguments = arguments.map(str::to_owned).collect();
-        let log = directory.join("ferrokinesis.log");
-        let program = program.to_path_buf();
-        let mut server = Self::spawn(http.clone(), program, arguments, Vec::new(), log)?;
-        server.ready_path = "/_health/ready";
         server.ready().await?;
         Ok(server)
     }
@@ -189,7 +156,6 @@ impl Server {
             program,
             arguments,
             environment,
-            ready_path: READY_PATH,
             log,
             child,
             started,
@@ -210,8 +176,7 @@ impl Server {
 
     /// Waits until the server says that it is ready; the time since it was started.
     pub(crate) async fn ready(&mut self) -> Result<Duration, String> {
-        let path = self.ready_path;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: {}\r\n\r\n", self.http);
+        let request = format!("GET {READY_PATH} HTTP/1.1\r\nHost: {}\r\n\r\n", self.http);
         while self.started.elapsed() < READY_TIMEOUT {
             let call = async {
                 Connection::open(&self.http)
@@ -223,7 +188,7 @@ impl Server {
             match tokio::time::timeout(READY_CALL_TIMEOUT, call).await {
                 Ok(Ok(())) => return Ok(self.started.elapsed()),
                 Ok(Err(CallError::Malformed(what))) => {
-                    return Err(format!("{path}: {what}"));
+                    return Err(format!("{READY_PATH}: {what}"));
                 }
                 Ok(Err(_)) | Err(_) => {}
             }

@@ -6,7 +6,6 @@
 pub(super) mod bulk;
 mod clusters;
 mod driver;
-pub(super) mod elasticmq;
 
 use serde::Serialize;
 

@@ -1,7 +1,6 @@
 //! The figures of streams.
 
 pub(super) mod backlog;
-pub(super) mod idle;
 pub(super) mod tail;
 pub(super) mod throughput;
 pub(super) mod tiering;

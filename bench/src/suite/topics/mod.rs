@@ -1,9 +1,7 @@
 //! The figures of topics.
 
-pub(super) mod dead;
 pub(super) mod fan_out;
 pub(super) mod filtered;
-pub(super) mod many;
 pub(super) mod throughput;
 
 use std::sync::Arc;
@@ -12,11 +10,9 @@ use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
-use super::Bench;
 use super::backlog::waiting;
 use super::server::Server;
 use crate::http::{self, Connection};
-use crate::load::{Plan, send};
 use crate::template::{queue_arn, topic_arn};
 
 /// Connections that make topics and subscriptions.
@@ -138,22 +134,6 @@ async fn arrive(node: &Server, queues: &[String], wanted: u64) -> Result<(), Str
     }
 }
 
-/// What stands between these signs in an answer.
-fn between<'a>(text: &'a str, from: &str, to: &str) -> Option<&'a str> {
-    let (_, rest) = text.split_once(from)?;
-    rest.split_once(to).map(|(found, _)| found)
-}
-
-/// One client's Publish.
-async fn one_client(bench: &Bench, servers: &[Server], topic: &str) -> u64 {
-    let plan = Plan {
-        api: http::Api::Sns,
-        connections: 1,
-        ..bench.plan(topic, servers, topic)
-    };
-    send::run(&plan).await.latency.p50_us
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -165,11 +145,5 @@ mod tests {
         assert!(text.contains("TopicArn=arn%3Aaws%3Asns%3Aus-east-1%3A000000000000%3At&"));
         assert!(text.contains("&Endpoint=arn%3Aaws%3Asqs%3Aus-east-1%3A000000000000%3Aq&"));
         assert!(text.ends_with("entry.1.key=RawMessageDelivery&Attributes.entry.1.value=true"));
-    }
-
-    #[test]
-    fn what_stands_between_two_signs_is_found() {
-        assert_eq!(between("a<b>c</b>", "<b>", "</b>"), Some("c"));
-        assert_eq!(between("a<b>c", "<b>", "</b>"), None);
     }
 }

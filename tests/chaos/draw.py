@@ -27,8 +27,8 @@ from support.judge import read  # noqa: E402
 POINTS_MAX = 600
 STANDARD, FIFO = "#1f6fb4", "#d1603d"
 PALETTE = ("#e3c567", "#a3c9a8", "#c38d9e", "#8fb8de", "#d9ae94", "#b8b8d1", "#e8a87c", "#9a9a9a", "#85c7c0", "#c9b1e0")
-PALETTE += ("#d98880", "#b5c95a", "#7f9cc4")
-COLOURS = {family.__name__.rpartition(".")[2]: PALETTE[n] for n, family in enumerate(FAMILIES)}
+PALETTE += ("#d98880", "#b5c95a", "#7f9cc4", "#c7a76c")
+COLOURS = {family.__name__.rpartition(".")[2]: PALETTE[n % len(PALETTE)] for n, family in enumerate(FAMILIES)}
 DPI, COLOURS_MAX = 90, 96
 
 

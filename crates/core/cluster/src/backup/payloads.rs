@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use levada_engine::proto::TieredObject;
+use levada_engine::{BlockRef, Partition};
 use levada_replica::{Frozen, Group, proto};
 use levada_router::Router;
 use levada_router::tier::StoreError;
@@ -51,11 +52,11 @@ pub(super) struct PayloadId {
     pub(super) piece: u32,
 }
 
-/// The payloads that a captured state references. The caller pins the blocks.
+/// The payloads that a captured state references.
 pub(super) struct Payloads {
     pub(super) ids: Vec<PayloadId>,
-    /// Sorted by log and first position.
-    objects: Vec<TieredObject>,
+    /// Pins the blocks. Its objects are sorted by log and first position.
+    frozen: Arc<Frozen>,
     /// The object that was downloaded last.
     downloaded: Mutex<Option<(TieredObject, Download)>>,
     /// `None` if the client cannot record gaps, so that an unreadable object must fail its backup.
@@ -63,14 +64,13 @@ pub(super) struct Payloads {
 }
 
 impl Payloads {
-    pub(super) fn of(frozen: &Frozen, outage: Option<StoreOutage>) -> Self {
-        let objects = frozen.objects.clone();
+    pub(super) fn of(frozen: &Arc<Frozen>, outage: Option<StoreOutage>) -> Self {
         let blocks = frozen.blocks.iter().map(|block| PayloadId {
             log: block.log,
             first: block.first,
             piece: 0,
         });
-        let pieces = objects.iter().flat_map(|object| {
+        let pieces = frozen.objects.iter().flat_map(|object| {
             (1..=object.bytes.div_ceil(PIECE_BYTES)).map(|piece| PayloadId {
                 log: object.log,
                 first: object.first,
@@ -79,7 +79,7 @@ impl Payloads {
         });
         Self {
             ids: blocks.chain(pieces).collect(),
-            objects,
+            frozen: frozen.clone(),
             downloaded: Mutex::default(),
             outage,
         }
@@ -93,7 +93,7 @@ impl Payloads {
         id: PayloadId,
     ) -> Result<proto::Block, String> {
         let records = match id.piece {
-            0 => read_block(router, group, id).await,
+            0 => read_block(router, group, &self.frozen, id).await,
             _ => match self.read_piece(router, group, id).await {
                 Err(reason) if self.outage.is_some() => {
                     Ok(Arc::from([(GAP_POSITION, reason.into())]))
@@ -120,10 +120,9 @@ impl Payloads {
         group: &Group,
         id: PayloadId,
     ) -> Result<Bytes, String> {
-        let found = self
-            .objects
-            .binary_search_by_key(&(id.log, id.first), |o| (o.log, o.first));
-        let object = self.objects[found.map_err(|_| "unknown tiered object")?];
+        let objects = &self.frozen.objects;
+        let found = objects.binary_search_by_key(&(id.log, id.first), |o| (o.log, o.first));
+        let object = objects[found.map_err(|_| "unknown tiered object")?];
         let mut downloaded = self.downloaded.lock().await;
         let result = match downloaded.take() {
             Some((cached, result)) if cached == object => result,
@@ -192,6 +191,7 @@ async fn download(
 async fn read_block(
     router: &Router,
     group: &Group,
+    frozen: &Arc<Frozen>,
     id: PayloadId,
 ) -> Result<Arc<[(u64, Bytes)]>, String> {
     let records = router.records();
@@ -210,5 +210,32 @@ async fn read_block(
     // A regular read replaces a damaged block with a peer's.
     let _ = records.block_from(group, records.begin(id), 0).await;
     let block = read().await.map_err(|error| error.to_string())?;
-    block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))
+    let block =
+        block.map_err(|error| format!("{error}; use --endpoint to back up from another node"))?;
+    let frozen = frozen.clone();
+    let verify = move || verify_repaired_block(frozen.rows.clone(), id, &block).map(|()| block);
+    records
+        .blocking
+        .run(verify)
+        .await
+        .map_err(|error| error.to_string())?
+}
+
+/// Fails if a peer's block lacks blobs of the captured state, because the peer compacted it for a later state.
+pub(super) fn verify_repaired_block(
+    rows: Vec<(Bytes, Bytes)>,
+    id: BlockId,
+    records: &[(u64, Bytes)],
+) -> Result<(), String> {
+    let mut state = Partition::restore(id.partition, rows).map_err(|error| error.to_string())?;
+    let block = BlockRef {
+        queue: QueueId(id.log),
+        first: id.first,
+    };
+    match state.adopt_compacted_block(block, records) {
+        0 => Ok(()),
+        lost => Err(format!(
+            "a damaged block was repaired from a peer, which had already removed {lost} items that changed after the backup began; run the backup again"
+        )),
+    }
 }

@@ -49,8 +49,6 @@ struct Snapshot {
     /// The image, followed by its chunk list.
     bytes: Vec<u8>,
     payloads: Payloads,
-    /// Pins the blocks.
-    _frozen: Arc<Frozen>,
 }
 
 impl Runs {
@@ -273,7 +271,7 @@ async fn open(
         let encoded = router
             .records()
             .blocking
-            .run(move || encode(partition, frozen, payloads));
+            .run(move || encode(partition, &frozen, payloads));
         let (snapshot, info) = encoded.await.map_err(refused)?;
         set_run(cluster, fetch.run, Some(snapshot));
         image = Some(info);
@@ -288,11 +286,7 @@ async fn open(
     })
 }
 
-fn encode(
-    partition: PartitionId,
-    frozen: Arc<Frozen>,
-    payloads: Payloads,
-) -> (Snapshot, ImageInfo) {
+fn encode(partition: PartitionId, frozen: &Frozen, payloads: Payloads) -> (Snapshot, ImageInfo) {
     let mut bytes = Image::new(frozen.rows.clone(), payloads.ids.clone()).encode_to_vec();
     let chunk_list: Vec<u8> = chunks(&bytes).flat_map(|(id, _)| id).collect();
     let info = ImageInfo {
@@ -306,7 +300,6 @@ fn encode(
         partition,
         bytes,
         payloads,
-        _frozen: frozen,
     };
     (snapshot, info)
 }

@@ -1,4 +1,4 @@
-//! Tests of restoring blocks that were compacted for a later state.
+//! Tests of backing up and restoring blocks that were compacted for a later state.
 
 use levada_engine::Effects;
 use levada_engine::proto::{
@@ -7,9 +7,10 @@ use levada_engine::proto::{
 use levada_types::Timestamp;
 
 use super::*;
+use crate::backup::payloads::verify_repaired_block;
 
-/// Restores a block of nine blobs, of which the backup has the first `present`.
-fn restore_blobs(present: usize) -> Restored {
+/// Returns a partition with one block of nine blobs, and the ID and records of that block.
+fn nine_blobs() -> (Partition, BlockId, Vec<(u64, Bytes)>) {
     let config = Some(TableConfig {
         table: 7,
         version: 1,
@@ -31,11 +32,22 @@ fn restore_blobs(present: usize) -> Restored {
     let (mut source, mut effects) = (Partition::new(PartitionId(0)), Effects::default());
     source.apply(Timestamp::from_millis(1), proposal, &mut effects);
     let sealed = &effects.sealed[0];
-    let records = sealed.records[..present].iter().cloned();
+    let id = BlockId {
+        partition: source.id(),
+        log: sealed.block.queue.0,
+        first: sealed.block.first,
+    };
+    (source, id, sealed.records.to_vec())
+}
+
+/// Restores that block, of which the backup has the first `present` blobs.
+fn restore_blobs(present: usize) -> Restored {
+    let (source, id, records) = nine_blobs();
+    let records = records.into_iter().take(present);
     let block = proto::Block {
         name: Some(proto::BlockName {
-            queue: sealed.block.queue.0,
-            first: sealed.block.first,
+            queue: id.log,
+            first: id.first,
         }),
         records: records
             .map(|(position, record)| proto::BlockRecord { position, record })
@@ -63,4 +75,15 @@ fn restore_blobs(present: usize) -> Restored {
 fn a_restore_counts_the_blobs_that_a_compacted_block_lacks() {
     assert_eq!(restore_blobs(9).lost_blobs, 0);
     assert_eq!(restore_blobs(2).lost_blobs, 7);
+}
+
+#[test]
+fn a_backup_rejects_a_repaired_block_that_lacks_blobs() {
+    let (source, id, records) = nine_blobs();
+    assert_eq!(
+        verify_repaired_block(source.snapshot(), id, &records),
+        Ok(())
+    );
+    let error = verify_repaired_block(source.snapshot(), id, &records[..2]).unwrap_err();
+    assert!(error.contains("removed 7 items"), "{error}");
 }

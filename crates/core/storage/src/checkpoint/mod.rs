@@ -13,6 +13,7 @@
 mod difference;
 mod rewrite;
 mod row;
+mod scan;
 mod sync;
 
 use std::borrow::Cow;

@@ -1,13 +1,15 @@
-//! Reclaims sled's unused space at startup, by copying the rows to a new database.
+//! Removes corrupt generations and sled's unused space at startup, by copying the other rows to a new database.
 //!
 //! sled never shrinks its main file, and leaks the blobs whose removal was pending when the process ended.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::{fs, io};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
-use sled::Db;
+use sled::{Db, IVec};
 
+use super::scan::discardable_corrupt_trees;
 use super::{CheckpointError, CheckpointStore, wait_until_closed};
 use crate::Space;
 use crate::disk::{remove_dir, sync_dir};
@@ -21,10 +23,11 @@ const AMPLIFICATION_MAX: u64 = 8;
 const COPIED_BYTES_MAX: u64 = 256 << 20;
 
 impl CheckpointStore {
-    /// Like [`Self::open`], but first rewrites a database that is mostly unused space. A failure of that is only logged.
+    /// Like [`Self::open`], but first rewrites a database that has a corrupt generation or is mostly unused space.
+    /// A failure of that is only logged.
     pub fn open_and_reclaim(dir: &Path) -> Result<Self, CheckpointError> {
         let (store, copy) = (Self::open(dir)?, dir.with_extension("rewrite"));
-        let copied = remove_dir(&copy).and_then(|()| store.copy_if_wasteful(&copy));
+        let copied = remove_dir(&copy).and_then(|()| store.copy_if_needed(&copy));
         if matches!(copied, Ok(false)) {
             return Ok(store);
         }
@@ -37,12 +40,29 @@ impl CheckpointStore {
             sync_dir(&dir.join(".."))
         });
         if let Err(error) = replaced.and(remove_dir(&copy)) {
-            tracing::warn!(%error, "failed to reclaim the unused space of the checkpoints");
+            tracing::warn!(%error, "failed to rewrite the checkpoints");
         }
         Self::open(dir)
     }
 
-    fn copy_if_wasteful(&self, to: &Path) -> io::Result<bool> {
+    fn copy_if_needed(&self, to: &Path) -> io::Result<bool> {
+        let corrupt = self
+            .guard(discardable_corrupt_trees)
+            .map_err(io::Error::other)?;
+        if !corrupt.is_empty() {
+            tracing::warn!(
+                count = corrupt.len(),
+                "discarding corrupt checkpoints; each affected partition has another checkpoint. Check the disk"
+            );
+        } else if self.is_wasteful()? {
+            tracing::info!("reclaiming the unused space of the checkpoints");
+        } else {
+            return Ok(false);
+        }
+        self.copy_except(&corrupt, to).map(|()| true)
+    }
+
+    fn is_wasteful(&self) -> io::Result<bool> {
         // sled removes blobs in the background.
         let blobs =
             fs::read_dir(self.path.join("blobs"))?.filter_map(|entry| entry.ok()?.metadata().ok());
@@ -60,27 +80,26 @@ impl CheckpointStore {
             .max(file_bytes / AMPLIFICATION_MAX)
             .min(free_bytes / AMPLIFICATION_MAX)
             .min(COPIED_BYTES_MAX);
-        if limit == 0
-            || !self
-                .guard(|db| has_fewer_bytes(db, limit))
-                .map_err(io::Error::other)?
-        {
+        if limit == 0 {
             return Ok(false);
         }
-        tracing::info!("reclaiming the unused space of the checkpoints");
+        self.guard(|db| has_fewer_bytes(db, limit))
+            .map_err(io::Error::other)
+    }
+
+    fn copy_except(&self, trees: &BTreeSet<IVec>, to: &Path) -> io::Result<()> {
         fs::create_dir(to)?;
         fs::set_permissions(to, fs::metadata(&self.path)?.permissions())?;
         let copy = Self::open(to).map_err(io::Error::other)?;
         let copied = self.guard(|old| {
             Ok(copy.guard(|new| {
-                new.import(old.export());
+                let mut export = old.export();
+                export.retain(|(_, name, _)| !trees.contains(name.as_slice()));
+                new.import(export);
                 copy.flush(new)
             }))
         });
-        copied
-            .and_then(|result| result)
-            .map(|()| true)
-            .map_err(io::Error::other)
+        copied.and_then(|result| result).map_err(io::Error::other)
     }
 }
 

@@ -1,0 +1,54 @@
+//! Finds corrupt generations at startup.
+//!
+//! A load reads only the newest generation. Without this scan, a corrupt page of the other one would fail the next save,
+//! and again after every restart.
+
+use std::collections::BTreeSet;
+
+use sled::{Db, IVec, Tree};
+
+use super::row::MANIFEST_KEY;
+use super::{GENERATIONS, TREE_PREFIX};
+
+/// Scans of one tree that may each fail at a different page before the tree counts as corrupt.
+const SCANS_MAX: usize = 16;
+
+/// Returns the names of the trees that have a corrupt page, if all of them can be discarded.
+///
+/// Returns none if a partition would be left without a checkpoint, so that its load reports the corruption.
+pub(super) fn discardable_corrupt_trees(db: &Db) -> sled::Result<BTreeSet<IVec>> {
+    let mut corrupt = BTreeSet::new();
+    for name in db.tree_names() {
+        if is_corrupt(&db.open_tree(&name)?)? {
+            corrupt.insert(name);
+        }
+    }
+    for other in corrupt.iter().filter_map(|name| other_generation(name)) {
+        if corrupt.contains(&other) || !db.open_tree(other)?.contains_key(MANIFEST_KEY)? {
+            return Ok(BTreeSet::new());
+        }
+    }
+    Ok(corrupt)
+}
+
+/// A read can make sled relocate a page of another tree, and fail if that page is corrupt. Such a failure does not repeat.
+fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
+    let mut previous = None;
+    for _ in 0..SCANS_MAX {
+        match tree.iter().try_for_each(|row| row.map(drop)) {
+            Err(sled::Error::Corruption { at, .. }) if previous == Some(at) => break,
+            Err(sled::Error::Corruption { at, .. }) => previous = Some(at),
+            result => return result.map(|()| false),
+        }
+    }
+    Ok(true)
+}
+
+/// Returns `None` for sled's default tree, which is always empty.
+fn other_generation(name: &[u8]) -> Option<IVec> {
+    let (generation, partition @ [TREE_PREFIX, ..]) = name.split_last()? else {
+        return None;
+    };
+    let other = GENERATIONS.into_iter().find(|other| other != generation)?;
+    Some([partition, &[other]].concat().into())
+}

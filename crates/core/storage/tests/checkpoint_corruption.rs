@@ -1,0 +1,112 @@
+//! Opening checkpoints after bits have flipped in sled's pages.
+#![cfg(test)]
+
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use levada_types::PartitionId;
+
+use levada_storage::checkpoint::{CheckpointError, CheckpointMeta, CheckpointStore};
+
+const PARTITION: PartitionId = PartitionId(1);
+const OTHER_PARTITION: PartitionId = PartitionId(2);
+
+fn marker(index: u64) -> String {
+    format!("a row of checkpoint {index}")
+}
+
+/// The marker is in the last row, so that it does not share a page with the manifest.
+fn rows(index: u64) -> Vec<(Bytes, Bytes)> {
+    let plain = (0..100).map(|key| (vec![key].into(), Bytes::new()));
+    plain
+        .chain([(vec![100].into(), marker(index).into())])
+        .collect()
+}
+
+fn meta(applied_index: u64) -> CheckpointMeta {
+    CheckpointMeta {
+        applied_index,
+        opaque: Bytes::new(),
+    }
+}
+
+fn save(store: &CheckpointStore, id: PartitionId, index: u64) -> Result<(), CheckpointError> {
+    store.save(id, meta(index), &rows(index)).map(drop)
+}
+
+fn assert_loads(store: &CheckpointStore, id: PartitionId, index: u64) {
+    let checkpoint = store.load(id).unwrap().unwrap();
+    assert_eq!(checkpoint.meta.applied_index, index);
+    assert_eq!(checkpoint.rows, rows(index));
+}
+
+/// Saves checkpoints 1 and 2 of one partition and 3 of another, and flips bits in the pages of the specified ones.
+fn create_corrupt_store(dir: &Path, corrupt: &[u64]) {
+    let store = CheckpointStore::open(dir).unwrap();
+    for (id, index) in [(PARTITION, 1), (PARTITION, 2), (OTHER_PARTITION, 3)] {
+        save(&store, id, index).unwrap();
+    }
+    // sled's recovery verifies only the latest segment, and those that were written since the previous recovery.
+    let filler: Vec<_> = (0..=u8::MAX)
+        .map(|key| (vec![key].into(), vec![key; 2_000].into()))
+        .collect();
+    for id in 10..14 {
+        store.save(PartitionId(id), meta(1), &filler).unwrap();
+    }
+    drop(store);
+    drop(CheckpointStore::open(dir).unwrap());
+    // Waits until sled's threads have released the file.
+    fs::File::open(dir.join("db")).unwrap().lock().unwrap();
+    let mut bytes = fs::read(dir.join("db")).unwrap();
+    for marker in corrupt.iter().copied().map(marker) {
+        for offset in 0..bytes.len() {
+            if bytes[offset..].starts_with(marker.as_bytes()) {
+                bytes[offset] ^= 1;
+            }
+        }
+    }
+    fs::write(dir.join("db"), bytes).unwrap();
+}
+
+#[test]
+fn a_corrupt_older_generation_does_not_fail_the_next_save() {
+    let parent = tempfile::tempdir().unwrap();
+    let dir = parent.path().join("checkpoints");
+    create_corrupt_store(&dir, &[1]);
+    let unscanned = CheckpointStore::open(&dir).unwrap();
+    assert_loads(&unscanned, PARTITION, 2);
+    assert!(save(&unscanned, PARTITION, 4).is_err());
+    drop(unscanned);
+
+    let store = CheckpointStore::open_and_reclaim(&dir).unwrap();
+    assert_loads(&store, PARTITION, 2);
+    assert_loads(&store, OTHER_PARTITION, 3);
+    save(&store, PARTITION, 4).unwrap();
+    assert_loads(&store, PARTITION, 4);
+}
+
+#[test]
+fn the_older_generation_replaces_a_corrupt_newer_one() {
+    let parent = tempfile::tempdir().unwrap();
+    let dir = parent.path().join("checkpoints");
+    create_corrupt_store(&dir, &[2]);
+    let store = CheckpointStore::open_and_reclaim(&dir).unwrap();
+    assert_loads(&store, PARTITION, 1);
+    assert_loads(&store, OTHER_PARTITION, 3);
+}
+
+#[test]
+fn a_partition_without_an_intact_generation_fails_to_load() {
+    for (id, corrupt) in [(PARTITION, &[1, 2][..]), (OTHER_PARTITION, &[3])] {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("checkpoints");
+        create_corrupt_store(&dir, corrupt);
+        let store = CheckpointStore::open_and_reclaim(&dir).unwrap();
+        let result = store.load(id);
+        assert!(
+            matches!(result, Err(CheckpointError::Unusable { .. })),
+            "{result:?}"
+        );
+    }
+}

@@ -12,7 +12,7 @@ pub(crate) struct Figure {
     pub(crate) measured: String,
     /// What it should be.
     pub(crate) target: String,
-    /// Whether it is; `None` where what it is held against could not be run.
+    /// Whether the target is met, or `None` if there is no target.
     pub(crate) met: Option<bool>,
     /// As a part of what the reference did in the same run, where there is such a thing.
     pub(crate) ratio: Option<f64>,
@@ -29,14 +29,10 @@ pub(crate) struct Table {
 impl Table {
     /// Adds a figure, and shows it as progress.
     pub(crate) fn figure(&mut self, figure: Figure) {
-        let met = match figure.met {
-            Some(true) => "met",
-            Some(false) => "NOT MET",
-            None => "not comparable",
-        };
-        let verdict = match figure.target.as_str() {
-            "" => String::new(),
-            target => format!(" (target {target}): {met}"),
+        let verdict = match figure.met {
+            Some(true) => format!(" (target {}): met", figure.target),
+            Some(false) => format!(" (target {}): NOT MET", figure.target),
+            None => String::new(),
         };
         eprintln!("   {}: {}{verdict}", figure.name, figure.measured);
         self.figures.push(figure);
@@ -75,8 +71,7 @@ impl Table {
             let met = match met {
                 Some(true) => "yes",
                 Some(false) => "no",
-                None if target.is_empty() => "",
-                None => "not run",
+                None => "",
             };
             let ratio = ratio
                 .map(|ratio| format!("{:.1} %", 100.0 * ratio))

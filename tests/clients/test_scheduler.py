@@ -11,6 +11,7 @@ from support.aws import eventually, refused
 from support.guarded import ACCOUNT, User, denied, fresh, may, may_not, policy
 from support.nodes import Cluster
 from support.pipes import at, bodies, documents, messages, schedule, size
+from support.shop import admin
 
 QUEUE, UNIVERSAL = f"arn:aws:sqs:us-east-1:{ACCOUNT}:absent", "arn:aws:scheduler:::aws-sdk:"
 
@@ -70,6 +71,21 @@ def test_deleting_a_group_deletes_only_its_schedules(scheduler):
     scheduler.delete_schedule_group(Name="orders")
     scheduler.create_schedule_group(Name="orders")
     assert (names(scheduler, GroupName="orders"), names(scheduler, GroupName="orders-2")) == ([], list("abcde"))
+
+
+def test_completed_schedules_do_not_hide_a_pending_one_from_the_topology(root, scheduler):
+    group, completed, pending = fresh(), root.queue(), root.queue()
+    arn = scheduler.create_schedule_group(Name=group)["ScheduleGroupArn"]
+    # These fill the group's share of the sample, and precede the pending schedule by name.
+    for _ in range(100):
+        scheduler.create_schedule(**schedule(completed.arn), GroupName=group)
+    scheduler.create_schedule(**schedule(pending.arn, at(3600)) | {"Name": "zz"}, GroupName=group)
+
+    def targets():
+        return [edge["to"] for edge in admin(root.nodes[0], "topology/graph", focus=arn)[1]["graph"]["edges"] if edge["from"] == arn]
+
+    eventually(lambda: targets() == [pending.arn])
+    scheduler.delete_schedule_group(Name=group)
 
 
 def test_a_universal_target_sends_a_batch_with_attributes(root, scheduler):

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use levada_broker::{BlobStore, Broker, RouteError};
+use levada_engine::proto::{Blob, ListBlobs};
 use levada_host::Host;
 use levada_host::admin::ViewError;
 use levada_host::topology::{Edge, Graph, Kind, Node};
@@ -11,7 +13,7 @@ use levada_worker::Timers;
 use crate::model::{Group, GroupKey, Schedule, TIMER_KIND};
 use crate::target::Invocation;
 
-/// The schedules that are read in a region. Each group gets an equal share.
+/// The size of each of a region's two samples: the first schedules by name, with an equal share for each group, and the next that are due.
 const SAMPLE_MAX: usize = 200;
 
 pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, ViewError> {
@@ -22,41 +24,31 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
     );
     for region in &Timers::regions(broker, TIMER_KIND, account) {
         let groups = Group::all(broker, account, region);
+        let mut upcoming = next_due(Timers {
+            broker,
+            kind: TIMER_KIND,
+            account,
+            region,
+        })
+        .await?;
         for group in &groups {
             let key = GroupKey {
                 account,
                 region,
                 name: &group.name,
             };
-            let (arn, sample) = (
-                key.arn(),
-                key.list(broker, "", "", SAMPLE_MAX.div_ceil(groups.len()))
-                    .await?,
-            );
-            // Whether each destination is a dead-letter queue.
-            let mut destinations = BTreeMap::new();
-            for (store, blob) in &sample {
-                if blob.due_at != 0
-                    && let Some(schedule) = Schedule::read(broker, store, blob).await?
-                {
-                    let invocation = Invocation::new(key, &schedule, 0, 1);
-                    destinations.extend(
-                        invocation
-                            .destinations()
-                            .into_iter()
-                            .flatten()
-                            .map(|target| (target, false)),
-                    );
-                    destinations.extend(
-                        invocation
-                            .dead_letter_arn()
-                            .map(|queue| (queue.to_owned(), true)),
-                    );
-                }
-            }
+            let (arn, prefix) = (key.arn(), key.timer_key(""));
+            let mut sample = key
+                .list(broker, "", "", SAMPLE_MAX.div_ceil(groups.len()))
+                .await?;
+            // The first schedules by name may all have completed.
+            sample.extend(upcoming.extract_if(.., |(_, blob)| blob.key.starts_with(&prefix)));
+            sample.sort_by(|a, b| a.1.key.cmp(&b.1.key));
+            sample.dedup_by(|a, b| a.1.key == b.1.key);
             if sample.is_empty() {
                 continue;
             }
+            let mut destinations = pending_destinations(broker, key, &sample).await?;
             for (_, target) in failing.iter().filter(|(source, _)| *source == arn) {
                 destinations.entry(target.clone()).or_default();
             }
@@ -74,4 +66,45 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
         }
     }
     Ok(graph)
+}
+
+/// Returns the [`SAMPLE_MAX`] schedules of all groups that are due next.
+async fn next_due(timers: Timers<'_>) -> Result<Vec<(BlobStore, Blob)>, RouteError> {
+    let mut found = Vec::new();
+    for store in timers.stores() {
+        let request = ListBlobs {
+            due_by: u64::MAX,
+            count_max: SAMPLE_MAX as u64,
+            ..ListBlobs::default()
+        };
+        let page = timers.broker.list_blobs(&store, request).await?;
+        found.extend(page.blobs.into_iter().map(|blob| (store.clone(), blob)));
+    }
+    found.sort_by_key(|(_, blob)| blob.due_at);
+    found.truncate(SAMPLE_MAX);
+    Ok(found)
+}
+
+/// Maps each destination of the sample's pending schedules to whether it is a dead-letter queue.
+async fn pending_destinations(
+    broker: &Broker,
+    group: GroupKey<'_>,
+    sample: &[(BlobStore, Blob)],
+) -> Result<BTreeMap<String, bool>, RouteError> {
+    let mut destinations = BTreeMap::new();
+    for (store, blob) in sample {
+        if blob.due_at != 0
+            && let Some(schedule) = Schedule::read(broker, store, blob).await?
+        {
+            let invocation = Invocation::new(group, &schedule, 0, 1);
+            let targets = invocation.destinations().into_iter().flatten();
+            destinations.extend(targets.map(|target| (target, false)));
+            destinations.extend(
+                invocation
+                    .dead_letter_arn()
+                    .map(|queue| (queue.to_owned(), true)),
+            );
+        }
+    }
+    Ok(destinations)
 }

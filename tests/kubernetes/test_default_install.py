@@ -74,7 +74,8 @@ def test_scaling_up_and_down(release, replicas):
 @pytest.mark.slow
 def test_a_scale_down_by_two_pods_waits_for_slow_moves(release):
     """At 1 MiB/s, the moves take more than five minutes."""
-    release.upgrade({"replicas": 5})
+    # The previous test used `kubectl scale`, which took the ownership of the field from Helm.
+    release.upgrade({"replicas": 5}, "--force-conflicts")
     release.wait_healthy()
     sqs, fifo = release.client("sqs"), {"FifoQueue": "true"}
     urls = [sqs.create_queue(QueueName=f"large-{n}.fifo", Attributes=fifo)["QueueUrl"] for n in range(24)]

@@ -64,9 +64,9 @@ class Release:
             script = script.replace("cluster-configs/kubernetes/chart", str(old_chart)).replace("/levada doctor", "/levada version")
         self.shell(script)
 
-    def upgrade(self, values, **options):
+    def upgrade(self, values, *flags, **options):
         (self.directory / "values.yaml").write_text(json.dumps(values))
-        return self.shell(documented("helm upgrade"), **options)
+        return self.shell(" ".join([documented("helm upgrade").strip(), *flags]), **options)
 
     def scale(self, replicas):
         kubectl("scale", "statefulset", "levada", "--replicas", replicas)

@@ -65,3 +65,4 @@ pub use topics::{
 };
 
 pub use usage::StoredBytes;
+pub use values::MembershipView;

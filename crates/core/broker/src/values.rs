@@ -14,6 +14,15 @@ use crate::Broker;
 /// How long a member may take to hear of a change. Who is cut off hears of it later.
 const SPREAD_MAX: Duration = Duration::from_secs(2);
 
+/// The cluster's membership according to the local catalog.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MembershipView {
+    /// Increases with every change of the members.
+    pub version: u64,
+    /// Whether this node is one of them.
+    pub is_member: bool,
+}
+
 impl Broker {
     /// Rises with each change of the catalog, whatever it is about.
     #[inline]
@@ -89,6 +98,14 @@ impl Broker {
                 (name.to_owned(), value.bytes.clone())
             };
             page.into_iter().map(owned).collect()
+        })
+    }
+
+    /// Reads the membership from the local catalog.
+    pub fn membership_view(&self) -> MembershipView {
+        self.router.catalog().read(|catalog| MembershipView {
+            version: catalog.members_version(),
+            is_member: catalog.member(self.router.node()).is_some(),
         })
     }
 

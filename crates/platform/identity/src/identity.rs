@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::cluster_mode::Mode;
 use crate::error::{IdentityError, Kind};
+use crate::lease::{self, Lease};
 use crate::limits::{CHANGE_ATTEMPTS_MAX, PRINCIPALS_KEPT_BYTES_MAX, PRINCIPALS_KEPT_MAX};
 use crate::mode::{AuthMode, ModeSetting};
 use crate::principal::{Actor, Principal};
@@ -26,12 +27,8 @@ const LOOK_MAX: Duration = Duration::from_secs(5);
 /// what a key may do could have been taken away since.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 const TRUSTED_FOR: Duration = Duration::from_secs(30);
-/// Under `enforce`, how long a node accepts keys after it last confirmed its catalog with the leader. A change that some member has not
-/// confirmed waits this long, so that no node accepts a key once its revocation is acknowledged. It outlasts an election.
-const LEASE: Duration = Duration::from_secs(3);
+/// Under `enforce`, how often a node renews its [`Lease`].
 const RENEW_EVERY: Duration = Duration::from_secs(1);
-/// Allows for clocks that run at different rates.
-const LEASE_MARGIN: Duration = Duration::from_millis(50);
 
 /// A key of the default account's root that the configuration names.
 #[derive(Clone, PartialEq, Eq)]
@@ -62,6 +59,7 @@ pub struct Identity {
     begun: Instant,
     /// When this node's copy of the catalog was last known to be current, in milliseconds since `begun`.
     current_ms: AtomicU64,
+    lease: Lease,
 }
 
 /// What was read out of the catalog.
@@ -117,6 +115,7 @@ impl Identity {
             looked: Mutex::default(),
             begun: Instant::now(),
             current_ms: AtomicU64::new(0),
+            lease: Lease::new(),
         }
     }
 
@@ -254,6 +253,7 @@ impl Identity {
         let ms = at.saturating_duration_since(self.begun).as_millis();
         let ms = u64::try_from(ms).unwrap_or(u64::MAX);
         self.current_ms.fetch_max(ms, Ordering::Relaxed);
+        self.lease.renew(at, self.broker.membership_view());
     }
 
     /// Whether this node has heard of the catalog's leader lately. If not, keys may have been taken away that it takes for good.
@@ -264,12 +264,7 @@ impl Identity {
 
     /// Whether this node's catalog has every acknowledged revocation. Asks the leader only if the node's lease has expired.
     pub async fn confirm_current(&self) -> bool {
-        self.has_lease() || self.renew_lease().await
-    }
-
-    fn has_lease(&self) -> bool {
-        let current = Duration::from_millis(self.current_ms.load(Ordering::Relaxed));
-        !current.is_zero() && self.begun.elapsed() < current + LEASE
+        self.lease.is_held() || self.renew_lease().await
     }
 
     /// A node that has been cut off for long fails at once, instead of making every request wait.
@@ -278,10 +273,13 @@ impl Identity {
         self.is_current() && self.look_at_leader().await.is_ok()
     }
 
-    /// Waits until every member has this node's latest change or has lost its lease.
+    /// Waits until every node has this node's latest change or has lost its lease.
     async fn outlast_leases(&self) {
-        let expiry = Instant::now() + LEASE + LEASE_MARGIN;
-        if !self.broker.confirm_catalog_everywhere(LEASE).await {
+        let expiry = Instant::now() + lease::EXPIRY;
+        let broker = &self.broker;
+        let is_confirmed = broker.confirm_catalog_everywhere(lease::DURATION).await
+            && self.lease.is_limited_to_members(broker.membership_view());
+        if !is_confirmed {
             tokio::time::sleep_until(expiry).await;
         }
     }

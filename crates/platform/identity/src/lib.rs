@@ -17,6 +17,7 @@ mod identity;
 mod ids;
 mod instance_profiles;
 mod keys;
+mod lease;
 mod limits;
 mod mode;
 mod policies;

@@ -18,6 +18,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a transfer may take until this node knows the new leader.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A transfer is requested again if a concurrent transfer or election makes another node the leader.
+const HAND_OVER_ATTEMPTS_MAX: usize = 3;
 
 /// At the leader: whether a member could lead the partition now, else why not.
 pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(), String> {
@@ -101,30 +103,44 @@ pub async fn hand_all_over(router: &Router) -> usize {
 /// Transfers a partition, whichever node leads it. Returns when this node knows the new leader.
 pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Result<(), String> {
     let partition = route.partition();
-    match (route.leader(), route.group()) {
-        (Some(leader), _) if leader == to => return Ok(()),
-        (Some(leader), Some(group)) if leader == router.node() => begin(router, &group, to).await?,
-        (Some(leader), _) => ask(router, leader, partition, to).await?,
-        (None, _) => {
-            return Err(format!(
-                "{partition} currently has no leader; check that a majority of its nodes are running"
-            ));
+    let mut leader = wait_for_leader(route).await?;
+    for _ in 0..HAND_OVER_ATTEMPTS_MAX {
+        let requested = match route.group() {
+            _ if leader == to => break,
+            Some(group) if leader == router.node() => begin(router, &group, to).await,
+            _ => ask(router, leader, partition, to).await,
+        };
+        // A former leader refuses, but its successor may not.
+        if requested.is_err() && route.leader() == Some(leader) {
+            return requested;
         }
+        let changed = route.leader_changed(Some(leader));
+        if tokio::time::timeout(HAND_OVER_TIMEOUT, changed)
+            .await
+            .is_err()
+        {
+            break;
+        }
+        leader = wait_for_leader(route).await?;
     }
-    let taken = async {
-        let mut leader = route.leader();
-        while leader != Some(to) {
-            leader = route.leader_changed(leader).await;
-        }
-    };
-    tokio::time::timeout(HAND_OVER_TIMEOUT, taken)
-        .await
-        .map_err(|_| {
-            format!(
-                "{to} did not become the leader of {partition} within {} s; run `levada cluster status` to see the current leader",
-                HAND_OVER_TIMEOUT.as_secs()
-            )
-        })
+    if leader == to {
+        return Ok(());
+    }
+    Err(format!(
+        "{to} did not become the leader of {partition} within {} s; run `levada cluster status` to see the current leader",
+        HAND_OVER_TIMEOUT.as_secs()
+    ))
+}
+
+/// A partition has no leader for a moment during every transfer, including those of the automatic balancing.
+async fn wait_for_leader(route: &Route) -> Result<NodeId, String> {
+    let elected = tokio::time::timeout(HAND_OVER_TIMEOUT, route.leader_changed(None)).await;
+    elected.ok().flatten().ok_or_else(|| {
+        format!(
+            "{} currently has no leader; check that a majority of its nodes are running",
+            route.partition()
+        )
+    })
 }
 
 async fn begin(router: &Router, group: &Group, to: NodeId) -> Result<(), String> {

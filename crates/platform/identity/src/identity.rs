@@ -1,7 +1,6 @@
 //! The way in: finds who a key stands for, and makes management calls.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 use std::time::Duration;
 
@@ -56,9 +55,6 @@ pub struct Identity {
     kept: RwLock<Kept>,
     /// When the last look at the leader began.
     looked: Mutex<Option<Instant>>,
-    begun: Instant,
-    /// When this node's copy of the catalog was last known to be current, in milliseconds since `begun`.
-    current_ms: AtomicU64,
     lease: Lease,
 }
 
@@ -113,8 +109,6 @@ impl Identity {
             root: root.map(principal),
             kept: RwLock::default(),
             looked: Mutex::default(),
-            begun: Instant::now(),
-            current_ms: AtomicU64::new(0),
             lease: Lease::new(),
         }
     }
@@ -250,16 +244,12 @@ impl Identity {
     }
 
     fn note_current(&self, at: Instant) {
-        let ms = at.saturating_duration_since(self.begun).as_millis();
-        let ms = u64::try_from(ms).unwrap_or(u64::MAX);
-        self.current_ms.fetch_max(ms, Ordering::Relaxed);
         self.lease.renew(at, self.broker.membership_view());
     }
 
     /// Whether this node has heard of the catalog's leader lately. If not, keys may have been taken away that it takes for good.
     pub fn is_current(&self) -> bool {
-        let current = Duration::from_millis(self.current_ms.load(Ordering::Relaxed));
-        self.begun.elapsed() < current + TRUSTED_FOR
+        self.lease.catalog_age() < TRUSTED_FOR
     }
 
     /// Whether this node's catalog has every acknowledged revocation. Asks the leader only if the node's lease has expired.

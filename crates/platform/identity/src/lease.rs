@@ -17,6 +17,8 @@ pub(crate) const EXPIRY: Duration = DURATION.saturating_add(Duration::from_milli
 
 pub(crate) struct Lease {
     epoch: Instant,
+    /// When the local catalog was last known to be current, in milliseconds since `epoch`.
+    confirmed_ms: AtomicU64,
     /// In milliseconds since `epoch`.
     expires_ms: AtomicU64,
     /// The latest version of the membership, and when this node first saw it.
@@ -27,6 +29,7 @@ impl Lease {
     pub(crate) fn new() -> Self {
         Self {
             epoch: Instant::now(),
+            confirmed_ms: AtomicU64::new(0),
             expires_ms: AtomicU64::new(0),
             membership: Mutex::default(),
         }
@@ -36,30 +39,43 @@ impl Lease {
         self.epoch.elapsed() < Duration::from_millis(self.expires_ms.load(Ordering::Relaxed))
     }
 
+    /// The time since the last renewal, even one that granted no lease, or else since the start.
+    pub(crate) fn catalog_age(&self) -> Duration {
+        let confirmed = Duration::from_millis(self.confirmed_ms.load(Ordering::Relaxed));
+        self.epoch.elapsed().saturating_sub(confirmed)
+    }
+
     /// Records that the local catalog has every change that was committed before `requested_at`.
     pub(crate) fn renew(&self, requested_at: Instant, view: MembershipView) {
-        self.unchanged_for(view);
+        self.observe_membership(view);
+        let confirmed = requested_at.saturating_duration_since(self.epoch);
+        advance_to(&self.confirmed_ms, confirmed);
         if view.is_member {
-            let expires = requested_at.saturating_duration_since(self.epoch) + DURATION;
-            let expires_ms = u64::try_from(expires.as_millis()).unwrap_or(0);
-            self.expires_ms.fetch_max(expires_ms, Ordering::Relaxed);
+            advance_to(&self.expires_ms, confirmed + DURATION);
         }
     }
 
     /// Whether the leases of all removed nodes have expired. A node that has just started cannot know that.
     pub(crate) fn is_limited_to_members(&self, view: MembershipView) -> bool {
-        self.unchanged_for(view) >= EXPIRY
+        self.observe_membership(view).elapsed() >= EXPIRY
     }
 
-    fn unchanged_for(&self, view: MembershipView) -> Duration {
+    /// Records the membership's version, and returns when this node first saw it.
+    fn observe_membership(&self, view: MembershipView) -> Instant {
         let mut seen = self
             .membership
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         seen.take_if(|(version, _)| *version != view.version);
         let (_, since) = seen.get_or_insert((view.version, Instant::now()));
-        since.elapsed()
+        *since
     }
+}
+
+/// Concurrent renewals can finish in any order, so a timestamp never decreases.
+fn advance_to(timestamp_ms: &AtomicU64, since_epoch: Duration) {
+    let ms = u64::try_from(since_epoch.as_millis()).unwrap_or(0);
+    timestamp_ms.fetch_max(ms, Ordering::Relaxed);
 }
 
 #[cfg(test)]
@@ -82,6 +98,7 @@ mod tests {
         assert!(lease.is_held());
         advance(DURATION / 2).await;
         assert!(!lease.is_held());
+        assert_eq!(lease.catalog_age(), DURATION / 2);
     }
 
     #[tokio::test(start_paused = true)]

@@ -16,7 +16,7 @@ const LAG_MAX: u64 = 64;
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a leader that shuts down waits for another node to take a partition over.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a transfer may take until this node knows the new leader.
+/// How long each attempt of a transfer waits for the current leader to change, and then for the next one.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transfer is requested again if a concurrent transfer or election makes another node the leader.
 const HAND_OVER_ATTEMPTS_MAX: usize = 3;
@@ -127,8 +127,7 @@ pub(crate) async fn hand_over(router: &Router, route: &Route, to: NodeId) -> Res
         return Ok(());
     }
     Err(format!(
-        "{to} did not become the leader of {partition} within {} s; run `levada cluster status` to see the current leader",
-        HAND_OVER_TIMEOUT.as_secs()
+        "{to} did not become the leader of {partition}; run `levada cluster status` to see the current leader, and try again"
     ))
 }
 

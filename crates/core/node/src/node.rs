@@ -129,7 +129,9 @@ impl Node {
             });
         }
         let hosted = self.router.hosted();
-        let groups: Vec<GroupStatus> = hosted.iter().map(|group| group.status()).collect();
+        let mut groups: Vec<GroupStatus> = hosted.iter().map(|group| group.status()).collect();
+        // A moved replica has no membership until its first snapshot is installed, which can take a long time.
+        groups.retain(|status| !status.voters.is_empty());
         let members: BTreeSet<NodeId> = self
             .router
             .catalog()

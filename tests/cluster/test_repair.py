@@ -198,6 +198,46 @@ def test_a_target_serves_clients_and_its_death_redirects_the_move():
         expect(live[0], [backlog], *bodies)
 
 
+def test_a_target_stays_ready_without_a_current_membership():
+    with configured(LEVADA_PARTITIONS="1", LEVADA_PEERS_REPAIR_MIB_PER_SEC="1") as cluster:
+        settle(cluster)
+        first, second, removed = (node for node in cluster.nodes if name(node) in replica_sets(node)[1])
+        live = [node for node in cluster.nodes if node is not removed]
+
+        def lead(node):
+            levada("cluster", "transfer", "--partition=1", "--to", name(node), endpoint=node.endpoint)
+
+        def voters(node):
+            return status(node)["partitions"][1]["voters"] or ()
+
+        lead(first)
+        backlog, *_ = create_queues(first)
+        bodies = [f"{n:04}" * 250_000 for n in range(10)]
+        send(first, [backlog], *bodies)
+        # In the log, these messages now precede the removal of one of their voters.
+        levada("cluster", "remove", address(removed), endpoint=first.endpoint)
+        wait_repaired(live)
+        victim, target = sorted(set(live) - {first, second}, key=lambda node: name(node) not in voters(first))
+        victim.kill()
+        responses = set()
+
+        def sample_until_promoted():
+            response = target.text("/health/ready")
+            if any(name(target) in voters(node) for node in (first, second)):
+                return True
+            responses.add(response)
+            return False
+
+        # The first leader has purged its log, and sends a snapshot. The second has not, so the target replays its log.
+        eventually(lambda: status(target)["partitions"][1]["term"])
+        sample_until_promoted()
+        lead(second)
+        eventually(sample_until_promoted, 180)
+        assert "ready\n" in responses
+        assert not [response for response in responses if re.search(r"is changing: .*p1", response)]
+        expect(target, [backlog], *bodies)
+
+
 @pytest.mark.slow
 def test_three_nodes_are_repaired_by_adding_a_fourth():
     with configured(3) as cluster:

@@ -128,7 +128,8 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
     caught_up.store(true, Ordering::Relaxed);
 }
 
-/// The number of partitions assigned to this node in which it is neither a voter nor, for the catalog, a learner.
+/// The number of partitions assigned to this node in which it is still catching up, or is neither a voter nor, for the
+/// catalog, a learner.
 pub(crate) fn missing_replicas(router: &Router) -> usize {
     let node = router.node();
     let is_member = |group: Arc<Group>| {
@@ -139,7 +140,7 @@ pub(crate) fn missing_replicas(router: &Router) -> usize {
     let mut routes = router.routes();
     routes.retain(|route| {
         router.is_assigned(route.partition()) != Some(false)
-            && !route.group().is_some_and(is_member)
+            && !route.serving_group().is_some_and(is_member)
     });
     routes.len()
 }

@@ -128,10 +128,12 @@ impl Node {
                 missing => format!("this node is waiting for its replicas of {missing} partitions"),
             });
         }
-        let hosted = self.router.hosted();
-        let mut groups: Vec<GroupStatus> = hosted.iter().map(|group| group.status()).collect();
-        // A moved replica has no membership until its first snapshot is installed, which can take a long time.
-        groups.retain(|status| !status.voters.is_empty());
+        // Until it has caught up, a moved replica has no membership, or an outdated one from the log that it replays.
+        let groups: Vec<GroupStatus> = routes
+            .iter()
+            .filter_map(|route| Some(route.serving_group()?.status()))
+            .filter(|status| !status.voters.is_empty())
+            .collect();
         let members: BTreeSet<NodeId> = self
             .router
             .catalog()

@@ -117,7 +117,12 @@ class Pair:
         return html.unescape(re.search(r'data-label="Status">(.*?)</td>', rows[0], re.S)[1]) if rows else ""
 
     def wait(self, check, what):
-        eventually(check, TIMEOUT_S, lambda: f"{[kind.__name__ for kind in self.kinds]}: {what}; {self.console_status()}", interval_s=0.5)
+        def describe():
+            kinds = [kind.__name__ for kind in self.kinds]
+            counts = f"{self.attempts('delivered')} delivered, {self.dropped()} dropped"
+            return f"{kinds}: {what}; {counts}; {self.console_status()}\n{self.cluster.logs(30)}"
+
+        eventually(check, TIMEOUT_S, describe, interval_s=0.5)
 
     def assert_failing(self):
         self.wait(lambda: self.attempts(self.fault), f"no {self.fault} attempt")

@@ -102,7 +102,7 @@ class Queue(Resource):
         self.api.set_queue_attributes(QueueUrl=self.url, Attributes={"Policy": text})
 
     def payloads(self):
-        # If a response is lost, its messages must become visible again before the test gives up.
+        # A stalled leader can hide messages behind an empty response (ADR 8). They must reappear before the test gives up.
         response = self.api.receive_message(QueueUrl=self.url, MaxNumberOfMessages=10, VisibilityTimeout=30)
         return [message["Body"] for message in response.get("Messages", [])]
 

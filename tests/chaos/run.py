@@ -35,6 +35,7 @@ class Run:
         self.names = [name for name in names if world.has(KINDS[name].needs)]
         self.left_out = [name for name in names if name not in self.names]
         self.done, self.wrong = [], []
+        self.last_fault = None
 
     def go(self, minutes=None, count=None):
         """Runs until the time is over or so many faults were done, whichever is asked for."""
@@ -110,11 +111,12 @@ class Run:
                 if not self.wrong and tiered:
                     self._verify_tiering(tiered)
             except (AssertionError, OSError) as error:  # a node that did not come back, a command that failed
-                self.wrong = [f"{type(error).__name__}: {error}", *load.violations()]
+                self.wrong = [f"{type(error).__name__}: {error}", *load.violations(), *self._panics()]
             self.summary = load.summary()
 
     def _one(self, fault, load):
         self.say(f"{fault.name}: {fault.describe()}")
+        self.last_fault = fault
         outcome = carry_through(fault, load, self.history)
         if stall := self.probe.between(outcome.began, outcome.ended):
             outcome.notes.append(stall)
@@ -124,7 +126,7 @@ class Run:
 
     def _panics(self):
         """Storage libraries report a full or damaged disk by a panic, which the node handles. Any other is a failure."""
-        hit_disk = family_of(self.done[-1].name) in ("disk", "damage", "outage")
+        hit_disk = self.last_fault and family_of(self.last_fault.name) in ("disk", "damage", "outage")
         return [found for found in panics.take() if not (hit_disk and ("/raft-engine-" in found or "/sled-" in found))]
 
     def _drain(self, load):

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -17,6 +18,8 @@ import pytest
 from chaos import disks, network, shim
 from chaos.world import World
 from support import s3_server
+from support.nodes import Node
+from support.programs import eventually
 from support.sqs import Client, ServiceError
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -31,6 +34,9 @@ def chaos(directory, *words):
     """Runs scripts/chaos and gives what it said; it must have found every promise kept."""
     command = [sys.executable, str(ROOT / "scripts/chaos"), "--dir", str(directory), "--no-pictures"]
     command += ["--cellar-mb", "8", *words]
+    if "--loopback" not in words:
+        # A mount namespace that another test creates would copy the disks' mounts, and prevent their recovery after a power cut.
+        command = ["unshare", "--mount", *command]
     # Not a pipe, which a surviving child process could hold open.
     with tempfile.TemporaryFile("w+", errors="replace") as log:
         process = subprocess.Popen(command, stdout=log, stderr=log)
@@ -117,6 +123,23 @@ def test_power_that_is_cut_takes_what_was_not_synced(tmp_path):
         disk.restore_power()
         assert synced.read_bytes() == b"a" * 10_000
         assert not lost.exists()
+
+
+def test_pause_waits_until_the_process_has_stopped(tmp_path):
+    """Otherwise, a node on a busy machine can still see the I/O errors of a simulated power loss."""
+    fifo = tmp_path / "fifo"
+    os.mkfifo(fifo)
+    # posix_spawn blocks signals until its child has opened the FIFO.
+    program = f"import os; print(flush=True); os.posix_spawn('/bin/true', ['true'], {{}}, file_actions=[(os.POSIX_SPAWN_OPEN, 0, '{fifo}', 0, 0)]); input()"
+    node = Node(tmp_path, http_port=0)
+    with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as node.process:
+        node.process.stdout.readline()
+        eventually(lambda: node.thread_states() == ["D"])
+        threading.Timer(0.3, fifo.write_text, [""]).start()
+        node.pause()
+        states = node.thread_states()
+        node.kill()
+    assert states == ["T"]
 
 
 def test_a_disk_that_another_mount_namespace_holds_is_not_blamed_on_a_node(tmp_path):

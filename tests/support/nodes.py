@@ -14,6 +14,7 @@ import socket
 import subprocess
 import tempfile
 import time
+from contextlib import suppress
 from pathlib import Path
 
 from support import panics
@@ -234,8 +235,24 @@ class Node:
             self.process.wait()
 
     def pause(self):
-        """SIGSTOP: the process stays, its sockets stay open, nothing is answered."""
+        """SIGSTOP: the process stays, its sockets stay open, nothing is answered.
+
+        The signal is delivered to one thread, and the others continue until that thread is scheduled. So this waits
+        for a stopped thread. From then on, a thread that is in a system call cannot act on its result.
+        """
         self.signal(signal.SIGSTOP)
+        patience = Patience(STOP_TIMEOUT_S)
+        while self.alive() and "T" not in self.thread_states():
+            assert not patience.is_over(), f"node {self.number} did not stop on SIGSTOP"
+            time.sleep(0.001)
+
+    def thread_states(self):
+        """The state of each thread, as a letter of proc_pid_stat(5)."""
+        states = []
+        for thread in Path(f"/proc/{self.pid}/task").iterdir():
+            with suppress(FileNotFoundError, ProcessLookupError):
+                states.append((thread / "stat").read_text().rsplit(")", 1)[1].split()[0])
+        return states
 
     def resume(self):
         """SIGCONT."""

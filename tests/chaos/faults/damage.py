@@ -51,6 +51,10 @@ class DamagedLog(Damage):
 
     name, weight, folder = "flip-log", 1, "log"
 
+    def files(self):
+        # A file that is reserved for later use holds no entries.
+        return [path for path in super().files() if path.suffix in (".raftlog", ".rewrite")]
+
 
 class DamagedRewrite(Damage):
     """In the newest file to which the log has moved old entries and votes."""

@@ -8,17 +8,20 @@ import resource
 import select
 import socket
 import time
+from pathlib import Path
 
 import pytest
 from support.aws import receive_one, sqs_client
-from support.limited import RELEASE_FREED_MEMORY
+from support.limited import RELEASE_FREED_MEMORY, status_bytes
 from support.nodes import Cluster, Patience
 from support.raw import exchange, open_socket, read_answer, request
 from support.sqs import Client
 
 MIB = 1_048_576
-# What a node may grow by under any of this. A body of 100 MiB must never be held, whoever sends it.
+# What a node may retain after any test.
 GROWTH_BYTES_MAX = 256 * MIB
+# The peak growth while a node rejects a body of 100 MiB, which it must never hold.
+REJECTION_PEAK_BYTES_MAX = 32 * MIB
 
 
 @pytest.fixture(scope="module")
@@ -45,6 +48,17 @@ def unharmed(victim):
     sqs.delete_message(QueueUrl=url, ReceiptHandle=got["ReceiptHandle"])
 
 
+@pytest.fixture
+def bounded_peak(unharmed):
+    """Fails if the node's memory exceeds the limit at any moment of the test, even if it is released afterwards."""
+    # Resets VmHWM to the current resident size.
+    Path(f"/proc/{unharmed.pid}/clear_refs").write_text("5")
+    before = status_bytes(unharmed, "VmHWM")
+    yield
+    growth = status_bytes(unharmed, "VmHWM") - before
+    assert growth < REJECTION_PEAK_BYTES_MAX, f"peak memory grew by {growth / MIB:.0f} MiB"
+
+
 def _head(length, target="AmazonSQS.SendMessage"):
     return (
         f"POST / HTTP/1.1\r\nHost: x\r\nX-Amz-Target: {target}\r\n"
@@ -53,7 +67,7 @@ def _head(length, target="AmazonSQS.SendMessage"):
 
 
 @pytest.mark.parametrize("kind", ["application/x-amz-json-1.0", "application/x-www-form-urlencoded"])
-def test_a_hundred_mebibytes_are_refused(unharmed, kind):
+def test_a_hundred_mebibytes_are_refused(unharmed, bounded_peak, kind):
     body = b'{"MessageBody":"' + b"x" * (100 * MIB)
     headers = {"Host": "x", "Content-Type": kind}
     if "json" in kind:
@@ -62,7 +76,7 @@ def test_a_hundred_mebibytes_are_refused(unharmed, kind):
     assert answer and answer.status in (400, 413), answer
 
 
-def test_a_hundred_mebibytes_in_chunks_are_refused(unharmed):
+def test_a_hundred_mebibytes_in_chunks_are_refused(unharmed, bounded_peak):
     with open_socket(unharmed.endpoint, timeout_s=60) as sock:
         sock.sendall(
             b"POST / HTTP/1.1\r\nHost: x\r\nX-Amz-Target: AmazonSQS.SendMessage\r\n"

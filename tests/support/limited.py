@@ -9,7 +9,8 @@ from support.nodes import Cluster
 
 GROWTH_BYTES_MAX = 1536 << 20
 # By default jemalloc keeps freed pages for ten seconds, so the peak would depend on how fast the requests arrive.
-RELEASE_FREED_MEMORY = {"_RJEM_MALLOC_CONF": "dirty_decay_ms:0,muzzy_decay_ms:0"}
+# The quick build uses glibc's allocator, which retains large freed blocks unless its mmap threshold is fixed.
+RELEASE_FREED_MEMORY = {"_RJEM_MALLOC_CONF": "dirty_decay_ms:0,muzzy_decay_ms:0", "MALLOC_MMAP_THRESHOLD_": "131072"}
 
 
 def status_bytes(node, name):

@@ -1,4 +1,4 @@
-//! Topics and subscriptions in fixed steps; `tests/topics_of_catalog.rs` has random ones.
+//! Topics and subscriptions in fixed steps; `tests/integration/topics_of_catalog.rs` has random ones.
 
 use levada_types::PartitionId;
 

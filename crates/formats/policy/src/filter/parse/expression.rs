@@ -1,7 +1,7 @@
 //! Match expressions, such as `{"prefix": "a"}`.
 //!
 //! Errors are worded as in AWS's rules library, or where that differs as AWS was recorded to answer;
-//! tests/filter/refusals.rs has the source of each.
+//! tests/integration/filter/refusals.rs has the source of each.
 
 use std::sync::Arc;
 

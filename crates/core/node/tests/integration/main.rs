@@ -1,0 +1,10 @@
+//! Tests of whole nodes. They share one binary, because each binary is compiled and linked separately.
+
+mod caches;
+mod outbox;
+mod shelf;
+mod stream_queues;
+mod three_nodes;
+mod topics;
+mod topics_speed;
+mod versions;

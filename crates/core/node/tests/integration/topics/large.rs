@@ -1,0 +1,49 @@
+//! Publishes whose destinations exceed the size of one log entry.
+
+use levada_broker::{Outgoing, PublishError};
+
+use crate::topics::rig::*;
+
+/// With `SUFFIX_BYTES` each, these exceed the largest message between nodes.
+const DESTINATIONS: usize = 34_000;
+const SUFFIX_BYTES: usize = 500;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn an_oversized_publish_is_split_or_rejected() {
+    let (_dir, nodes) = start(3).await;
+    let broker = nodes[0].broker();
+    for name in ["large.fifo", "large"] {
+        let topic = create_topic(&broker, name, &[]).await;
+        let queue = create_queue(&broker, name).await;
+        subscribe(&broker, &topic, &queue).await;
+        let audience = broker.audience(topic.row.topic).expect("the topic");
+        let mut destination = destinations(&broker, &audience).await.remove(0);
+        destination.suffix = vec![b'x'; SUFFIX_BYTES].into();
+        let messages = [(1, DESTINATIONS), (2, 0), (3, 1)].map(|(id, count)| Outgoing {
+            message_id: [id; 16],
+            group: String::new(),
+            deduplication: None,
+            variants: vec!["message".into()],
+            destinations: vec![destination.clone(); count],
+            span: None,
+        });
+        let result = broker.publish(&audience.topic, &messages).await;
+        let delivered = if topic.is_fifo() {
+            assert_eq!(result, Err(PublishError::TooLarge));
+            0
+        } else {
+            let published = result.expect("a leader");
+            let ids: Vec<u8> = published.iter().map(|one| one.message_id[0]).collect();
+            assert_eq!(ids, [1, 2, 3]);
+            DESTINATIONS as u64 + 1
+        };
+        assert_at_rest(&nodes, &[]).await;
+        assert_eq!(
+            broker.counts(&queue).await.expect("counts").ready,
+            delivered
+        );
+    }
+    for node in nodes {
+        node.shutdown().await;
+    }
+}

@@ -1,0 +1,7 @@
+//! Tests of calls between peers. They share one binary, because each binary is compiled and linked separately.
+
+mod calls;
+mod common;
+mod failures;
+mod figures;
+mod streams;

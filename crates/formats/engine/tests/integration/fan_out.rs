@@ -1,0 +1,179 @@
+//! Stored fan-outs, implicit queues and the payloads that blocks refer to. `support` restores a snapshot after each command.
+
+use bytes::Bytes;
+use levada_engine::proto::{self, PublishStatus, command::Kind, outcome};
+use levada_types::{QueueId, Timestamp};
+
+use crate::support::Node;
+
+const TOPIC: u64 = 9;
+const NOW: Timestamp = Timestamp::ZERO;
+
+/// Large enough to leave memory for a block.
+fn message(subscriptions: &[u64]) -> proto::PublishedMessage {
+    let destination = |number: &u64| proto::Destination {
+        queue: QueueId::implicit(*number).0,
+        partition: 1,
+        ..Default::default()
+    };
+    proto::PublishedMessage {
+        variants: vec![vec![7; 300_000].into()],
+        destinations: subscriptions.iter().map(destination).collect(),
+        ..Default::default()
+    }
+}
+
+/// A topic with two stored messages for the subscriptions up to 20.
+fn published() -> Node {
+    let mut node = Node::new(1);
+    let config = Some(proto::TopicConfig {
+        topic: TOPIC,
+        version: 5,
+        ..Default::default()
+    });
+    node.one(NOW, Kind::ConfigureTopic(proto::ConfigureTopic { config }));
+    node.one(
+        NOW,
+        Kind::Publish(proto::Publish {
+            topic: TOPIC,
+            version: 1,
+            messages: vec![message(&[]); 2],
+            fan_out_through: 20,
+        }),
+    );
+    node
+}
+
+fn page(node: &mut Node, position: u64, after: u64, through: u64) -> PublishStatus {
+    let command = proto::ContinueFanOut {
+        topic: TOPIC,
+        position,
+        after,
+        through,
+        message: Some(message(&[through])),
+    };
+    let outcome::Kind::Publish(outcome) = node.one(NOW, Kind::ContinueFanOut(command)) else {
+        panic!("the topic exists")
+    };
+    let shipment = node.shipment(node.id, 0, usize::MAX);
+    let delivered = proto::Delivered {
+        destination: 1,
+        through: shipment.through(),
+    };
+    node.apply(
+        NOW,
+        vec![
+            Kind::Deliver(shipment.into_command()),
+            Kind::Delivered(delivered),
+        ],
+    );
+    outcome.status()
+}
+
+/// Receives the only message, and returns the command that deletes it.
+fn receive(node: &mut Node, subscription: u64) -> Kind {
+    let queue = QueueId::implicit(subscription).0;
+    let command = proto::Receive {
+        queue,
+        config_version: 1,
+        messages_max: 10,
+        ..Default::default()
+    };
+    let outcome::Kind::Receive(received) = node.one(NOW, Kind::Receive(command)) else {
+        panic!("the queue exists")
+    };
+    assert_eq!(received.claimed.len(), 1);
+    let receipt = proto::ReceiptRef {
+        position: received.claimed[0].position,
+        generation: 1,
+        log: 0,
+    };
+    Kind::Delete(proto::Delete {
+        queue,
+        receipts: vec![receipt],
+    })
+}
+
+#[test]
+fn each_page_is_sent_once_and_nothing_remains() {
+    let mut node = published();
+    for position in [1, 2] {
+        assert_eq!(page(&mut node, position, 10, 20), PublishStatus::Stale);
+        for (after, through) in [(0, 10), (10, 20)] {
+            assert!(node.record(TOPIC, position).is_some());
+            assert_eq!(
+                page(&mut node, position, after, through),
+                PublishStatus::Done
+            );
+            assert_eq!(
+                page(&mut node, position, after, through),
+                PublishStatus::Stale
+            );
+            let delete = receive(&mut node, through);
+            node.one(NOW, delete);
+        }
+    }
+    let state = &node.partition;
+    assert_eq!(
+        (
+            state.fan_outs().count(),
+            state.queues().count(),
+            state.blocks().len()
+        ),
+        (0, 0, 0)
+    );
+    assert_eq!(state.next_due(), None);
+}
+
+#[test]
+fn an_old_receipt_does_not_match_a_recreated_queue() {
+    let mut node = published();
+    page(&mut node, 1, 0, 10);
+    let delete = receive(&mut node, 10);
+    node.one(NOW, delete.clone());
+    page(&mut node, 2, 0, 10);
+    receive(&mut node, 10);
+    node.one(NOW, delete);
+    assert_eq!(
+        node.partition
+            .queue(QueueId::implicit(10))
+            .unwrap()
+            .counts
+            .in_flight,
+        1
+    );
+    node.one(NOW.plus_millis(15 * 86_400_000), Kind::Tick(proto::Tick {}));
+    assert_eq!(node.partition.queues().count(), 0);
+}
+
+#[test]
+fn a_stream_record_ends_with_its_reported_payload() {
+    let mut node = Node::new(1);
+    let config = Some(proto::ShardConfig {
+        log: 1,
+        version: 1,
+        retention_ms: 1_000,
+        ..Default::default()
+    });
+    node.one(NOW, Kind::ConfigureShard(proto::ConfigureShard { config }));
+    let records = [0, 1, 300_000].map(|len| proto::NewRecord {
+        partition_key: "key".to_owned(),
+        data: Bytes::from_iter((0..len).map(|n: u32| n as u8)),
+        trace: Default::default(),
+    });
+    node.one(
+        NOW,
+        Kind::PutRecords(proto::PutRecords {
+            log: 1,
+            records: records.into(),
+        }),
+    );
+    assert_eq!(node.effects.payloads.len(), 3);
+    for ((position, record), (_, reported, payload)) in node.effects.sealed[0]
+        .records
+        .iter()
+        .zip(&node.effects.payloads)
+    {
+        assert!(position == reported && record.ends_with(payload));
+    }
+}

@@ -1,0 +1,17 @@
+//! Tests of the state machine through its public interface. They share one binary, because each binary is compiled and linked separately.
+
+mod fan_out;
+mod listing;
+mod model;
+mod never_panics;
+mod properties;
+mod script;
+mod speed;
+mod steps;
+mod stream_queues;
+mod support;
+mod tables;
+mod topics;
+mod topics_memory;
+mod topics_of_catalog;
+mod transcripts;

@@ -1,0 +1,100 @@
+//! Pages in browsers: those of foreign sites, those that the operator named, and the one that is here.
+
+use crate::front::support::{Answer, Front};
+
+const CALL: &str = "Action=SendMessage&QueueUrl=q&MessageBody=b";
+
+async fn ask(front: &Front, method: &str, target: &str, headers: &str, body: &str) -> Answer {
+    let length = body.len();
+    let request = format!(
+        "{method} {target} HTTP/1.1\r\nHost: localhost:4566\r\nContent-Length: {length}\r\n{headers}\r\n{body}"
+    );
+    front.connect().await.exchange(request).await
+}
+
+#[tokio::test]
+async fn a_foreign_site_is_refused_and_a_named_one_is_shown_its_answer() {
+    let front = Front::alone().await;
+    let evil = "Origin: https://evil.example\r\nSec-Fetch-Site: cross-site\r\n";
+    let refused = ask(&front, "POST", "/", evil, CALL).await;
+    assert_eq!(refused.status, 403);
+    assert!(
+        refused.body.contains("<Code>AccessDenied</Code>")
+            && refused.body.contains("http.cors_origins")
+    );
+    assert_eq!(refused.header("access-control-allow-origin"), None);
+    let operation = ask(&front, "POST", "/_levada/cluster/drain", evil, "{}").await;
+    assert_eq!(
+        (operation.status, operation.json()["error"].is_string()),
+        (403, true)
+    );
+
+    let named = "Origin: https://app.example\r\nSec-Fetch-Site: cross-site\r\n";
+    let answered = ask(&front, "POST", "/", named, CALL).await;
+    assert_eq!(answered.status, 503, "there is no node: {answered:?}");
+    let shown = answered.header("access-control-allow-origin");
+    assert_eq!(shown, Some("https://app.example"));
+    let exposed = answered.header("access-control-expose-headers").unwrap();
+    assert!(exposed.contains("x-amzn-requestid"));
+}
+
+#[tokio::test]
+async fn a_browser_that_asks_first_is_told() {
+    let front = Front::alone().await;
+    let asks = "Access-Control-Request-Method: POST\r\nAccess-Control-Request-Headers: authorization,x-amz-target\r\n";
+    let named = format!("Origin: https://app.example\r\n{asks}");
+    let told = ask(&front, "OPTIONS", "/000000000000/q", &named, "").await;
+    assert_eq!(told.status, 204);
+    for (name, value) in [
+        ("access-control-allow-origin", "https://app.example"),
+        ("access-control-allow-headers", "authorization,x-amz-target"),
+        (
+            "access-control-allow-methods",
+            "GET, HEAD, POST, PUT, DELETE",
+        ),
+    ] {
+        assert_eq!(told.header(name), Some(value));
+    }
+    let evil = format!("Origin: https://evil.example\r\n{asks}");
+    let refused = ask(&front, "OPTIONS", "/", &evil, "").await;
+    assert_eq!(
+        (
+            refused.status,
+            refused.header("access-control-allow-origin")
+        ),
+        (403, None)
+    );
+}
+
+#[tokio::test]
+async fn who_opens_the_endpoint_sees_what_it_is() {
+    let front = Front::alone().await;
+    let page = ask(&front, "GET", "/", "Accept: text/html,*/*;q=0.8\r\n", "").await;
+    assert_eq!(
+        page.header("content-type"),
+        Some("text/html; charset=utf-8")
+    );
+    for words in [
+        "not ready yet: not yet",
+        "AWS_ENDPOINT_URL=http://localhost:4566 ",
+        "http://localhost:4566/000000000000/hello",
+    ] {
+        assert!(page.body.contains(words), "{words}");
+    }
+    assert!(!page.body.contains('{') || !page.body.contains("{endpoint}"));
+    // A program asks as ever.
+    let program = ask(&front, "GET", "/", "Accept: */*\r\n", "").await;
+    assert_eq!(
+        (program.status, &*program.body),
+        (404, "<UnknownOperationException/>\n")
+    );
+    let action = ask(
+        &front,
+        "GET",
+        "/?Action=Nothing",
+        "Accept: text/html\r\n",
+        "",
+    )
+    .await;
+    assert!(action.body.contains("InvalidAction"), "{action:?}");
+}

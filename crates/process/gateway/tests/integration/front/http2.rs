@@ -1,0 +1,79 @@
+//! HTTP/2 with prior knowledge on the same port.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::client::conn::http2::{self, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::net::TcpStream;
+
+use crate::front::support::{Front, STATUS_BYTES};
+
+/// What a client takes of an answer that it does not read.
+const WINDOW_BYTES: u32 = 65_535;
+
+/// A connection, which ends with its last sender.
+async fn connect(front: &Front) -> SendRequest<Full<Bytes>> {
+    let address = front.listening.local_address();
+    let stream = TokioIo::new(TcpStream::connect(address).await.unwrap());
+    let mut client = http2::Builder::new(TokioExecutor::new());
+    client.initial_stream_window_size(WINDOW_BYTES);
+    let (sender, connection) = client.handshake(stream).await.unwrap();
+    tokio::spawn(connection);
+    sender
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_that_is_not_taken_ends_and_the_connection_goes_on() {
+    let front = Front::alone().await;
+    let mut sender = connect(&front).await;
+    let get = |path: &str| {
+        http::Request::get(format!("http://here:1{path}"))
+            .body(Full::default())
+            .unwrap()
+    };
+    let taken = sender.send_request(get("/_levada/status")).await.unwrap();
+    let body = taken.into_body().collect().await.unwrap().to_bytes();
+    assert_eq!(body.len(), STATUS_BYTES);
+    let unread = sender.send_request(get("/_levada/status")).await.unwrap();
+    assert_eq!(unread.status(), 200);
+    for _ in 0..4 {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        let other = sender.send_request(get("/health/live")).await.unwrap();
+        assert_eq!(other.status(), 200);
+    }
+    let rest = unread.into_body().collect().await;
+    assert!(rest.is_err(), "it was reset");
+}
+
+#[tokio::test]
+async fn a_client_may_speak_http2_at_once() {
+    let front = Front::alone().await;
+    let mut sender = connect(&front).await;
+    let request = |path: &str, body: &'static str| {
+        http::Request::post(format!("http://queues:1{path}"))
+            .header("x-amz-target", "AmazonSQS.Nothing")
+            .body(Full::new(Bytes::from_static(body.as_bytes())))
+            .unwrap()
+    };
+    // Several at once on one connection.
+    let answers: Vec<_> = (0..8)
+        .map(|_| sender.send_request(request("/", "{}")))
+        .collect();
+    for answer in answers {
+        let answer = answer.await.unwrap();
+        assert_eq!(
+            (answer.version(), answer.status().as_u16()),
+            (http::Version::HTTP_2, 400)
+        );
+        let body = answer.into_body().collect().await.unwrap().to_bytes();
+        assert!(String::from_utf8_lossy(&body).contains("UnknownOperationException"));
+    }
+    let head_bomb = http::Request::get("http://queues:1/")
+        .header("x", "y".repeat(200_000))
+        .body(Full::default())
+        .unwrap();
+    let refused = sender.send_request(head_bomb).await;
+    assert!(refused.is_err() || refused.is_ok_and(|answer| answer.status() == 431));
+}

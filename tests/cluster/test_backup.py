@@ -16,7 +16,7 @@ MESSAGES = 200
 @pytest.fixture(scope="module")
 def cluster():
     """Three nodes for the whole module."""
-    with Cluster(3) as nodes:
+    with Cluster(3, partitions=6) as nodes:
         yield nodes
 
 
@@ -93,7 +93,7 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
         assert not wrong, wrong
     assert "will not be overwritten" in refused("backup", "--to", backup, endpoint=cluster.endpoints[1])
     manifest = json.loads((backup / "manifest.json").read_text())
-    assert manifest["format_version"] == 1 and len(manifest["partitions"]) == 25
+    assert manifest["format_version"] == 1 and len(manifest["partitions"]) == 7
     assert sum(p["blocks"] for p in manifest["partitions"]) > 0
 
     # For a single node.

@@ -24,6 +24,10 @@ def cluster():
         nodes.spares += [node for node in first if node not in nodes.nodes]
 
 
+def partition_count(node):
+    return len(node.document("/_levada/status")["partitions"])
+
+
 def balanced(node):
     """Whether every leader is where it should be, as this node sees it."""
     return all(p["leader"] == p["preferred"] for p in node.document("/_levada/status")["partitions"])
@@ -78,7 +82,7 @@ def test_a_drained_node_leads_nothing_until_it_is_undrained(cluster, load):
     time.sleep(4)
     assert leads(second, asked=first) == 0
     levada("cluster", "undrain", name(second), endpoint=third.endpoint)
-    eventually(lambda: leads(second, asked=first) > 5)
+    eventually(lambda: leads(second, asked=first) > partition_count(first) // 5)
     check(load, cluster)
 
 
@@ -96,7 +100,7 @@ def test_a_cluster_grows_and_shrinks_under_load(cluster, load):
     cluster.wait_whole()
     assert status(first)["change"] is None
     assert "votes in" in watched.stderr or "waiting for" in watched.stderr
-    eventually(lambda: leads(fourth) > 3)
+    eventually(lambda: leads(fourth) > partition_count(first) // 8)
     # It counts: with two of the old ones gone in turn, the rest goes on.
     cluster.nodes[1].kill()
     time.sleep(1)

@@ -27,7 +27,7 @@ def zone(node, label):
 @pytest.fixture
 def cluster():
     """Five nodes in three zones for one test."""
-    nodes = Cluster(5)
+    nodes = Cluster(5, partitions=DATA_PARTITIONS)
     for node, label in zip(nodes.nodes, ZONES):
         zone(node, label)
     first = list(nodes.nodes)

@@ -24,6 +24,8 @@ ROOT = Path(__file__).resolve().parents[2]
 READY_TIMEOUT_S = 60
 # A node transfers its leaderships, and waits up to 20 s for running invocations.
 STOP_TIMEOUT_S = 35
+# For clusters that specify no number. scripts/test sets it for the quick build, in which idle partitions use much CPU time.
+PARTITIONS = os.environ.get("LEVADA_TEST_PARTITIONS")
 POLL_S = 0.01
 # A debug build on a busy machine can take seconds to render its status or metrics.
 RESPONSE_TIMEOUT_S = 30
@@ -62,10 +64,10 @@ def binary():
     if named:
         return Path(named).resolve()
     target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-    built = [target / profile / "levada" for profile in ("release", "debug")]
+    built = [target / profile / "levada" for profile in ("release", "quick", "debug")]
     built = sorted((p for p in built if p.exists()), key=lambda p: p.stat().st_mtime)
     if not built:
-        raise FileNotFoundError("no levada binary: run `cargo build -p levada`, or set LEVADA_BIN")
+        raise FileNotFoundError("no levada binary: run `cargo quick --version`, or set LEVADA_BIN")
     return built[-1]
 
 
@@ -315,9 +317,9 @@ class Cluster:
         self.directory = Path(directory or tempfile.mkdtemp(prefix="levada-test-"))
         self.tls = tls
         self.nodes = self._nodes(count, extra_config)
-        if partitions:
+        if partitions := partitions or PARTITIONS:
             for node in self.nodes:
-                node.environment["LEVADA_PARTITIONS"] = str(partitions)
+                node.environment.setdefault("LEVADA_PARTITIONS", str(partitions))
         self.spares = []  # nodes that a test makes beside them
 
     def _nodes(self, count, extra_config):

@@ -71,6 +71,7 @@ const DEVELOPMENT: &[&str] = &[
     "levada-bench",
     "levada-fuzz-harness",
     "levada-proto",
+    "levada-service-tests",
     "levada-sim",
     "xtask",
 ];
@@ -204,6 +205,7 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
         "hyper",
         "it reads streaming request bodies",
     ),
+    ("levada-service-tests", "hyper", "it calls the gateway"),
     ("levada-sim", "object_store", "it simulates an object store"),
     ("levada-sns", "hyper", "its tests run HTTP endpoints"),
     ("levada-video", "hyper", "it reads streaming request bodies"),

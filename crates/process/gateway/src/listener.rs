@@ -70,6 +70,18 @@ pub async fn listen(address: SocketAddr, gateway: Arc<Gateway>) -> io::Result<Li
     Listening::start(TcpListener::bind(address).await?, gateway)
 }
 
+/// Serves HTTP on a test's in-memory stream until it is closed. A listener's connection limits and timeouts do not apply.
+pub async fn serve_stream<S: AsyncRead + AsyncWrite + Unpin + 'static>(
+    gateway: Arc<Gateway>,
+    stream: S,
+    peer: SocketAddr,
+) {
+    let port = Port::new(gateway);
+    let (key, connection) = port.connections.enter(peer.ip(), Terms::default());
+    port.gateway.metrics().connection_opened();
+    Leave { port, key }.serve(stream, connection, peer).await;
+}
+
 fn http_builder() -> auto::Builder<Streams> {
     let mut http = auto::Builder::new(Streams);
     // The sweep keeps the times of heads and idle connections. hyper's own timer for heads would run
@@ -91,14 +103,7 @@ impl Listening {
     /// Serves plain HTTP on an open socket.
     pub fn start(listener: TcpListener, gateway: Arc<Gateway>) -> io::Result<Self> {
         let local_address = listener.local_addr()?;
-        let port = Arc::new(Port {
-            gateway,
-            connections: Connections::new(),
-            draining: AtomicBool::new(false),
-            handshakes: Places::new(HANDSHAKES_MAX),
-            for_health: Places::new(HEALTH_CONNECTIONS_MAX),
-            http: http_builder(),
-        });
+        let port = Port::new(gateway);
         let accepting = tokio::spawn(accept(listener, Arc::clone(&port), None));
         let sweeping = tokio::spawn(sweep(Arc::clone(&port)));
         Ok(Self {
@@ -192,6 +197,17 @@ async fn sweep(port: Arc<Port>) {
 }
 
 impl Port {
+    fn new(gateway: Arc<Gateway>) -> Arc<Self> {
+        Arc::new(Self {
+            gateway,
+            connections: Connections::new(),
+            draining: AtomicBool::new(false),
+            handshakes: Places::new(HANDSHAKES_MAX),
+            for_health: Places::new(HEALTH_CONNECTIONS_MAX),
+            http: http_builder(),
+        })
+    }
+
     fn admit(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, tls: Option<&Arc<Tls>>) {
         let has_room = self.connections.has_room(peer.ip());
         let for_health = (!has_room).then(|| self.for_health.take_from_oldest(peer.ip()));

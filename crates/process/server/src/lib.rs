@@ -21,6 +21,7 @@ pub mod doctor;
 mod files;
 mod function_host;
 mod greeting;
+mod in_process;
 mod logs;
 mod operations;
 mod pages;
@@ -42,6 +43,7 @@ mod transports;
 
 pub use certs::{CertsError, create as create_certificates};
 pub use config::{Config, ConfigError, PEER_NAME_DEFAULT, Peers, Spoken};
+pub use in_process::serve_in_process;
 pub use logs::{start_logs, warn_of_unknown_variables};
 pub use peer_tls::PeerTlsError;
 pub use serve::{Ending, ListenError, ServeError, serve};

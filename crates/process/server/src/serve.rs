@@ -142,23 +142,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let mut signals = Signals::new()?;
     process::raise_file_limit();
     let _directory = DevDirectory::prepare(&config).map_err(ServeError::Startup)?;
-    let requests = Arc::new(RequestMetrics::new(&services::apis()));
-    let pages = Arc::new(Pages::new(
-        Arc::clone(&requests),
-        &config,
-        master_keys.clone(),
-        startup::pending_step(&config),
-    ));
-    let (gateway, audit_records) = Gateway::new(
-        gateway_options(&config),
-        services::apis(),
-        pages.clone(),
-        requests,
-    );
-    let gateway = Arc::new(gateway);
-    if config.console.enabled {
-        gateway.show(Arc::new(Console::new(config.console.changes)));
-    }
+    let (pages, gateway, audit_records) = create_gateway(&config, master_keys.clone());
     let certificate = certificate(&config)?;
     let peer_tls = config.peers.as_ref().and_then(|peers| peers.tls.as_ref());
     let peer_tls = peer_tls.map(PeerTlsFiles::load).transpose()?;
@@ -167,7 +151,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         .as_ref()
         .map(|tiering| tiering.open(&config.s3));
     let tier = tier.transpose().map_err(ServeError::Tiering)?;
-    let ways = Transports::open(&config).await?;
+    let ways = Transports::open(&config, None).await?;
     let (listening, reset_socket) = listen(&config, &gateway, certificate.as_ref()).await?;
     let peers = config.peers.as_ref().map_or("none", |peers| &peers.address);
     let http = listening.local_address();
@@ -233,6 +217,31 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     Ok(ending)
 }
 
+/// Returns the admin pages, the gateway, and the receiver of its audit records.
+pub(crate) fn create_gateway(
+    config: &Config,
+    master_keys: Option<MasterKeys>,
+) -> (Arc<Pages>, Arc<Gateway>, Option<mpsc::Receiver<Bytes>>) {
+    let requests = Arc::new(RequestMetrics::new(&services::apis()));
+    let pages = Arc::new(Pages::new(
+        Arc::clone(&requests),
+        config,
+        master_keys,
+        startup::pending_step(config),
+    ));
+    let (gateway, audit_records) = Gateway::new(
+        gateway_options(config),
+        services::apis(),
+        pages.clone(),
+        requests,
+    );
+    let gateway = Arc::new(gateway);
+    if config.console.enabled {
+        gateway.show(Arc::new(Console::new(config.console.changes)));
+    }
+    (pages, gateway, audit_records)
+}
+
 /// Opens the ports. With `--dev`, also returns a handle that keeps the HTTP port open across a reset.
 async fn listen(
     config: &Config,
@@ -272,7 +281,7 @@ fn certificate(config: &Config) -> Result<Option<Arc<levada_gateway::Tls>>, TlsS
 }
 
 /// Starts the node and serves. Ends only with the reason why the node did not start, or may not go on.
-async fn run(
+pub(crate) async fn run(
     pages: &Pages,
     gateway: &Arc<Gateway>,
     config: &Config,

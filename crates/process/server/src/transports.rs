@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use levada_outbound::{
     BadUrl, Client, ClientSettings, Endpoint, Guard, GuardSettings, Roots, Sockets,
-    TlsSettingsError,
+    TlsSettingsError, Transport,
 };
 use levada_sns::deliver::ExitSettings;
 use levada_sns::transport::{
@@ -60,7 +60,11 @@ pub(crate) struct Transports {
 
 impl Transports {
     /// As configured. Names of other nodes are looked up, so that nothing is delivered to their ports.
-    pub(crate) async fn open(config: &Config) -> Result<Self, TransportsError> {
+    /// If `transport` is given, it replaces the network for HTTP requests.
+    pub(crate) async fn open(
+        config: &Config,
+        transport: Option<Arc<dyn Transport>>,
+    ) -> Result<Self, TransportsError> {
         let delivery = &config.delivery;
         let configured = config.peers.iter().flat_map(|peers| peers.members.clone());
         let guard = Arc::new(Guard::new(GuardSettings {
@@ -75,7 +79,10 @@ impl Transports {
             roots: roots.clone(),
             attempt_time: None,
         };
-        let client = Client::new(&settings, guard.clone(), sockets.clone())?;
+        let mut client = Client::new(&settings, guard.clone(), sockets.clone())?;
+        if let Some(transport) = transport {
+            client = client.with_transport(transport);
+        }
         let mail = delivery.mail.as_ref();
         let mailer = mail.map(|mail| Mailer::new(&mail_settings(mail, roots), sockets));
         let sms = delivery.sms.as_ref();

@@ -1,0 +1,14 @@
+//! Tests of the services, through their AWS APIs, on a node with paused time. See docs/internals/testing.md.
+
+mod harness;
+mod resources;
+
+mod access;
+mod cloudwatch;
+mod firehose;
+mod kinesis;
+mod lambda;
+mod logs;
+mod schedules;
+mod sns;
+mod sqs;

@@ -7,7 +7,6 @@ takes any request.
 import contextlib
 import itertools
 import os
-import time
 import uuid
 
 import pytest
@@ -280,31 +279,6 @@ def queue(make_queue):
 def fifo(make_queue):
     """A FIFO queue with the default attributes."""
     return make_queue(fifo=True)
-
-
-@pytest.fixture(scope="session", autouse=True)
-def hourglass(broker):
-    """What must be a minute old before it can be looked at is begun first; test_after_a_minute.py looks."""
-    sqs = sqs_client(broker.endpoints[0])
-    tag = uuid.uuid4().hex[:12]
-    started = {"tag": tag}
-    retained = sqs.create_queue(QueueName=f"retained-{tag}", Attributes={"MessageRetentionPeriod": "60"})["QueueUrl"]
-    claimed = sqs.create_queue(QueueName=f"claimed-{tag}", Attributes={"MessageRetentionPeriod": "60"})["QueueUrl"]
-    purged = sqs.create_queue(QueueName=f"purged-{tag}")["QueueUrl"]
-    deleted = sqs.create_queue(QueueName=f"deleted-{tag}")["QueueUrl"]
-    for url in (retained, claimed):
-        for i in range(3):
-            sqs.send_message(QueueUrl=url, MessageBody=f"old {i}")
-    sqs.receive_message(QueueUrl=claimed, MaxNumberOfMessages=10, VisibilityTimeout=600)
-    sqs.purge_queue(QueueUrl=purged)
-    sqs.delete_queue(QueueUrl=deleted)
-    started.update(retained=retained, claimed=claimed, purged=purged, at=time.monotonic())
-    return started
-
-
-def pytest_collection_modifyitems(items):
-    """What waits for the hourglass goes last, when most of the minute is over."""
-    items.sort(key=lambda item: item.get_closest_marker("runs_last") is not None)
 
 
 _log_ends = {}

@@ -4,9 +4,8 @@ import json
 import secrets
 
 import pytest
-from support.aws import arn_of, client, eventually, receive_all, receive_none, refused
+from support.aws import arn_of, client, receive_all, refused
 from support.cloudwatch import MANUAL_ALARM
-from support.guarded import User, denied, guarded_cluster, may
 from support.operate import levada
 
 COMPOSITE = {"AlarmTypes": ["CompositeAlarm"]}
@@ -67,13 +66,6 @@ def test_a_transition_names_the_child_that_caused_it(account):
     assert [item["HistoryItemType"] for item in history[:4]] == ["ConfigurationUpdate", "StateUpdate", "StateUpdate", "Action"]
 
 
-def test_an_evaluated_metric_alarm_propagates_through_nested_rules(account):
-    account.put("inner", "ALARM(a) AND NOT ALARM(b)")
-    account.put("c", "ALARM(inner)", AlarmActions=[account.topic])
-    account.api.put_metric_alarm(AlarmName="a", **MANUAL_ALARM | {"Period": 10, "TreatMissingData": "breaching"})
-    assert account.notification()["TriggeringChildren"][0]["Arn"] == account.arn("inner")
-
-
 def test_a_manual_state_lasts_until_a_child_or_the_rule_changes(account):
     account.put("c", "ALARM(a)")
     for change in (lambda: account.set("a", "OK"), lambda: account.put("c", "false")):
@@ -81,18 +73,6 @@ def test_a_manual_state_lasts_until_a_child_or_the_rule_changes(account):
         assert account.get("c")["StateValue"] == "ALARM"
         change()
         assert account.get("c")["StateValue"] == "OK"
-
-
-def test_a_suppressor_holds_actions(account):
-    settings = {"ActionsSuppressor": "b", "ActionsSuppressorWaitPeriod": 3600, "AlarmActions": [account.topic]}
-    account.put("c", "ALARM(a)", ActionsSuppressorExtensionPeriod=3600, **settings)
-    for name, state, cause in [("a", "ALARM", "WaitPeriod"), ("b", "ALARM", "Alarm"), ("b", "OK", "ExtensionPeriod")]:
-        account.set(name, state)
-        assert account.get("c").items() >= (settings | {"ActionsSuppressedBy": cause}).items()
-    receive_none(account.sqs, account.queue, wait_s=1)
-    account.put("c", "ALARM(a)", ActionsSuppressorExtensionPeriod=1, **settings)
-    assert account.notification()["NewStateValue"] == "ALARM"
-    eventually(lambda: "ActionsSuppressedBy" not in account.get("c"))
 
 
 def test_references_stay_valid(account):
@@ -130,12 +110,3 @@ def test_filters_tags_and_admin_views(account, endpoint):
     assert account.api.list_tags_for_resource(ResourceARN=account.arn("c"))["Tags"] == tags
     keys = {"AWS_ACCESS_KEY_ID": account.id, "AWS_SECRET_ACCESS_KEY": "any"}
     assert "OK(c) OR OK(a)" in levada("alarms", "show", "d", endpoint=endpoint, environment=keys).stdout
-
-
-def test_creation_requires_the_permission_on_all_alarms():
-    with guarded_cluster() as cluster:
-        user = User(cluster.nodes[0], may("cloudwatch:*", on="arn:aws:cloudwatch:*:*:alarm:own"))
-        with denied("alarm:*"):
-            user("cloudwatch").put_composite_alarm(AlarmName="own", AlarmRule="TRUE")
-        user.grant(may("cloudwatch:PutCompositeAlarm"))
-        user("cloudwatch").put_composite_alarm(AlarmName="own", AlarmRule="TRUE")

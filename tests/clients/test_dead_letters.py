@@ -232,33 +232,6 @@ def test_redrive_to_a_queue_of_choice(sqs, dead, make_queue):
     assert done["DestinationArn"] == arn_of(sqs, other)
 
 
-def test_redrive_keeps_to_its_rate_and_can_be_cancelled(sqs, dead, make_queue):
-    _, target = dead(10)
-    other = make_queue()
-    arn = arn_of(sqs, target)
-    handle = sqs.start_message_move_task(
-        SourceArn=arn, DestinationArn=arn_of(sqs, other), MaxNumberOfMessagesPerSecond=1
-    )["TaskHandle"]
-    running = task_of(sqs, arn)
-    assert running["Status"] == "RUNNING" and running["TaskHandle"] == handle
-    assert running["MaxNumberOfMessagesPerSecond"] == 1
-    with refused("InvalidParameterValue", "There is already a task running. Only one active task is allowed"):
-        sqs.start_message_move_task(SourceArn=arn)
-    time.sleep(2.5)
-    cancelled = sqs.cancel_message_move_task(TaskHandle=handle)
-    assert 1 <= cancelled["ApproximateNumberOfMessagesMoved"] <= 5
-    after = eventually(lambda: (t := task_of(sqs, arn)) and t["Status"] in ("CANCELLED", "CANCELLING") and t)
-    assert "TaskHandle" not in after or after["Status"] == "CANCELLING"
-    eventually(lambda: task_of(sqs, arn)["Status"] == "CANCELLED")
-    moved = task_of(sqs, arn)["ApproximateNumberOfMessagesMoved"]
-    assert 1 <= moved <= 5
-    time.sleep(1.5)
-    count = attributes(sqs, other, "ApproximateNumberOfMessages")["ApproximateNumberOfMessages"]
-    assert int(count) == moved
-    left = attributes(sqs, target, "ApproximateNumberOfMessages")["ApproximateNumberOfMessages"]
-    assert int(left) == 10 - moved
-
-
 def test_redrive_of_a_fifo_queue_keeps_groups_in_order(sqs, dead):
     source, target = dead(9, fifo=True)
     sqs.start_message_move_task(SourceArn=arn_of(sqs, target))

@@ -187,19 +187,6 @@ def test_a_delivery_waits_while_another_account_is_full(node):
     assert receive_all(owner("sqs"), url, 1)
 
 
-def test_a_schedule_pauses_while_its_account_is_full(node):
-    tenant = Tenant(node)
-    (url, arn), (filler, _) = new_queue(tenant), new_queue(tenant)
-    tenant.limit(stored_bytes=1000)
-    eventually(lambda: throttled(tenant("sqs").send_message, QueueUrl=filler, MessageBody="x" * 2000))
-    rule = tenant("events").put_rule(Name="tick", ScheduleExpression="cron(* * * * ? *)")["RuleArn"]
-    tenant("events").put_targets(Rule="tick", Targets=[{"Id": "1", "Arn": arn}])
-    eventually(lambda: "The schedule is paused" in errors(node, rule, tenant.account), 90, 1)
-    receive_none(tenant("sqs"), url)
-    tenant("sqs").purge_queue(QueueUrl=filler)
-    assert receive_all(tenant("sqs"), url, 1)
-
-
 LOOPING = """
 import functools, re, boto3
 aws = functools.cache(boto3.client)

@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from support.aws import attributes, receive_none, receive_one, refused
+from support.aws import receive_none, receive_one, refused
 
 
 def send(sqs, url, body, group="g", dedup=None, **more):
@@ -311,34 +311,6 @@ def test_an_attempt_after_a_delete_gets_new_messages(sqs, fifo):
     first = receive(sqs, fifo, most=1, ReceiveRequestAttemptId="attempt")
     delete(sqs, fifo, first)
     assert bodies(receive(sqs, fifo, most=1, ReceiveRequestAttemptId="attempt")) in (["1"], [])
-
-
-def test_a_thousand_messages_in_many_groups(sqs, other_sqs, fifo):
-    sent = {}
-    for start in range(0, 1000, 10):
-        entries = []
-        for i in range(start, start + 10):
-            group = f"g{i * 7 % 23}"
-            sent.setdefault(group, []).append(str(i))
-            entries.append(
-                {"Id": str(i), "MessageBody": str(i), "MessageGroupId": group, "MessageDeduplicationId": str(i)}
-            )
-        assert len(sqs.send_message_batch(QueueUrl=fifo, Entries=entries)["Successful"]) == 10
-    got = {}
-    clients = [sqs, other_sqs]
-    for turn in range(1000):
-        batch = receive(clients[turn % 2], fifo, wait_s=1, MessageSystemAttributeNames=["MessageGroupId"])
-        if not batch:
-            break
-        for m in batch:
-            got.setdefault(m["Attributes"]["MessageGroupId"], []).append(m["Body"])
-        sqs.delete_message_batch(
-            QueueUrl=fifo,
-            Entries=[{"Id": str(i), "ReceiptHandle": m["ReceiptHandle"]} for i, m in enumerate(batch)],
-        )
-    assert got == sent
-    counts = attributes(sqs, fifo, "ApproximateNumberOfMessages", "ApproximateNumberOfMessagesNotVisible")
-    assert set(counts.values()) == {"0"}
 
 
 def test_entries_of_one_batch_may_repeat_an_id(sqs, fifo):

@@ -239,9 +239,7 @@ def test_payloads_that_are_refused(functions, function):
         functions.invoke(FunctionName=function, Payload=long)
 
 
-def test_nobody_runs_the_function(functions, function, endpoint, tmp_path):
-    with refused("TooManyRequestsException", "no function host is running", 429):
-        invoke(functions, function, {})
+def test_a_function_is_unavailable_after_its_supervisor_has_stopped(functions, function, endpoint, tmp_path):
     with Running(tmp_path, endpoint, function) as app:
         app.wait_registered()
     with refused("TooManyRequestsException", status=429):

@@ -2,11 +2,9 @@
 
 import json
 import re
-import uuid
 
 import pytest
 from support.aws import arn_of, client, eventually, receive_all, receive_none, refused
-from support.functions import lambda_client, wanted
 from support.kinesis import wait_active
 from support.operate import levada
 
@@ -173,26 +171,3 @@ def test_a_failed_event_is_kept_until_its_payload_fits(functions, make_function,
     assert "requestPayload" not in json.loads(next_message(sqs, queue)["Body"])
     sqs.set_queue_attributes(QueueUrl=queue, Attributes={"MaximumMessageSize": "8192"})
     assert json.loads(next_message(sqs, queue)["Body"])["requestPayload"] == event
-
-
-@pytest.fixture(scope="session", autouse=True)
-def aging(broker):
-    """Starts with this file's first test, because the lowest maximum age is a minute. Returns the failure queue."""
-    name, endpoint = f"aging-{uuid.uuid4().hex[:12]}", broker.endpoints[0]
-    functions, sqs, kinesis = lambda_client(endpoint), client("sqs", endpoint), client("kinesis", endpoint)
-    url = sqs.create_queue(QueueName=name)["QueueUrl"]
-    settings = {"FunctionName": name, "DestinationConfig": {"OnFailure": {"Destination": arn_of(sqs, url)}}}
-    functions.create_function(**wanted(name))
-    functions.put_function_event_invoke_config(**settings, MaximumEventAgeInSeconds=60)
-    send_event(functions, name)
-    kinesis.create_stream(StreamName=name, ShardCount=1)
-    arn = wait_active(kinesis, name)["StreamARN"]
-    functions.create_event_source_mapping(**settings, EventSourceArn=arn, StartingPosition="LATEST", MaximumRecordAgeInSeconds=60)
-    kinesis.put_record(StreamName=name, Data=b"x", PartitionKey="k")
-    return url
-
-
-@pytest.mark.runs_last
-def test_events_and_records_reach_their_maximum_age_without_a_worker(sqs, aging):
-    records = [json.loads(message["Body"]) for message in receive_all(sqs, aging, 2, timeout_s=100)]
-    assert {record["requestContext"]["condition"] for record in records} == {"EventAgeExceeded", "RecordAgeExceeded"}

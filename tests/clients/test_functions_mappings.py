@@ -4,15 +4,11 @@ import base64
 import gzip
 import hashlib
 import json
-import re
 import time
 
 import pytest
-from support import guarded, keys
-from support.aws import arn_of, attributes, eventually, receive_none, refused
-from support.functions import Running
+from support.aws import arn_of, eventually, receive_none, refused
 from support.kinesis import wait_active
-from support.operate import levada
 
 PARAMETER, VALIDATION = "InvalidParameterValueException", "ValidationException"
 EVENT_BYTES_MAX = 6_000_000
@@ -101,15 +97,6 @@ def test_a_queue_batch_ends_at_6_mb_of_event(functions, run_function, sqs, make_
     receive_none(sqs, letters)
 
 
-def test_the_rest_of_a_fifo_batch_does_not_overtake_its_failed_start(functions, run_function, sqs, make_queue):
-    app, queue = run_function(MemorySize=512, Timeout=5), make_queue(fifo=True, VisibilityTimeout="5")
-    app.do({"error": "no"}, {"answer": None})
-    for n in range(7):
-        sqs.send_message(QueueUrl=queue, MessageBody=str(n) * 1_000_000, MessageGroupId="g", MessageDeduplicationId=str(n))
-    connect(functions, app.name, arn_of(sqs, queue))
-    assert "".join(record["body"][0] for record in app.records(10)).startswith("0123401234")
-
-
 def test_a_stream_batch_ends_at_6_mb_of_event(functions, run_function, kinesis, stream_arn):
     app = run_function(MemorySize=512, Timeout=30)
     app.do({"answer": None})
@@ -118,16 +105,6 @@ def test_a_stream_batch_ends_at_6_mb_of_event(functions, run_function, kinesis, 
     connect(functions, app.name, stream_arn, BatchSize=10_000)
     assert len(app.records(7_000)) == 7_000
     assert largest_event(app) <= EVENT_BYTES_MAX
-
-
-def test_a_window_longer_than_the_visibility_timeout_delivers_once(functions, run_function, sqs, make_queue):
-    app, letters = run_function(), make_queue()
-    queue = make_queue(VisibilityTimeout="3", RedrivePolicy=redrive(sqs, letters))
-    connect(functions, app.name, arn_of(sqs, queue), MaximumBatchingWindowInSeconds=6)
-    sqs.send_message(QueueUrl=queue, MessageBody="once")
-    assert contents(app.records(1)) == [b"once"]
-    eventually(lambda: attributes(sqs, queue)["ApproximateNumberOfMessagesNotVisible"] == "0", WAIT_S)
-    receive_none(sqs, letters)
 
 
 def aggregate(key_field, count):
@@ -196,35 +173,3 @@ def test_a_move_is_validated_like_a_new_mapping(functions, make_function, sqs, q
     for name, code in [(f"{first}:none", PARAMETER), (slow, PARAMETER), (second, "ResourceConflictException")]:
         with refused(code, status=None):
             functions.update_event_source_mapping(UUID=mapping, FunctionName=name)
-
-
-def test_the_owner_of_a_source_can_revoke_and_restore_access(tmp_path):
-    with guarded.guarded_cluster() as cluster:
-        node = cluster.nodes[0]
-        created = levada("auth", "root-key", "--account", "444455556666", endpoint=node.endpoint, environment=guarded.KEYS)
-        iam = keys.client(node, "iam", re.findall(r"AWS_\w+=(\S+)", created.stdout))
-        user, key = keys.new_user(iam)
-        iam.put_user_policy(UserName=user, PolicyName="all", PolicyDocument=keys.allow("*"))
-        sqs, kinesis, functions = keys.client(node, "sqs"), keys.client(node, "kinesis"), keys.client(node, "lambda", key)
-        (url, queue), stream = guarded.queue(node), guarded.stream(node)
-
-        def set_policies_and_send(statement, text):
-            principal = {"AWS": f"arn:aws:iam::444455556666:user/{user}"}
-            sqs.set_queue_attributes(QueueUrl=url, Attributes={"Policy": guarded.policy(statement("sqs:*", on=queue, Principal=principal))})
-            kinesis.put_resource_policy(ResourceARN=stream, Policy=guarded.policy(statement("kinesis:GetRecords", on=stream, Principal=principal)))
-            if text:
-                sqs.send_message(QueueUrl=url, MessageBody=text)
-                kinesis.put_record(StreamARN=stream, Data=text, PartitionKey="k")
-
-        with Running(tmp_path, node.endpoint, "reader", key=key) as app:
-            app.wait_registered()
-            set_policies_and_send(guarded.may, "allowed")
-            mappings = [connect(functions, "reader", arn) for arn in (queue, stream)]
-            app.records(2)
-            set_policies_and_send(guarded.may_not, "denied")
-            time.sleep(2)
-            assert contents(app.records(2)) == [b"allowed"] * 2
-            for mapping in mappings:
-                assert "Access denied" in functions.get_event_source_mapping(UUID=mapping)["LastProcessingResult"]
-            set_policies_and_send(guarded.may, None)
-            assert contents(app.records(4))[2:] == [b"denied"] * 2

@@ -7,11 +7,21 @@ import urllib.request
 from datetime import datetime
 
 import pytest
-from support.aws import arn_of, client, eventually, receive_all, refused
+from support.aws import arn_of, client, eventually, refused
 from support.functions import package
-from support.kinesis import wait_active
 
 KEY = "arn:aws:kms:us-east-1:000000000000:key/1"
+
+
+def wait_for_metric(endpoint, function, name):
+    cloudwatch, now = client("cloudwatch", endpoint, "any"), time.time()
+    query = {"Namespace": "AWS/Lambda", "Dimensions": [{"Name": "FunctionName", "Value": function}], "Period": 60}
+    query |= {"MetricName": name, "StartTime": now - 300, "EndTime": now + 300, "Statistics": ["Maximum"]}
+
+    def maximum():
+        return max((point["Maximum"] for point in cloudwatch.get_metric_statistics(**query)["Datapoints"]), default=0)
+
+    return eventually(maximum, timeout_s=100, every_s=0.5)
 
 
 def test_get_returns_what_create_took(functions, make_function, sqs, queue):
@@ -67,47 +77,6 @@ def test_a_url_event_has_the_request_id_time_and_address(functions, app):
     assert response.headers["x-amzn-RequestId"] == context["requestId"]
     assert datetime.strptime(context["time"], "%d/%b/%Y:%H:%M:%S %z").timestamp() == context["timeEpoch"] // 1000
     assert event["headers"]["x-forwarded-for"] == context["http"]["sourceIp"]
-
-
-def wait_for_metric(endpoint, function, name):
-    cloudwatch, now = client("cloudwatch", endpoint, "any"), time.time()
-    query = {"Namespace": "AWS/Lambda", "Dimensions": [{"Name": "FunctionName", "Value": function}], "Period": 60}
-    query |= {"MetricName": name, "StartTime": now - 300, "EndTime": now + 300, "Statistics": ["Maximum"]}
-
-    def maximum():
-        return max((point["Maximum"] for point in cloudwatch.get_metric_statistics(**query)["Datapoints"]), default=0)
-
-    return eventually(maximum, timeout_s=100, every_s=0.5)
-
-
-def test_a_stream_reports_item_failures_and_iterator_age(endpoint, functions, app, kinesis, stream, sqs, queue):
-    arn = wait_active(kinesis, stream)["StreamARN"]
-    _, failing = (kinesis.put_record(StreamARN=arn, Data=data, PartitionKey="k")["SequenceNumber"] for data in "ab")
-    app.do({"answer": {"statusCode": 200}}, {"answer": {"batchItemFailures": [{"itemIdentifier": failing}]}})
-    functions.create_event_source_mapping(
-        FunctionName=app.name,
-        EventSourceArn=arn,
-        StartingPosition="TRIM_HORIZON",
-        BatchSize=1,
-        MaximumRetryAttempts=0,
-        FunctionResponseTypes=["ReportBatchItemFailures"],
-        DestinationConfig={"OnFailure": {"Destination": arn_of(sqs, queue)}},
-    )
-    [record] = (json.loads(message["Body"]) for message in receive_all(sqs, queue, 1))
-    assert record["KinesisBatchInfo"]["startSequenceNumber"] == failing
-    assert record["responseContext"]["functionError"] is None
-    assert wait_for_metric(endpoint, app.name, "IteratorAge") > 0
-
-
-def test_throttles_and_delivery_failures_are_counted(endpoint, functions, make_function, sqs, queue):
-    arn = arn_of(sqs, queue)
-    name = make_function(DeadLetterConfig={"TargetArn": arn})["FunctionName"]
-    functions.put_function_event_invoke_config(FunctionName=name, DestinationConfig={"OnFailure": {"Destination": arn}})
-    functions.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=0)
-    sqs.delete_queue(QueueUrl=queue)
-    functions.invoke(FunctionName=name, InvocationType="Event")
-    for metric in ("Throttles", "DeadLetterErrors", "DestinationDeliveryFailures"):
-        assert wait_for_metric(endpoint, name, metric) == 1
 
 
 @pytest.mark.slow

@@ -217,7 +217,6 @@ def test_readers_that_never_read(unharmed):
     assert grown < 1024 * MIB
 
 
-@pytest.mark.runs_last
 def test_connections_without_end_leave_room_for_health(victim):
     """All of them have asked something, so that none is closed for its silence. Each costs 25 KiB."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -55,7 +55,6 @@ def test_half_a_message_is_not_stored(node, sqs, code, says_length):
     assert "Messages" not in sqs.receive_message(QueueUrl=url, WaitTimeSeconds=1)
 
 
-@pytest.mark.runs_last
 def test_answers_that_nobody_takes_end(node, sqs):
     """Fifty receives of 10 MB each, of which the client takes 64 KiB together."""
     url = sqs.create_queue(QueueName="unread", Attributes={"VisibilityTimeout": "0"})["QueueUrl"]

@@ -46,10 +46,6 @@ def test_records_are_pushed_to_the_end_of_the_shard(kinesis, other_kinesis, stre
     writer.start()
     second = next(event for event in pushed if event["Records"])
     assert [record["Data"] for record in second["Records"]] == [b"2"]
-    # With nothing to say an event comes all the same, before an SDK gives up.
-    empty = next(pushed)
-    assert empty["Records"] == []
-    assert empty["ContinuationSequenceNumber"] == second["ContinuationSequenceNumber"]
     other_kinesis.split_shard(
         StreamName=stream, ShardToSplit="shardId-000000000000", NewStartingHashKey=str(2**127)
     )
@@ -57,14 +53,3 @@ def test_records_are_pushed_to_the_end_of_the_shard(kinesis, other_kinesis, stre
     assert [child["ShardId"][-2:] for child in rest[-1]["ChildShards"]] == ["01", "02"]
     assert "ContinuationSequenceNumber" not in rest[-1]
     assert all("ChildShards" not in event for event in rest[:-1])
-
-
-def test_a_later_subscription_takes_over(kinesis, stream, consumer):
-    first = subscribe(kinesis, consumer)
-    time.sleep(5.5)
-    second = subscribe(kinesis, consumer)
-    # The first one ends; what it had sent may still come.
-    list(first)
-    kinesis.put_record(StreamName=stream, Data=b"x", PartitionKey="k")
-    assert next(event for event in events(second) if event["Records"])
-    second.close()

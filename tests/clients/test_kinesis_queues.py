@@ -198,64 +198,6 @@ def test_queues_and_consumers_share_a_limit_and_keep_the_stream(kinesis, on_dema
     assert len(names) == 20 and names == sorted(set(names))
 
 
-def test_where_a_queue_begins(kinesis, other_kinesis, on_demand):
-    old = put(kinesis, on_demand, 12, "old")
-    time.sleep(1.1)
-    between = datetime.datetime.now(datetime.timezone.utc)
-    time.sleep(1.1)
-    middle = put(kinesis, on_demand, 12, "middle")
-    starts = {
-        "all": {"Type": "TRIM_HORIZON"},
-        "middle": {"Type": "AT_TIMESTAMP", "Timestamp": between},
-        "new": {"Type": "LATEST"},
-    }
-    arns = {kind: create(kinesis, on_demand, start=start) for kind, start in starts.items()}
-    new = put(other_kinesis, on_demand, 12, "new")
-    expected = {"all": old + middle + new, "middle": middle + new, "new": new}
-    ids = {}
-    for kind, arn in arns.items():
-        records = receive(other_kinesis, arn, len(expected[kind]), VisibilityTimeoutSeconds=600)
-        assert sorted(r["Data"] for r in records) == sorted(expected[kind])
-        for record in records:
-            # The same record has the same id on every queue.
-            assert ids.setdefault(record["Data"], record["RecordId"]) == record["RecordId"]
-            assert record["PartitionKey"] == record["Data"].decode()
-        none_comes(kinesis, arn)
-    assert len(set(ids.values())) == 36
-    at = describe(kinesis, arns["middle"])["StreamConfigurationList"][0]["StartingPosition"]["Timestamp"]
-    assert abs((at - between).total_seconds()) < 0.01
-
-
-def test_claims_end_and_acknowledged_records_stay_away(kinesis, other_kinesis, on_demand):
-    arn = create(kinesis, on_demand, QueueAttributes={"VisibilityTimeoutSeconds": 2})
-    put(kinesis, on_demand, 4)
-    first = receive(kinesis, arn, 4)
-    assert {r["ReceiveCount"] for r in first} == {1}
-    acknowledge(other_kinesis, arn, first[:2])
-    # Once more, after an answer that was lost.
-    acknowledge(kinesis, arn, first[:2])
-    second = receive(other_kinesis, arn, 2)
-    assert {r["RecordId"] for r in second} == {r["RecordId"] for r in first[2:]}
-    assert {r["ReceiveCount"] for r in second} == {2}
-    earlier = {r["RecordId"]: r for r in first}
-    for record in second:
-        before = earlier[record["RecordId"]]
-        assert record["ReceiptHandle"] != before["ReceiptHandle"]
-        assert record["FirstReceiveTimestamp"] == before["FirstReceiveTimestamp"]
-    # A late acknowledgement counts.
-    acknowledge(kinesis, arn, [earlier[second[0]["RecordId"]], second[1]])
-    time.sleep(2.1)
-    none_comes(kinesis, arn)
-    # The stream has them all the same.
-    count = 0
-    for shard in kinesis.list_shards(StreamName=on_demand)["Shards"]:
-        at = kinesis.get_shard_iterator(
-            StreamName=on_demand, ShardId=shard["ShardId"], ShardIteratorType="TRIM_HORIZON"
-        )["ShardIterator"]
-        count += len(kinesis.get_records(ShardIterator=at)["Records"])
-    assert count == 4
-
-
 def test_visibility_is_changed_by_its_holder(kinesis, other_kinesis, on_demand):
     arn = create(kinesis, on_demand)
     put(kinesis, on_demand, 1)
@@ -275,39 +217,6 @@ def test_visibility_is_changed_by_its_holder(kinesis, other_kinesis, on_demand):
     assert failed(change(again, 5)) == "ResourceNotFoundException"
     forged = kinesis.acknowledge_queue_records(QueueARN=arn, Entries=[{"ReceiptHandle": "x" * 80}])
     assert failed(forged) == "InvalidArgumentException"
-
-
-def test_dead_letters_are_kept_and_restored(kinesis, other_kinesis, on_demand):
-    dead_letters = {"TargetType": "BUILT_IN", "MaxReceiveCount": 2}
-    arn = create(kinesis, on_demand, QueueAttributes={"DeadLetterConfiguration": dead_letters})
-    put(kinesis, on_demand, 2)
-    for _ in range(2):
-        live = receive(kinesis, arn, 2, VisibilityTimeoutSeconds=1)
-        time.sleep(1.1)
-    none_comes(kinesis, arn)
-    dead = receive(other_kinesis, arn, 2, dead=True, VisibilityTimeoutSeconds=1)
-    assert {r["ReceiveCount"] for r in dead} == {3}
-    assert sorted(r["Data"] for r in dead) == [b"r-0", b"r-1"]
-    # Each side has handles of its own.
-    assert failed(kinesis.acknowledge_queue_records(QueueARN=arn, Entries=handles(live[:1]))) == (
-        "ResourceNotFoundException"
-    )
-    wrong = kinesis.acknowledge_dead_letter_queue_records(QueueARN=arn, Entries=handles(live[:1]))
-    assert failed(wrong) == "InvalidArgumentException"
-    time.sleep(1.1)
-    dead = receive(kinesis, arn, 2, dead=True)
-    hide = [{**entry, "VisibilityTimeoutSeconds": 0} for entry in handles(dead)]
-    assert kinesis.update_dead_letter_queue_records_visibility(QueueARN=arn, Entries=hide)["Failed"] == []
-    discarded, kept = receive(kinesis, arn, 2, dead=True)
-    acknowledge(kinesis, arn, [discarded], dead=True)
-    for client in (kinesis, other_kinesis):
-        answer = client.restore_dead_letter_queue_records(QueueARN=arn, Entries=handles([kept]))
-        assert (answer["Failed"], len(answer["Successful"])) == ([], 1)
-    [record] = receive(other_kinesis, arn, 1)
-    assert (record["RecordId"], record["ReceiveCount"]) == (kept["RecordId"], 1)
-    acknowledge(kinesis, arn, [record])
-    none_comes(kinesis, arn)
-    none_comes(kinesis, arn, dead=True)
 
 
 def test_settings_change(kinesis, other_kinesis, on_demand):

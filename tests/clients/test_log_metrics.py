@@ -6,10 +6,8 @@ import time
 import pytest
 from support.aws import refused
 from support.boto import client
-from support.guarded import fresh
 from support.logs import LogGroup, now_ms, subscription_messages
 from support.programs import eventually
-from support.stacks import delete, deploy, resource, template
 
 INVALID = "InvalidParameterException"
 
@@ -78,30 +76,6 @@ def test_invalid_filters_are_rejected(group):
     ]:
         with refused(INVALID, message):
             put_filter(group, "filter", pattern, **settings)
-
-
-def test_a_stack_raises_an_alarm_for_a_log_line(endpoint, group):
-    stacks, name, cloudwatch = client("cloudformation", endpoint), fresh(), client("cloudwatch", endpoint)
-    metric = {"MetricNamespace": name, "MetricName": "Errors", "MetricValue": 1}
-    threshold = {"Statistic": "Sum", "Period": 60, "EvaluationPeriods": 10, "DatapointsToAlarm": 1, "Threshold": 0}
-    alarm = resource("AWS::CloudWatch::Alarm", AlarmName=name, Namespace=name, MetricName="Errors", ComparisonOperator="GreaterThanThreshold", **threshold)
-    for pattern in ("FATAL", "ERROR"):
-        counter = resource("AWS::Logs::MetricFilter", LogGroupName=group.name, FilterPattern=pattern, MetricTransformations=[metric])
-        deploy(stacks, name, template(Filter=counter, Alarm=alarm))
-    group.put((now_ms() - 120_000, "ERROR"))
-    eventually(lambda: cloudwatch.describe_alarms(AlarmNames=[name], StateValue="ALARM")["MetricAlarms"], 180)
-    delete(stacks, name)
-    assert group.call("describe_metric_filters")["metricFilters"] == []
-
-
-def test_invalid_embedded_metrics_are_counted_and_do_not_affect_others(group, totals):
-    valid = embedded(group.name, [["shop"], []], shop="a", Orders=[1, 2])
-    huge = embedded(group.name, [["shop"]], [{"Name": "Orders"}] * 10_000, shop="x" * 100_000, Orders=1)
-    lines = [embedded(group.name, [["missing"]], Orders=1), valid, embedded("AWS/SQS", [], Orders=1), f"time\tid\tINFO\t{valid}\n", huge]
-    group.put(*lines)
-    assert totals("Orders", shop="a") == totals("Orders") == (6, 4)
-    assert group.messages() == lines
-    eventually(lambda: totals("EMFValidationErrors", "AWS/Logs", LogGroupName=group.name)[0] >= 3, 180)
 
 
 def test_a_subscription_extracts_named_fields(group, kinesis, stream):

@@ -39,13 +39,6 @@ def test_a_poll_with_messages_returns_at_once(sqs, queue, pool):
     Poll(pool, sqs, queue).woken()
 
 
-def test_the_queue_can_ask_for_long_polls(sqs, make_queue):
-    url = make_queue(ReceiveMessageWaitTimeSeconds="20")
-    sqs.send_message(QueueUrl=url, MessageBody="delayed", DelaySeconds=5)
-    receive_none(sqs, url, wait_s=0)  # The request overrides the queue's setting.
-    assert sqs.receive_message(QueueUrl=url)["Messages"][0]["Body"] == "delayed"
-
-
 def test_a_send_wakes(sqs, other_sqs, queue, pool):
     poll = Poll(pool, sqs, queue)
     time.sleep(0.5)

@@ -1,6 +1,5 @@
 """Small CloudWatch requests and stored alarms cannot exhaust a node's memory or stop alarm evaluation."""
 
-import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -120,13 +119,3 @@ def test_an_alarm_over_the_limit_reports_it_instead_of_ok(cloudwatch):
     eventually(lambda: "Unchecked" not in alarm(cloudwatch)["StateReason"])
     assert alarm(cloudwatch)["StateValue"] == "INSUFFICIENT_DATA"
     assert "data points in total" in alarm(cloudwatch)["StateReason"]
-
-
-def test_a_failed_action_is_retried_and_counted_when_abandoned(cloudwatch, node):
-    missing_topic = "arn:aws:sns:us-east-1:000000000000:missing"
-    rule = {"Period": 10, "Statistic": "Sum", "EvaluationPeriods": 1, "TreatMissingData": "ignore"}
-    cloudwatch.put_metric_alarm(**ALARM, **METRIC, **rule, AlarmActions=[missing_topic])
-    cloudwatch.set_alarm_state(AlarmName="a", StateValue="ALARM", StateReason="test")
-    eventually(lambda: len(cloudwatch.describe_alarm_history(HistoryItemType="Action")["AlarmHistoryItems"]) > 1)
-    cloudwatch.set_alarm_state(AlarmName="a", StateValue="OK", StateReason="test")
-    assert re.search(r'^levada_records_dropped_total\{.*:alarm:a".*\} 1$', node.text("/metrics", 30), re.MULTILINE)

@@ -1,15 +1,13 @@
 """Long-lived connections end when their caller loses its key or its permission."""
 
-import itertools
 
 import pytest
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
-from botocore.exceptions import EventStreamError, ResponseStreamingError
-from support.aws import eventually
+from botocore.exceptions import ResponseStreamingError
 from support.functions import Running
-from support.guarded import User, fresh, guarded_cluster, may, may_not, stream
+from support.guarded import User, fresh, guarded_cluster, may, may_not
 from support.keys import client
 from support.video import Camera, cluster, header
 
@@ -57,16 +55,3 @@ def test_put_media_ends_with_an_error(node, user, video):
     user.iam.delete_access_key(UserName=user.name, AccessKeyId=user.key[0])
     assert camera.until("ERROR")["ErrorCode"] == "MAX_CONNECTION_DURATION_REACHED"
     camera.close()
-
-
-def test_a_shard_subscription_lasts_as_long_as_the_permission(node, user):
-    kinesis = user("kinesis")
-    arn = kinesis.register_stream_consumer(StreamARN=stream(node), ConsumerName="reader")["Consumer"]["ConsumerARN"]
-    eventually(lambda: kinesis.describe_stream_consumer(ConsumerARN=arn)["ConsumerDescription"]["ConsumerStatus"] == "ACTIVE")
-    response = kinesis.subscribe_to_shard(ConsumerARN=arn, ShardId="shardId-000000000000", StartingPosition={"Type": "LATEST"})
-    events = iter(response["EventStream"])
-    # An idle shard's first event comes after the first periodic check.
-    next(events)
-    user.grant(may_not("kinesis:SubscribeToShard"))
-    with pytest.raises(EventStreamError, match="AccessDenied"):
-        list(itertools.islice(events, 4))

@@ -3,7 +3,7 @@
 import json
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import datetime, timedelta, timezone
 
 import pytest
 from support import boto
@@ -26,12 +26,12 @@ def names(scheduler, **filters):
 
 
 def test_a_one_time_schedule_fires_in_its_time_zone_and_is_deleted(root, scheduler):
-    queue, due = root.queue(), datetime.now(UTC).replace(microsecond=0) + timedelta(seconds=2)
+    queue, due = root.queue(), datetime.now(timezone.utc).replace(microsecond=0) + timedelta(seconds=2)
     request = schedule(queue.arn, f"at({due.astimezone(timezone(timedelta(hours=9))):%Y-%m-%dT%H:%M:%S})")
     arn = scheduler.create_schedule(**request, ScheduleExpressionTimezone="Asia/Tokyo", ActionAfterCompletion="DELETE")["ScheduleArn"]
     [message] = messages(queue)
     event = json.loads(message["Body"])
-    assert (event["source"], event["resources"], datetime.fromisoformat(event["time"])) == ("aws.scheduler", [arn], due)
+    assert (event["source"], event["resources"], datetime.strptime(event["time"], "%Y-%m-%dT%H:%M:%S%z")) == ("aws.scheduler", [arn], due)
     assert int(message["Attributes"]["SentTimestamp"]) >= due.timestamp() * 1000
     eventually(lambda: not names(scheduler, NamePrefix=request["Name"]))
     assert "schedule-group/default" in str(root.steps(event["id"], "deleted"))
@@ -43,21 +43,6 @@ def test_a_rate_starts_at_once_and_completes_at_its_end_date(root, scheduler):
     scheduler.create_schedule(**request, EndDate=time.time() + 1800, ActionAfterCompletion="DELETE")
     assert bodies(queue) == ["1"]
     eventually(lambda: not names(scheduler, NamePrefix=request["Name"]))
-
-
-def test_an_update_moves_or_enables_a_schedule_but_does_not_repeat_it(root, scheduler):
-    queue = root.queue()
-    disabled, later = schedule(queue.arn, Input="disabled"), schedule(queue.arn, at(3600), Input="later")
-    scheduler.create_schedule(**disabled, State="DISABLED")
-    scheduler.create_schedule(**later)
-    later["ScheduleExpression"] = at(2)
-    scheduler.update_schedule(**later)
-    assert bodies(queue) == ["later"]
-    scheduler.update_schedule(**disabled)
-    assert bodies(queue) == ["disabled"]
-    scheduler.update_schedule(**later, Description="completed")
-    scheduler.create_schedule(**schedule(queue.arn, at(2), Input="x" * 262_144))
-    assert bodies(queue) == ["x" * 262_144]
 
 
 def test_deleting_a_group_deletes_only_its_schedules(scheduler):

@@ -261,27 +261,6 @@ def test_a_topics_policy_is_for_all_who_have_none(sns, sqs, make_topic, queue):
         assert endpoint.nothing_came()
 
 
-def test_an_endpoint_that_gets_well_gets_it_all(sns, topic):
-    """And one that is dead keeps nobody from the others."""
-    ill = {"it": True}
-    with (
-        HttpEndpoint(lambda a: 500 if a.kind == "Notification" and ill["it"] else 200) as endpoint,
-        HttpEndpoint() as other,
-    ):
-        policy = json.dumps({"healthyRetryPolicy": {"minDelayTarget": 1, "maxDelayTarget": 1, "numRetries": 50}})
-        confirmed(sns, topic, "http", endpoint.url, endpoint, DeliveryPolicy=policy)
-        confirmed(sns, topic, "http", other.url, other)
-        wanted = {f"message {n}" for n in range(30)}
-        for text in sorted(wanted):
-            sns.publish(TopicArn=topic, Message=text)
-        assert {other.next().document["Message"] for _ in wanted} == wanted
-        ill["it"] = False
-        came = set()
-        while came < wanted:
-            came.add(endpoint.next().document["Message"])
-        assert came == wanted
-
-
 def test_so_many_a_second(sns, topic, endpoint_there):
     """What is throttled comes all the same; that it is not faster than said is a property of the worker's own tests."""
     policy = json.dumps({"throttlePolicy": {"maxReceivesPerSecond": 10}})

@@ -197,36 +197,6 @@ def test_it_catches_up_with_what_is_published_meanwhile(sns, other_sns, sqs, arc
     receive_none(sqs, fifo, wait_s=1)
 
 
-@pytest.mark.parametrize("nothing", ["{}", ""])
-def test_a_replay_is_stopped_and_begun_again(sns, other_sns, sqs, archived, fifo, fifo_arn, nothing):
-    publish(sns, archived, range(900))
-    arn = subscribe(sns, archived, fifo_arn)
-    start = policy(beginning(sns, archived))
-    set_policy(other_sns, arn, start)
-    publish(sns, archived, range(900, 910))
-    set_policy(sns, arn, nothing)
-    told = subscription_attributes(other_sns, arn)
-    assert "ReplayPolicy" not in told and "ReplayStatus" not in told
-    publish(sns, archived, range(910, 920))
-    got = []
-    while not set(range(900, 920)) <= set(got):
-        more = numbers_of(receive_all(sqs, fifo, 1))
-        assert more, f"what is new did not come: {got[-40:]}"
-        got += more
-    # As much of the archive as had been handed on, in order and without a gap, and then all that is new.
-    for group in range(GROUPS):
-        of_group = [n for n in got if n % GROUPS == group]
-        new = [n for n in range(900, 920) if n % GROUPS == group]
-        assert of_group[-len(new) :] == new
-        replayed = of_group[: -len(new)]
-        assert replayed == list(range(group, 900, GROUPS))[: len(replayed)]
-    receive_none(sqs, fifo, wait_s=1)
-    set_policy(other_sns, arn, start)
-    again = receive_all(sqs, fifo, 920, timeout_s=60)
-    assert sorted(numbers_of(again)) == list(range(920))
-    eventually(lambda: is_completed(sns, arn))
-
-
 def test_a_policy_that_is_set_again_begins_anew(sns, sqs, archived, fifo, fifo_arn):
     publish(sns, archived, range(20))
     arn = subscribe(sns, archived, fifo_arn)

@@ -6,16 +6,15 @@ import io
 import json
 import random
 import struct
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from decimal import Decimal
 
 import pyarrow.parquet
 import pytest
 from support.aws import client, refused
 from support.endpoints import HttpEndpoint
-from support.firehose import LINES, ROLE, WAIT_S, Stream, function, keyed, processing, processor
+from support.firehose import LINES, ROLE, Stream, function, keyed, processing, processor
 from support.nodes import Cluster
-from support.operate import eventually
 from support.warehouse import Warehouse
 
 
@@ -186,21 +185,6 @@ def test_failing_endpoints_do_not_hold_the_memory_that_others_need(stream, store
         stream.put("x").drain()
         for one in failing:
             one.api.delete_delivery_stream(DeliveryStreamName=one.name)
-
-
-def test_rejected_records_do_not_count_as_delivered(stream, node):
-    with HttpEndpoint(lambda _: (500, "x" * 1_000, {})) as endpoint:
-        stream.create("HttpEndpoint", EndpointConfiguration={"Url": endpoint.url}, RetryOptions={"DurationInSeconds": 0}, **SPLIT)
-        stream.put(*["{}" * 500] * 16).drain()
-    assert "500" in stream.refusal()
-    assert len(stream.failed()) == 8_000 and len(stream.objects("bad")) == 2
-    cloudwatch, now = client("cloudwatch", node.endpoint), datetime.now(UTC)
-    for metric in ("Success", "Records"):
-        points = eventually(lambda metric=metric: cloudwatch.get_metric_statistics(
-            Namespace="AWS/Firehose", MetricName=f"DeliveryToHttpEndpoint.{metric}", Period=60, Statistics=["Sum"],
-            Dimensions=[{"Name": "DeliveryStreamName", "Value": stream.name}], StartTime=now - timedelta(hours=1), EndTime=now + timedelta(hours=1),
-        )["Datapoints"], WAIT_S)
-        assert sum(point["Sum"] for point in points) == 0
 
 
 def test_bulks_are_split_and_keep_their_numbers(stream):

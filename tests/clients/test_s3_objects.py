@@ -37,7 +37,7 @@ def bucket(s3):
 
 
 def crc32(data):
-    return base64.b64encode(zlib.crc32(data).to_bytes(4)).decode()
+    return base64.b64encode(zlib.crc32(data).to_bytes(4, "big")).decode()
 
 
 def test_objects_of_any_size_keep_their_data_and_headers(s3, bucket):

@@ -40,7 +40,7 @@ def stream(endpoint: str, video: tuple[Any, Any, Any]) -> str:
 
 def selector(back_s: float = 60, clock: str = "PRODUCER_TIMESTAMP") -> dict[str, Any]:
     """The last seconds."""
-    now = datetime.datetime.now(datetime.UTC)
+    now = datetime.datetime.now(datetime.timezone.utc)
     span: Span = {"StartTimestamp": now - datetime.timedelta(seconds=back_s), "EndTimestamp": now}
     return {"FragmentSelectorType": clock, "TimestampRange": span}
 

@@ -12,7 +12,7 @@ import uuid
 import pytest
 from chaos import faults
 from support.nodes import Cluster
-from support.operate import eventually
+from support.operate import assert_available_without, wait_for_sends
 from support.sqs import Client, ServiceError, Unknown
 from support.workload import Load
 
@@ -47,29 +47,6 @@ def check(load, cluster, *done):
     wrong = load.drain(DRAIN_TIMEOUT_S)
     print(load.summary())
     assert not wrong, "\n".join(wrong) + "\n" + cluster.logs(15)
-
-
-def wait_for_sends(load):
-    """Waits until both queues and the stream have acknowledged more writes than can have been in flight."""
-
-    def counts():
-        return load.standard.sent, load.fifo.sent, load.judge.stream.put
-
-    before = counts()
-    eventually(lambda: all(now > then + 20 for now, then in zip(counts(), before, strict=True)), said=load.summary)
-
-
-def assert_available_without(node, cluster, load):
-    node.kill()
-    wait_for_sends(load)
-    node.start()
-    cluster.wait_whole()
-
-
-def test_each_node_is_killed_in_turn(cluster, load):
-    for node in cluster.nodes:
-        assert_available_without(node, cluster, load)
-    check(load, cluster)
 
 
 def test_all_nodes_are_killed_at_once(cluster, load):

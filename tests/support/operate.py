@@ -78,3 +78,20 @@ def check(load, cluster):
     wrong = load.drain(DRAIN_TIMEOUT_S)
     print(load.summary())
     assert not wrong, "\n".join(wrong) + "\n" + cluster.logs(15)
+
+
+def wait_for_sends(load):
+    """Waits until both queues and the stream have acknowledged more writes than can have been in flight."""
+
+    def counts():
+        return load.standard.sent, load.fifo.sent, load.judge.stream.put
+
+    before = counts()
+    eventually(lambda: all(now > then + 20 for now, then in zip(counts(), before, strict=True)), said=load.summary)
+
+
+def assert_available_without(node, cluster, load):
+    node.kill()
+    wait_for_sends(load)
+    node.start()
+    cluster.wait_whole()

@@ -1,7 +1,7 @@
 """A small application with failures at several stages, for tests of the topology, the checks and the charts."""
 
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta, timezone
 
 from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
@@ -85,7 +85,7 @@ def create(node):
     data = [b"\xff\x00", *(json.dumps({"user": {"id": n}}).encode() for n in range(40))]
     kinesis.put_records(StreamName="clicks", Records=[{"PartitionKey": str(n), "Data": item} for n, item in enumerate(data)])
 
-    cloudwatch, now = client(node, "cloudwatch"), datetime.now(UTC)
+    cloudwatch, now = client(node, "cloudwatch"), datetime.now(timezone.utc)
     metric = {"MetricName": "Latency", "Dimensions": LATENCY["Dimensions"], "Unit": "Milliseconds"}
     points = [metric | {"Timestamp": now - timedelta(minutes=age), "Value": 400 - 5 * age} for age in range(60)]
     cloudwatch.put_metric_data(Namespace="Shop", MetricData=points)

@@ -18,7 +18,7 @@ const USAGE: &str = "\
 usage: cargo xtask <verify|fix|tidy>
 
   verify   formatting, clippy, tidy, and cargo-deny's offline checks; changes no file
-           --all: also clippy on clients/rust
+           --all: run clippy with the default features, and also on clients/rust
   fix      compile proto/, format, apply clippy's fixes, lower the recorded file length limits
   tidy     check repository rules: crate layers, licences, file headers, lengths, paths, modes
 ";

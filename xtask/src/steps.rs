@@ -10,8 +10,15 @@ use crate::tidy;
 /// Workspaces of their own: the library for Rust and the fuzz targets.
 const OTHERS: [&str; 2] = ["clients/rust", "fuzz"];
 
+/// Reuses the macros and build scripts of `cargo quick`, and omits the C code of jemalloc.
+const QUICK_BUILD: [&str; 3] = [
+    "--profile=quick",
+    "--no-default-features",
+    "--features=levada/test-features",
+];
+
 /// Checks everything and changes nothing. The last line is `N passed, N failed, N skipped`, which `scripts/test` reads.
-pub(crate) fn verify(root: &Path, all_workspaces: bool) -> bool {
+pub(crate) fn verify(root: &Path, is_full: bool) -> bool {
     let mut tally = Tally::default();
     tally.cargo(root, "formatting", &["fmt", "--all", "--check"]);
     for other in OTHERS {
@@ -21,23 +28,16 @@ pub(crate) fn verify(root: &Path, all_workspaces: bool) -> bool {
         let name = format!("lock file of {other}");
         tally.cargo(&root, &name, &["fetch", "--locked", "--quiet"]);
     }
-    let clippy = [
-        "clippy",
-        "--workspace",
-        "--all-targets",
-        "--locked",
-        "--quiet",
-        "--",
-        "-D",
-        "warnings",
-    ];
-    tally.cargo(root, "clippy", &clippy);
-    if all_workspaces {
-        tally.cargo(
-            &root.join("clients/rust"),
-            "clippy of clients/rust",
-            &clippy,
-        );
+    let clippy = |options: &[&'static str]| {
+        let command = ["clippy", "--workspace", "--all-targets", "--locked"];
+        [&command, options, &["--quiet", "--", "-D", "warnings"]].concat()
+    };
+    if is_full {
+        tally.cargo(root, "clippy", &clippy(&[]));
+        let client = root.join("clients/rust");
+        tally.cargo(&client, "clippy of clients/rust", &clippy(&[]));
+    } else {
+        tally.cargo(root, "clippy", &clippy(&QUICK_BUILD));
     }
     tally.count("tidy", tidy::report(root));
     if std::env::var_os("CI").is_some() || installed(root, "deny") {
@@ -74,6 +74,7 @@ pub(crate) fn fix(root: &Path) -> bool {
         "--workspace",
         "--all-targets",
     ];
+    let clippy = [&clippy[..], &QUICK_BUILD].concat();
     tally.cargo(
         root,
         "code generation from proto/",

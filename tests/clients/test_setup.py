@@ -19,7 +19,7 @@ exit "$DOWNLOAD_STATUS"
 @pytest.fixture
 def run(tmp_path):
     """Runs a script with all tools of the `unit` suite but FFmpeg."""
-    for name in f"{BASE} cargo cc env kill make openssl pgrep ps readelf".split():
+    for name in f"{BASE} cargo cc env kill make openssl pgrep ps python3 readelf rustc".split():
         (tmp_path / name).symlink_to(require(name))
 
     def run(script, *arguments, **variables):
@@ -32,14 +32,20 @@ def run(tmp_path):
 
 
 def test_all_missing_tools_are_listed_before_any_work(run, tmp_path):
-    for name in ("cargo", "make", "openssl"):
+    for name in ("make", "openssl"):
         (tmp_path / name).unlink()
     status, output = run("test", "unit")
     assert status == 1, output
-    assert "rust: install rustup" in output
     assert "micromamba (to download ffmpeg)" in output
     assert "sudo apt-get install gcc libc6-dev make openssl" in output
-    assert "== unit" not in output and not (tmp_path / "my target").exists()
+    assert "build" not in output.replace("release build", "") and not (tmp_path / "my target/tools").exists()
+
+
+@pytest.mark.parametrize(("tool", "advice"), [("cargo", "install rustup"), ("cc", "install a C compiler")])
+def test_the_basic_tier_names_a_missing_prerequisite(run, tmp_path, tool, advice):
+    (tmp_path / tool).unlink()
+    status, output = run("test")
+    assert status != 0 and advice in output, output
 
 
 def test_only_the_selected_suites_need_their_tools(run):

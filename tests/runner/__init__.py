@@ -1,0 +1,5 @@
+"""The implementation of `scripts/test`. It uses only the standard library of Python 3.10.
+
+`jobs` lists what can run. `impact`, `costs`, `history` and `selection` decide what CI runs. `execution` runs it, and `records`
+lets a long run resume. See docs/internals/testing.md.
+"""

@@ -1,0 +1,41 @@
+"""Selects the jobs that CI runs after the basic tier. The result depends only on the arguments."""
+
+from dataclasses import dataclass
+
+from runner.costs import FURTHER_SECONDS_MAX, Costs
+from runner.impact import Impact, strongest
+from runner.jobs import Job, Tier
+
+
+@dataclass(frozen=True)
+class Selection:
+    # Why each job is selected.
+    reasons: dict[Job, str]
+    # The affected jobs that do not fit the budget, or are affected only through their helpers.
+    omitted: list[Job]
+
+
+def affected(jobs: list[Job], changed_paths: list[str]) -> dict[Job, Impact]:
+    impacts = {job: strongest(job, changed_paths) for job in jobs}
+    return {job: impact for job, impact in impacts.items() if impact < Impact.POSSIBLE}
+
+
+def select(jobs: list[Job], costs: Costs, changed_paths: list[str], turn: int) -> Selection:
+    """Takes the affected jobs that fit the budget, and then the rotation's turn.
+
+    The cost of the turn is reserved beforehand, so that a series of large changes cannot starve a test.
+    """
+    due = costs.in_turn(jobs, turn)
+    impacts = affected([job for job in jobs if job.tier is Tier.EVERYDAY], changed_paths)
+    remaining = FURTHER_SECONDS_MAX - costs.total(*due)
+    reasons, omitted = {}, []
+    # Among equally affected jobs, the cheapest come first, so that most of them fit.
+    for job in sorted(impacts, key=lambda job: (impacts[job], costs.total(job), job.name)):
+        if job in due:
+            reasons[job] = "affected"
+        elif impacts[job] < Impact.INDIRECT and costs.total(job) <= remaining:
+            reasons[job] = "affected"
+            remaining -= costs.total(job)
+        else:
+            omitted.append(job)
+    return Selection(reasons | {job: f"turn {turn}" for job in due if job not in reasons}, omitted)

@@ -20,7 +20,7 @@ BLOCK = re.compile(r"^```(sh|python)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 def moved(text):
     """The block with other ports, and with the binary under test."""
     text = re.sub(r"127\.0\.0\.1:(456[678])", lambda m: f"127.0.0.1:{int(m[1]) + PORT_OFFSET}", text)
-    return text.replace("target/quick/levada", '"$LEVADA_BIN"')
+    return re.sub("target/quick/levada|cargo quick", '"$LEVADA_BIN"', text)
 
 
 def run(script, tmp_path):
@@ -61,8 +61,6 @@ def follow(page, tmp_path):
         f"until curl -fs http://127.0.0.1:{4566 + PORT_OFFSET}/health/ready; do kill -0 $node; sleep 0.1; done",
     ]
     for language, text in blocks[start + 1 :]:
-        if "scripts/test" in text:
-            continue  # That command runs this test.
         if "scripts/cluster up" in text:
             script.append("trap - EXIT; kill $node; wait $node || true")
         script.append(moved(text) if language == "sh" else f"python - <<'END'\n{moved(text)}END")
@@ -70,7 +68,9 @@ def follow(page, tmp_path):
 
 
 def test_readme(tmp_path):
-    assert '"Body": "hello"' in follow("README.md", tmp_path)
+    received, trace = follow("README.md", tmp_path).rsplit("}", 1)
+    assert '"Body": "hello"' in received
+    assert "orders" in trace
 
 
 def test_getting_started(tmp_path):

@@ -16,7 +16,8 @@ QUICK = ("--locked", "--profile", "quick", "--package", "levada", "--no-default-
 TEST_ATTRIBUTE = re.compile(r"#\[(?:tokio::)?test\b")
 
 
-@dataclass(frozen=True)
+# Compared by identity, which makes it a fast key for caches.
+@dataclass(frozen=True, eq=False)
 class Package:
     name: str
     # Relative to the repository.

@@ -171,6 +171,8 @@ def run(arguments: argparse.Namespace, plan: Plan, jobs: list[Job], costs: Costs
     if arguments.restart:
         records.clear()
     resumes = {"all", "affected"} & set(arguments.suites) and not arguments.name_filter and not arguments.record
+    if resumes:
+        print("test: hashing the inputs of each job", flush=True)
     stored = records.Records(list(plan.reasons), arguments.full) if resumes else None
     seed = os.environ.get("LEVADA_TEST_SEED") or str(records.retained_seed() if arguments.full else 1)
     if not seed.isdecimal():

@@ -50,7 +50,7 @@ KEYWORDS = {
     "pipes": r"pipes|forwarding",
     "runner": r"function",
     "s3": r"s3|bucket|versity",
-    "scheduler": r"schedule",
+    "scheduler": r"scheduler|(?<![a-z])schedules?\b",
     "sns": r"sns|topic|outbox|replay",
     "sql": r"sql",
     "sqs": r"sqs|queue|fifo|messages|attributes|visibility|poll|dead_letter|redrive|query_protocol",

@@ -3,8 +3,8 @@
 import ast
 import re
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
-from functools import cache
+from fnmatch import translate
+from functools import cache, cached_property
 from pathlib import Path
 
 from runner.jobs import Job, Kind
@@ -37,12 +37,21 @@ class Sources:
 
     def mentions(self, path: str) -> bool:
         """Returns whether a string literal names the file, its directory, or a pattern that matches it."""
-        # Tests share helpers that open any page of a directory, and pass them the page's name, unless they compute it.
+        if any(path[start:] in self.paths for start in name_starts(path)):
+            return True
+        # Helpers open any page of a directory. A test passes them the page's name, unless it appends ".md" to a variable.
         is_named_in_full = path.endswith(".md") and ".md" not in self.paths
-        return any(
-            f"/{path}".endswith(f"/{word}") or not is_named_in_full and "/" in word and fnmatchcase(path, f"{word}*")
-            for word in self.paths
-        )
+        return not is_named_in_full and bool(self.prefixes.match(path))
+
+    @cached_property
+    def prefixes(self) -> re.Pattern[str]:
+        return re.compile("|".join(translate(f"{word}*") for word in self.paths if "/" in word) or "(?!)")
+
+
+@cache
+def name_starts(path: str) -> list[int]:
+    """Returns the offset of each component."""
+    return [0, *(match.end() for match in re.finditer("/", path))]
 
 
 @cache

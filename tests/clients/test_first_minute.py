@@ -325,7 +325,7 @@ def test_an_endpoint_may_be_written_without_its_scheme(endpoint):
     assert "ready" in levada("cluster", "status", endpoint=endpoint.removeprefix("http://")).stdout
 
 
-def test_who_has_read_enough_may_leave(endpoint):
+def test_who_has_read_enough_may_leave(endpoint, queue):
     command = f"set -o pipefail; {binary()} queues list --endpoint {endpoint} | true"
     for _ in range(5):
         done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, env=CLEAN, check=False)

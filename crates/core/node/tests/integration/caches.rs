@@ -2,7 +2,6 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use bytes::Bytes;
 use levada_broker::{Broker, Queue, ReceiveOptions};
@@ -11,6 +10,8 @@ use levada_node::{Environment, Node, NodeOptions, StorePaths, Stores};
 use levada_replica::Blocking;
 use levada_storage::{BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore};
 use levada_types::{AccountId, Region};
+
+use crate::cluster::wait_ready;
 
 /// Three of them fill a block.
 const MESSAGE_BYTES: usize = 100_000;
@@ -41,8 +42,7 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>
     let options = NodeOptions::alone(dir.path(), 1);
     let node = Node::start_in(environment, options).await;
     let node = node.expect("the node starts");
-    let ready = tokio::time::timeout(Duration::from_secs(60), node.wait_ready());
-    ready.await.expect("ready in time");
+    wait_ready(&node).await;
     let (log, blocks) = opened.get().expect("the stores").clone();
     (node, log, blocks)
 }

@@ -1,6 +1,7 @@
 //! Tests of whole nodes. They share one binary, because each binary is compiled and linked separately.
 
 mod caches;
+mod cluster;
 mod outbox;
 mod shelf;
 mod stream_queues;

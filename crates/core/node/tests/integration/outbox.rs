@@ -1,13 +1,11 @@
 //! The outbox on one node: entries are there once, in order and whole, and the oldest make room.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use levada_broker::{Broker, OutboxEntry, outbox_id, outbox_place};
-use levada_node::{Node, NodeOptions};
+use levada_node::NodeOptions;
 
-/// How long anything may take here: far longer than it does.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::cluster::start_node;
+
 const KIB: usize = 1024;
 
 fn entry(id: u64, at_ms: u64, text: Vec<u8>) -> OutboxEntry {
@@ -33,10 +31,7 @@ async fn lines(broker: &Broker) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_are_kept_once_and_within_bounds() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = Node::start(NodeOptions::alone(dir.path(), 2));
-    let node = node.await.expect("the node starts");
-    let ready = tokio::time::timeout(PATIENCE, node.wait_ready());
-    ready.await.expect("ready in time");
+    let node = start_node(NodeOptions::alone(dir.path(), 2)).await;
     let broker = node.broker();
     let put = async |entry: OutboxEntry| broker.outbox_put(&entry).await.expect("a leader");
     let get = async |id: u64| broker.outbox_get(&outbox_id(id)).await.expect("a leader");

@@ -1,23 +1,17 @@
 //! The shared store ("shelf") on one node: values are stored, changed under a condition, listed in order and removed;
 //! and it is no user's table.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use levada_broker::{Before, PutResult};
-use levada_node::{Node, NodeOptions};
+use levada_node::NodeOptions;
 use levada_types::{AccountId, Region};
 
-/// How long anything may take here: far longer than it does.
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::cluster::start_node;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn things_are_kept_by_kind_and_name() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let node = Node::start(NodeOptions::alone(dir.path(), 2));
-    let node = node.await.expect("the node starts");
-    let ready = tokio::time::timeout(PATIENCE, node.wait_ready());
-    ready.await.expect("ready in time");
+    let node = start_node(NodeOptions::alone(dir.path(), 2)).await;
     let broker = node.broker();
     let get = async |kind: &str, name: &str| broker.get_shared(kind, name).await.expect("a leader");
     let put = async |kind: &str, name: &str, value: &'static str, before: Before| {

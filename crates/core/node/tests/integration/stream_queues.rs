@@ -1,7 +1,6 @@
 //! A queue on a stream whose shards are split and merged while it is read. Users of the API can't cause that
 //! themselves, as streams with queues are in on-demand mode.
 
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,27 +12,15 @@ use levada_engine::proto::{CatalogRefusal, DeleteResult, StreamQueueRow, StreamR
 use levada_node::{Node, NodeOptions};
 use levada_types::{AccountId, Region};
 
+use crate::cluster::{free_addresses, member_options, start_node};
+
 async fn start(dir: &tempfile::TempDir) -> Node {
-    let held = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = held.local_addr().expect("an address");
-    drop(held);
-    let options = NodeOptions {
-        data_dir: dir.path().join("n"),
-        peers_listen: Some(address),
-        members: vec![address.to_string()],
-        peers_address: address.to_string(),
-        http_address: "127.0.0.1:4566".into(),
-        zone: String::new(),
-        initial_values: Vec::new(),
-        partitions: 4,
+    start_node(NodeOptions {
         // Only the test splits shards.
         on_demand_window: Duration::from_secs(3_600),
-        repair: levada_node::RepairOptions::default(),
-    };
-    let node = Node::start(options).await.expect("the node starts");
-    let ready = tokio::time::timeout(Duration::from_secs(60), node.wait_ready());
-    ready.await.expect("ready in time");
-    node
+        ..member_options(dir.path(), &free_addresses(1), 0, 4)
+    })
+    .await
 }
 
 async fn current(broker: &Broker) -> Arc<Stream> {

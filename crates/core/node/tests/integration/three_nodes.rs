@@ -1,7 +1,7 @@
 //! Three nodes in one process over real sockets and disks: form a cluster, pass messages, lose a node.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,68 +11,19 @@ use levada_broker::{
     Broker, Queue, ReceiveOptions, ReceivedMessage, RouteError, StreamRecord, with_write_expiry,
 };
 use levada_engine::proto::{CreateQueue, NewMessage, StreamRow, StreamStatus};
-use levada_node::{Node, NodeOptions, PartitionStatus};
+use levada_node::{Node, PartitionStatus};
 use levada_types::{AccountId, NodeId, Region};
 use tempfile::TempDir;
+
+use crate::cluster::{TIMEOUT, free_addresses, member_options, start_members, start_node};
 
 const PARTITIONS: u32 = 4;
 
 /// Pause between two checks of a state that the nodes reach by themselves.
 const LOOK_PAUSE: Duration = Duration::from_millis(20);
-/// Generous, for a busy machine.
-const LOOK_TIMEOUT: Duration = Duration::from_secs(60);
-
-fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let held: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"))
-        .collect();
-    held.iter()
-        .map(|l| l.local_addr().expect("an address"))
-        .collect()
-}
-
-fn options(dir: &Path, addresses: &[SocketAddr], i: usize) -> NodeOptions {
-    let members = addresses.iter().map(ToString::to_string).collect();
-    NodeOptions {
-        data_dir: dir.join(format!("n{i}")),
-        peers_listen: Some(addresses[i]),
-        members,
-        peers_address: addresses[i].to_string(),
-        http_address: format!("127.0.0.1:{}", 4566 + i),
-        zone: String::new(),
-        initial_values: Vec::new(),
-        partitions: PARTITIONS,
-        on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-        repair: levada_node::RepairOptions::default(),
-    }
-}
-
-/// `RUST_LOG=debug cargo test -- --nocapture` shows the nodes' logs.
-fn show_logs() {
-    let filter = tracing_subscriber::EnvFilter::from_default_env();
-    // Another test of this process may have been first.
-    let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_test_writer()
-        .try_init();
-}
 
 async fn start_all(dir: &TempDir, addresses: &[SocketAddr]) -> Vec<Node> {
-    show_logs();
-    let starts = (0..addresses.len()).map(|i| Node::start(options(dir.path(), addresses, i)));
-    let nodes = futures::future::try_join_all(starts)
-        .await
-        .expect("every node starts");
-    for node in &nodes {
-        if tokio::time::timeout(Duration::from_secs(20), node.wait_ready())
-            .await
-            .is_err()
-        {
-            let seen: Vec<_> = nodes.iter().map(|n| (n.ready(), n.status())).collect();
-            panic!("not ready in time: {seen:#?}");
-        }
-    }
-    nodes
+    start_members(dir.path(), addresses, PARTITIONS).await
 }
 
 fn voters(partition: &PartitionStatus) -> &[NodeId] {
@@ -214,7 +165,7 @@ async fn no_cluster_is_made_while_one_node_answers_for_two() {
     let addresses = free_addresses(2);
     let misled = format!("localhost:{}", addresses[1].port());
     let of = |i: usize| {
-        let mut of = options(dir.path(), &addresses, i);
+        let mut of = member_options(dir.path(), &addresses, i, PARTITIONS);
         of.members.push(misled.clone());
         of
     };
@@ -279,7 +230,7 @@ async fn a_restarted_cluster_has_what_it_acknowledged() {
             tokio::time::sleep(LOOK_PAUSE).await;
         }
     };
-    let looked = tokio::time::timeout(LOOK_TIMEOUT, all_are_there).await;
+    let looked = tokio::time::timeout(TIMEOUT, all_are_there).await;
     assert!(looked.is_ok(), "not all that was acknowledged is there");
     for node in nodes {
         node.shutdown().await;
@@ -323,12 +274,7 @@ async fn comes_back_as_a_newcomer(harm: impl FnOnce(&Path)) {
     let before = nodes[2].status();
     nodes.remove(2).shutdown().await;
     harm(&dir.path().join("n2"));
-    let back = Node::start(options(dir.path(), &addresses, 2))
-        .await
-        .expect("joins");
-    tokio::time::timeout(Duration::from_secs(30), back.wait_ready())
-        .await
-        .expect("ready in time");
+    let back = start_node(member_options(dir.path(), &addresses, 2, PARTITIONS)).await;
     assert_ne!(back.status().node, before.node);
     // The cluster is whole when the new node votes in every partition.
     let whole = async {

@@ -3,7 +3,6 @@
 //! One node, one topic, ten queues. It prints figures and asserts nothing about time, as machines differ.
 #![allow(clippy::print_stdout, reason = "its output is the point")]
 
-use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -11,8 +10,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use levada_broker::{Broker, Destination, Outgoing, PublishError, Queue};
 use levada_engine::proto::{CreateQueue, TopicRow};
-use levada_node::{Node, NodeOptions};
 use levada_types::{AccountId, PartitionId, Region};
+
+use crate::cluster::{free_addresses, member_options, start_node};
 
 const QUEUES: usize = 10;
 /// Fewer in a debug build, which only shows that it works.
@@ -49,24 +49,13 @@ async fn counted(broker: &Broker, queues: &[Arc<Queue>]) -> u64 {
 #[ignore = "measures"]
 async fn fan_out_to_ten_queues() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let held = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = held.local_addr().expect("an address");
-    drop(held);
-    let node = Node::start(NodeOptions {
-        data_dir: dir.path().join("n"),
-        peers_listen: Some(address),
-        members: vec![address.to_string()],
-        peers_address: address.to_string(),
-        http_address: "127.0.0.1:4566".into(),
-        zone: String::new(),
-        initial_values: Vec::new(),
-        partitions: PARTITIONS,
-        on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-        repair: levada_node::RepairOptions::default(),
-    })
-    .await
-    .expect("the node starts");
-    node.wait_ready().await;
+    let node = start_node(member_options(
+        dir.path(),
+        &free_addresses(1),
+        0,
+        PARTITIONS,
+    ))
+    .await;
     let broker = node.broker();
     let row = TopicRow {
         account: AccountId::DEFAULT.to_string(),

@@ -1,7 +1,6 @@
 //! A cluster in one process, and helpers for the tests of topics.
 
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,54 +9,17 @@ use levada_broker::{
     Audience, Broker, Destination, Outgoing, PublishError, Queue, ReceiveOptions, RouteError, Topic,
 };
 use levada_engine::proto::{CreateQueue, SubscriptionRow, TopicRow};
-use levada_node::{Node, NodeOptions};
+use levada_node::Node;
 use levada_types::{AccountId, PartitionId, QueueName, Region};
 use tempfile::TempDir;
 
-pub(crate) const PARTITIONS: u32 = 6;
-/// How long anything may take here: far longer than it does.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+use crate::cluster::{TIMEOUT, free_addresses, start_members};
 
-pub(crate) fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let held: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"))
-        .collect();
-    held.iter()
-        .map(|l| l.local_addr().expect("an address"))
-        .collect()
-}
+pub(crate) const PARTITIONS: u32 = 6;
 
 pub(crate) async fn start(count: usize) -> (TempDir, Vec<Node>) {
-    let filter = tracing_subscriber::EnvFilter::from_default_env();
-    // Another test of this process may have been first.
-    let _ = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_test_writer()
-        .try_init();
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let addresses = free_addresses(count);
-    let members: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-    let starts = (0..count).map(|i| {
-        Node::start(NodeOptions {
-            data_dir: dir.path().join(format!("n{i}")),
-            peers_listen: Some(addresses[i]),
-            members: members.clone(),
-            peers_address: members[i].clone(),
-            http_address: format!("127.0.0.1:{}", 4566 + i),
-            zone: String::new(),
-            initial_values: Vec::new(),
-            partitions: PARTITIONS,
-            on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
-            repair: levada_node::RepairOptions::default(),
-        })
-    });
-    let nodes = futures::future::try_join_all(starts)
-        .await
-        .expect("every node starts");
-    for node in &nodes {
-        let ready = tokio::time::timeout(PATIENCE, node.wait_ready());
-        ready.await.expect("ready in time");
-    }
+    let nodes = start_members(dir.path(), &free_addresses(count), PARTITIONS).await;
     (dir, nodes)
 }
 
@@ -169,7 +131,7 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
     let mut got = Vec::new();
     let begun = tokio::time::Instant::now();
     while got.len() < count {
-        assert!(begun.elapsed() < PATIENCE, "{}: {got:?}", queue.name);
+        assert!(begun.elapsed() < TIMEOUT, "{}: {got:?}", queue.name);
         let options = ReceiveOptions {
             messages_max: 10,
             visibility_timeout_ms: Some(600_000),
@@ -184,7 +146,7 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
         let receipts: Vec<_> = received.iter().map(|m| m.receipt).collect();
         got.extend(received.into_iter().map(|m| m.record.payload));
         while broker.delete(queue, &receipts).await.is_err() {
-            assert!(begun.elapsed() < PATIENCE, "{}: no delete", queue.name);
+            assert!(begun.elapsed() < TIMEOUT, "{}: no delete", queue.name);
         }
     }
     got
@@ -203,7 +165,7 @@ pub(crate) async fn assert_at_rest(nodes: &[Node], queues: &[Arc<Queue>]) {
     // Partition 0 is the catalog.
     for partition in (1..=PARTITIONS).map(PartitionId) {
         while !has_shipped_all(nodes, partition) {
-            assert!(begun.elapsed() < PATIENCE, "{partition} is still shipping");
+            assert!(begun.elapsed() < TIMEOUT, "{partition} is still shipping");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::harness::{ExpectError as _, TestResult, eventually, run, sleep_secs};
+use crate::harness::{ExpectError as _, TestResult, run, sleep_secs};
 use crate::resources::{
-    Stream, StreamQueue, Subscription, from_base64, items, merged, sorted, text, texts,
+    Stream, StreamQueue, Subscription, from_base64, items, merged, receive_at_least, sorted, text,
+    texts,
 };
 
 const RECEIVE: &str = "ReceiveQueueRecords";
@@ -35,16 +36,9 @@ async fn receive(
     if let Some(seconds) = visibility_secs {
         input["VisibilityTimeoutSeconds"] = seconds.into();
     }
-    let mut records = Vec::new();
-    eventually(async || {
-        loop {
-            let batch = items(&queue.call(action, input.clone()).await?["QueueRecords"]);
-            let is_empty = batch.is_empty();
-            records.extend(batch);
-            if is_empty || records.len() >= count {
-                return Ok(records.len() >= count);
-            }
-        }
+    let records = receive_at_least(count, async || {
+        let response = queue.call(action, input.clone()).await?;
+        Ok(items(&response["QueueRecords"]))
     })
     .await?;
     assert_eq!(records.len(), count, "{records:?}");

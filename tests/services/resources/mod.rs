@@ -14,7 +14,7 @@ pub(crate) use queue::Queue;
 pub(crate) use stream::{Stream, StreamQueue, Subscription};
 pub(crate) use user::{User, policy};
 
-use crate::harness::{Client, TestResult};
+use crate::harness::{Client, TestResult, eventually};
 
 /// A role that need not exist, unless the node enforces permissions.
 pub(crate) const ROLE: &str = "arn:aws:iam::000000000000:role/app";
@@ -23,6 +23,26 @@ pub(crate) const ROLE: &str = "arn:aws:iam::000000000000:role/app";
 pub(crate) async fn create_topic(client: &Client, name: &str) -> TestResult<String> {
     let created = client.sns("CreateTopic", json!({"Name": name})).await?;
     Ok(text(&created["TopicArn"]))
+}
+
+/// Receives batches until it has at least `count` items. It pauses only after an empty batch.
+pub(crate) async fn receive_at_least(
+    count: usize,
+    receive_batch: impl AsyncFn() -> TestResult<Vec<Value>>,
+) -> TestResult<Vec<Value>> {
+    let mut received = Vec::new();
+    eventually(async || {
+        loop {
+            let batch = receive_batch().await?;
+            let is_empty = batch.is_empty();
+            received.extend(batch);
+            if is_empty || received.len() >= count {
+                return Ok(received.len() >= count);
+            }
+        }
+    })
+    .await?;
+    Ok(received)
 }
 
 #[track_caller]

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::{document, items, merged, text, texts};
-use crate::harness::{Client, Response, SCOPE, TestResult, eventually};
+use super::{document, items, merged, receive_at_least, text, texts};
+use crate::harness::{Client, Response, SCOPE, TestResult};
 
 pub(crate) struct Queue {
     client: Client,
@@ -70,19 +70,7 @@ impl Queue {
 
     /// Receives and deletes until it has at least `count` messages.
     pub(crate) async fn take(&self, count: usize) -> TestResult<Vec<Value>> {
-        let mut messages = Vec::new();
-        eventually(async || {
-            loop {
-                let batch = self.take_batch().await?;
-                let is_empty = batch.is_empty();
-                messages.extend(batch);
-                if is_empty || messages.len() >= count {
-                    return Ok(messages.len() >= count);
-                }
-            }
-        })
-        .await?;
-        Ok(messages)
+        receive_at_least(count, async || self.take_batch().await).await
     }
 
     pub(crate) async fn take_bodies(&self, count: usize) -> TestResult<Vec<String>> {

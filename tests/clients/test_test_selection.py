@@ -28,7 +28,14 @@ def test_six_turns_run_the_everyday_suite_within_the_budget(jobs, paths):
     table = Costs.load()
     selections = [select(jobs, table, paths, turn).reasons for turn in ALL_TURNS]
     assert set().union(*selections) == {job for job in jobs if job.tier is Tier.EVERYDAY}
-    assert max(table.total(*selection) for selection in selections) <= costs.FURTHER_SECONDS_MAX
+    assert round(max(table.total(*selection) for selection in selections), 2) <= costs.FURTHER_SECONDS_MAX
+
+
+def test_the_rotation_fills_the_budget_that_changes_leave(jobs):
+    table = Costs.load()
+    selection = select(jobs, table, ["README.md"], 1).reasons
+    left_out = [job for job in jobs if job.tier is Tier.EVERYDAY and job not in selection]
+    assert table.total(*selection) + min(map(table.total, left_out)) > costs.FURTHER_SECONDS_MAX
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from runner.costs import FURTHER_SECONDS_MAX, Costs
+from runner.costs import FURTHER_SECONDS_MAX, TURNS, Costs
 from runner.impact import Impact, strongest
 from runner.jobs import Job, Tier
 
@@ -11,7 +11,7 @@ from runner.jobs import Job, Tier
 class Selection:
     # Why each job is selected.
     reasons: dict[Job, str]
-    # The affected jobs that do not fit the budget, or are affected only through their helpers.
+    # The affected jobs that do not fit the budget.
     omitted: list[Job]
 
 
@@ -21,7 +21,7 @@ def affected(jobs: list[Job], changed_paths: list[str]) -> dict[Job, Impact]:
 
 
 def select(jobs: list[Job], costs: Costs, changed_paths: list[str], turn: int) -> Selection:
-    """Takes the affected jobs that fit the budget, and then the rotation's turn.
+    """Takes the affected jobs that fit the budget, then the rotation's turn, and fills the rest from the other turns.
 
     The cost of the turn is reserved beforehand, so that a series of large changes cannot starve a test.
     """
@@ -33,9 +33,17 @@ def select(jobs: list[Job], costs: Costs, changed_paths: list[str], turn: int) -
     for job in sorted(impacts, key=lambda job: (impacts[job], costs.total(job), job.name)):
         if job in due:
             reasons[job] = "affected"
-        elif impacts[job] < Impact.INDIRECT and costs.total(job) <= remaining:
+        elif costs.total(job) <= remaining:
             reasons[job] = "affected"
             remaining -= costs.total(job)
         else:
             omitted.append(job)
-    return Selection(reasons | {job: f"turn {turn}" for job in due if job not in reasons}, omitted)
+    reasons |= {job: f"turn {turn}" for job in due if job not in reasons}
+    # The opposite turn comes first, which halves the longest interval between two runs of its jobs.
+    for offset in range(TURNS):
+        other = (turn - 1 + TURNS // 2 + offset) % TURNS + 1
+        for job in costs.in_turn(jobs, other):
+            if job not in reasons and costs.total(job) <= remaining:
+                reasons[job] = f"turn {other}, early"
+                remaining -= costs.total(job)
+    return Selection(reasons, omitted)

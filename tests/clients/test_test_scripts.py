@@ -123,6 +123,12 @@ def test_a_crashed_worker_fails_the_run_and_its_file_is_not_recorded(repository)
     assert "test_crashes" not in (repository.path / "tests/costs.json").read_text()
 
 
+def test_the_report_ends_with_the_tools_to_install(repository):
+    repository.write("scripts/setup", "#!/bin/sh\necho 'setup: install the following:'; echo '  cmake'; exit 1\n")
+    result = repository.run("all")
+    assert result.returncode == 1 and "\n  cmake\n" in result.stdout.partition("== failures")[2], result.stdout
+
+
 def test_each_landing_takes_the_next_turn_whatever_its_number_of_commits(repository):
     def plan(*options):
         result = repository.run("ci", *options)

@@ -11,7 +11,7 @@ CARGO_SUMMARY = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d
 SIMULATOR_SUMMARY = re.compile(r"^(\d+) seeds, (\d+) failed", re.MULTILINE)
 SKIP = re.compile(r"^(?:SKIPPED .*|test .* \.\.\. ignored.*)", re.MULTILINE)
 CAUSE = re.compile(
-    r"^(?:E  .*|(?:FAILED|ERROR|tidy:|setup:|budget:) .*|.*FAILED(?::.*)?|(?:error|.*panicked at).*\n.*"
+    r"^(?:E  .*|(?:FAILED|ERROR|tidy:|budget:) .*|setup: .*(?:\n  .*)*|.*FAILED(?::.*)?|(?:error|.*panicked at).*\n.*"
     r"|(?:✖ failing tests| *--- FAIL: |\[ERROR\] (?:Failures|Errors):)(?:.*\n){1,14}.*)$",
     re.MULTILINE,
 )

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -73,6 +74,17 @@ def test_only_failed_and_interrupted_suites_run_again(repository):
     assert (passed, ran) == (False, "abc")
     assert repository.run_all() == (True, "ac", seed)
     assert repository.run_all()[:2] == (True, "")
+
+
+def test_sigterm_stops_the_nested_programs_of_a_background_run(repository):
+    # A shell starts background commands with SIGINT ignored.
+    handler = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        result = repository.run("apps/a", a='sh -c "kill $PPID; sleep 30; touch target/finished"')
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    assert result.returncode == 1 and "the run was interrupted" in result.stdout, result.stdout
+    assert not (repository.path / "target/finished").exists()
 
 
 def test_a_change_repeats_only_the_jobs_that_it_can_affect(repository):

@@ -65,6 +65,8 @@ class Execution:
     def run(self) -> None:
         """Runs the jobs in other threads, and reports progress until they have finished or a signal arrives."""
         signal.signal(signal.SIGTERM, lambda *_: sys.exit())
+        # A shell starts background commands with SIGINT ignored. Child processes would inherit that, and could not be stopped.
+        signal.signal(signal.SIGINT, signal.default_int_handler)
         work = self.threads.submit(self.run_all)
         try:
             while not wait([work], timeout=1).done:

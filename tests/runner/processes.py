@@ -107,8 +107,25 @@ class Processes:
         with self.lock:
             self.is_stopped = True
             for pid, running in self.running.items():
-                with suppress(ProcessLookupError):
-                    if running.has_session:
-                        os.killpg(pid, signal.SIGINT)
-                    elif not is_from_terminal:
-                        os.kill(pid, signal.SIGINT)
+                if running.has_session:
+                    interrupt(-pid)
+                elif not is_from_terminal:
+                    # A script does not pass the signal to the command that it waits for.
+                    for member in with_descendants(pid):
+                        interrupt(member)
+
+
+def interrupt(pid: int) -> None:
+    """A negative ID is that of a process group."""
+    with suppress(ProcessLookupError, PermissionError):
+        os.kill(pid, signal.SIGINT)
+
+
+def with_descendants(pid: int) -> list[int]:
+    found = [pid]
+    # A process can exit at any time.
+    with suppress(OSError):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            for child in (thread / "children").read_text().split():
+                found += with_descendants(int(child))
+    return found

@@ -8,4 +8,3 @@ mod stream_queues;
 mod three_nodes;
 mod topics;
 mod topics_speed;
-mod versions;

@@ -1,7 +1,6 @@
 //! A data directory: which node it belongs to, who may read it, and what becomes of a damaged one.
 
 use std::fs::Permissions;
-use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 
 use super::*;
@@ -209,65 +208,6 @@ fn what_was_not_begun_leaves_the_node_as_it_is() {
         "{error}"
     );
     assert_eq!(DataDir::open(dir.path()).unwrap().node_id(), was);
-}
-
-/// In a mount namespace of its own, this test is run again with the directory mounted on itself, and its log once more.
-#[test]
-fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
-    const MOUNTED: &str = "LEVADA_TEST_MOUNTED";
-    const NAME: &str = "a_directory_that_is_a_mount_point_is_set_aside_by_its_content";
-    if let Some(path) = std::env::var_os(MOUNTED) {
-        let path = Path::new(&path);
-        let beside = path.with_file_name("beside");
-        let refused = std::fs::rename(path, beside).unwrap_err();
-        assert_eq!(refused.kind(), io::ErrorKind::ResourceBusy);
-        let was = DataDir::open(path).unwrap().node_id();
-        let aside = DataDir::open(path).unwrap().set_aside().unwrap();
-        // The mounted log stays where it is, and its content was set aside in it.
-        let log = path.join(LOG_DIR).join("damaged-1").join("file");
-        std::fs::create_dir(aside.join(LOG_DIR)).unwrap();
-        std::fs::copy(log, aside.join(LOG_DIR).join("file")).unwrap();
-        expect_set_aside(path, was, &aside);
-        return;
-    }
-    let dir = tempfile::tempdir().unwrap();
-    let path = dir.path().join("data");
-    used(&path);
-    let mounts =
-        "mount --bind \"$0\" \"$0\" && mount --bind \"$0/log\" \"$0/log\" || exit 77; exec \"$@\"";
-    let user_namespace = (!rustix::process::geteuid().is_root()).then_some("--map-root-user");
-    let ran = std::process::Command::new("unshare")
-        .args(user_namespace)
-        .args(["--mount", "--propagation", "private", "sh", "-c", mounts])
-        .arg(&path)
-        .arg(std::env::current_exe().unwrap())
-        .args([
-            &format!("identity::tests::{NAME}"),
-            "--exact",
-            "--nocapture",
-        ])
-        .env(MOUNTED, &path)
-        .output();
-    match ran {
-        Ok(ran) if ran.status.success() => {
-            let said = String::from_utf8_lossy(&ran.stdout);
-            assert!(said.contains("1 passed"), "{said}");
-        }
-        Ok(ran) if ran.stdout.is_empty() => {
-            let why = String::from_utf8_lossy(&ran.stderr);
-            writeln!(
-                io::stderr(),
-                "\nSKIPPED test {NAME}: requires root or a user namespace: {why}"
-            )
-            .unwrap();
-        }
-        Ok(ran) => panic!(
-            "{}{}",
-            String::from_utf8_lossy(&ran.stdout),
-            String::from_utf8_lossy(&ran.stderr)
-        ),
-        Err(error) => panic!("failed to run unshare: {error}"),
-    }
 }
 
 #[test]

@@ -1,5 +1,4 @@
 //! Tests of checkpoints on a real disk. They share one binary, because each binary is compiled and linked separately.
 
 mod checkpoint_corruption;
-mod checkpoint_kill;
 mod checkpoint_memory;

@@ -2,7 +2,7 @@
 //! is left, and finds a whole checkpoint that is no older than the last that was acknowledged.
 //!
 //! Fifteen cycles in the suite; `LEVADA_KILL_CYCLES=1000 cargo test --release -p levada-storage --test
-//! integration checkpoint_kill` for a night's worth.
+//! checkpoint_kill` for a night's worth.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -78,12 +78,7 @@ fn a_kill_in_the_middle_of_a_save_loses_nothing_acknowledged() {
     let mut random = 0x9E37_79B9_7F4A_7C15_u64;
     for cycle in 0..cycles {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args([
-                "--exact",
-                "checkpoint_kill::child",
-                "--ignored",
-                "--nocapture",
-            ])
+            .args(["--exact", "child", "--ignored", "--nocapture"])
             .env(DIR, dir.path())
             .stdout(Stdio::piped())
             .spawn()

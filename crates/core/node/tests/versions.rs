@@ -43,7 +43,7 @@ fn a_command_of_a_newer_version_ends_the_node_in_words() {
                 "--exact",
                 "--ignored",
                 "--nocapture",
-                "versions::a_node_that_meets_a_newer_command",
+                "a_node_that_meets_a_newer_command",
             ])
             .env(DIR, dir.path().join("data"))
             .output()

@@ -1,0 +1,78 @@
+//! A data directory that is a mount point. This test starts a process, so it has its own binary.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+
+use levada_storage::DataDir;
+
+const DATA_DIRS: [&str; 4] = ["log", "blocks", "checkpoints", "sns"];
+
+/// In a mount namespace of its own, this test is run again with the directory mounted on itself, and its log once more.
+#[test]
+fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
+    const MOUNTED: &str = "LEVADA_TEST_MOUNTED";
+    const NAME: &str = "a_directory_that_is_a_mount_point_is_set_aside_by_its_content";
+    if let Some(path) = std::env::var_os(MOUNTED) {
+        let path = Path::new(&path);
+        let beside = path.with_file_name("beside");
+        let refused = std::fs::rename(path, beside).unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::ResourceBusy);
+        let was = DataDir::open(path).unwrap().node_id();
+        let aside = DataDir::open(path).unwrap().set_aside().unwrap();
+        // The mounted log stays where it is, and its content was set aside in it.
+        let log = path.join("log").join("damaged-1").join("file");
+        std::fs::create_dir(aside.join("log")).unwrap();
+        std::fs::copy(log, aside.join("log").join("file")).unwrap();
+        let new = DataDir::open(path).unwrap();
+        assert_ne!(new.node_id(), was);
+        assert_eq!(new.node().cluster_id, None);
+        for part in DATA_DIRS {
+            let moved = std::fs::read_to_string(aside.join(part).join("file"));
+            assert_eq!(moved.unwrap(), part);
+            assert!(!path.join(part).join("file").exists());
+        }
+        let old_node = std::fs::read_to_string(aside.join("node.json")).unwrap();
+        assert!(old_node.contains(&was.0.to_string()), "{old_node}");
+        assert!(path.join("lost+found").exists());
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("data");
+    DataDir::open(&path).unwrap().set_cluster(7, "a").unwrap();
+    for part in DATA_DIRS {
+        std::fs::create_dir_all(path.join(part)).unwrap();
+        std::fs::write(path.join(part).join("file"), part).unwrap();
+    }
+    std::fs::create_dir(path.join("lost+found")).unwrap();
+    let mounts =
+        "mount --bind \"$0\" \"$0\" && mount --bind \"$0/log\" \"$0/log\" || exit 77; exec \"$@\"";
+    let user_namespace = (!rustix::process::geteuid().is_root()).then_some("--map-root-user");
+    let ran = std::process::Command::new("unshare")
+        .args(user_namespace)
+        .args(["--mount", "--propagation", "private", "sh", "-c", mounts])
+        .arg(&path)
+        .arg(std::env::current_exe().unwrap())
+        .args([NAME, "--exact", "--nocapture"])
+        .env(MOUNTED, &path)
+        .output();
+    match ran {
+        Ok(ran) if ran.status.success() => {
+            let said = String::from_utf8_lossy(&ran.stdout);
+            assert!(said.contains("1 passed"), "{said}");
+        }
+        Ok(ran) if ran.stdout.is_empty() => {
+            let why = String::from_utf8_lossy(&ran.stderr);
+            writeln!(
+                io::stderr(),
+                "\nSKIPPED test {NAME}: requires root or a user namespace: {why}"
+            )
+            .unwrap();
+        }
+        Ok(ran) => panic!(
+            "{}{}",
+            String::from_utf8_lossy(&ran.stdout),
+            String::from_utf8_lossy(&ran.stderr)
+        ),
+        Err(error) => panic!("failed to run unshare: {error}"),
+    }
+}

@@ -6,6 +6,8 @@ use std::path::Path;
 use levada_storage::DataDir;
 
 const DATA_DIRS: [&str; 4] = ["log", "blocks", "checkpoints", "sns"];
+/// These stay in place, because clients and operators depend on them.
+const RETAINED_FILES: [&str; 3] = ["tls/file", "root-key", "operator-token"];
 
 /// In a mount namespace of its own, this test is run again with the directory mounted on itself, and its log once more.
 #[test]
@@ -33,7 +35,11 @@ fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
         }
         let old_node = std::fs::read_to_string(aside.join("node.json")).unwrap();
         assert!(old_node.contains(&was.0.to_string()), "{old_node}");
+        assert!(aside.join("notes").exists());
         assert!(path.join("lost+found").exists());
+        for file in RETAINED_FILES {
+            assert!(path.join(file).exists(), "{file}");
+        }
         return;
     }
     let dir = tempfile::tempdir().unwrap();
@@ -44,6 +50,10 @@ fn a_directory_that_is_a_mount_point_is_set_aside_by_its_content() {
         std::fs::write(path.join(part).join("file"), part).unwrap();
     }
     std::fs::create_dir(path.join("lost+found")).unwrap();
+    std::fs::create_dir_all(path.join("tls")).unwrap();
+    for file in RETAINED_FILES.into_iter().chain(["notes"]) {
+        std::fs::write(path.join(file), file).unwrap();
+    }
     let mounts =
         "mount --bind \"$0\" \"$0\" && mount --bind \"$0/log\" \"$0/log\" || exit 77; exec \"$@\"";
     let user_namespace = (!rustix::process::geteuid().is_root()).then_some("--map-root-user");

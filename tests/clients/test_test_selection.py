@@ -28,7 +28,9 @@ def test_six_turns_run_the_everyday_suite_within_the_budget(jobs, paths):
     table = Costs.load()
     selections = [select(jobs, table, paths, turn).reasons for turn in ALL_TURNS]
     assert set().union(*selections) == {job for job in jobs if job.tier is Tier.EVERYDAY}
-    assert round(max(table.total(*selection) for selection in selections), 2) <= costs.FURTHER_SECONDS_MAX
+    for turn, selection in zip(ALL_TURNS, selections, strict=True):
+        assert set(table.in_turn(jobs, turn)) <= set(selection), turn
+    assert max(table.total(*selection) for selection in selections) <= costs.FURTHER_SECONDS_MAX
 
 
 def test_the_rotation_fills_the_budget_that_changes_leave(jobs):

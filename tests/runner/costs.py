@@ -60,7 +60,8 @@ class Costs:
         return {test: recorded.get(test, DEFAULT_SECONDS[job.kind]) for test in tests_of(job)}
 
     def total(self, *jobs: Job) -> float:
-        return sum(sum(self.by_test(job).values()) for job in jobs)
+        """Rounded like the recorded costs, so that floating-point errors cannot decide whether a job fits a limit."""
+        return round(sum(sum(self.by_test(job).values()) for job in jobs), 2)
 
     def turn(self, job: Job) -> int:
         return self.entries[job.name].turn if job.name in self.entries else zlib.crc32(job.name.encode()) % TURNS + 1

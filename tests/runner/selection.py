@@ -27,7 +27,7 @@ def select(jobs: list[Job], costs: Costs, changed_paths: list[str], turn: int) -
     """
     due = costs.in_turn(jobs, turn)
     impacts = affected([job for job in jobs if job.tier is Tier.EVERYDAY], changed_paths)
-    remaining = FURTHER_SECONDS_MAX - costs.total(*due)
+    remaining = round(FURTHER_SECONDS_MAX - costs.total(*due), 2)
     reasons, omitted = {}, []
     # Among equally affected jobs, the cheapest come first, so that most of them fit.
     for job in sorted(impacts, key=lambda job: (impacts[job], costs.total(job), job.name)):
@@ -35,7 +35,7 @@ def select(jobs: list[Job], costs: Costs, changed_paths: list[str], turn: int) -
             reasons[job] = "affected"
         elif costs.total(job) <= remaining:
             reasons[job] = "affected"
-            remaining -= costs.total(job)
+            remaining = round(remaining - costs.total(job), 2)
         else:
             omitted.append(job)
     reasons |= {job: f"turn {turn}" for job in due if job not in reasons}
@@ -45,5 +45,5 @@ def select(jobs: list[Job], costs: Costs, changed_paths: list[str], turn: int) -
         for job in costs.in_turn(jobs, other):
             if job not in reasons and costs.total(job) <= remaining:
                 reasons[job] = f"turn {other}, early"
-                remaining -= costs.total(job)
+                remaining = round(remaining - costs.total(job), 2)
     return Selection(reasons, omitted)

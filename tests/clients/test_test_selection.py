@@ -10,6 +10,7 @@ from runner.impact import Impact, impact
 from runner.jobs import Kind, Tier, discover, named
 from runner.paths import ROOT
 from runner.selection import select
+from support.network import online
 
 ALL_TURNS = range(1, TURNS + 1)
 
@@ -103,7 +104,9 @@ def test_every_test_file_belongs_to_a_job(jobs):
 def test_the_tests_reuse_every_crate_of_cargo_quick():
     def features(*options):
         command = ["cargo", "tree", "--prefix=none", "--format={p} {f}", *options]
-        output = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
+        # Cargo downloads the crates that no build has needed yet.
+        with online():
+            output = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True).stdout
         return set(output.replace(" (*)", "").splitlines())
 
     alias = re.search(r'^quick = "run (.*) --"$', (ROOT / ".cargo/config.toml").read_text(), re.MULTILINE)[1]

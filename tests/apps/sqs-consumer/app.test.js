@@ -40,7 +40,7 @@ test("every mail is written, and one that cannot be goes to the dead letters", {
   assert.deepEqual(await receive(queue.queueUrl, 0), []);
 });
 
-test("a message stays hidden for as long as its handler beats", { timeout: 90_000 }, async () => {
+test("a message stays hidden for as long as its handler beats", { timeout: 90_000 }, async (context) => {
   const queueUrl = await create("slow");
   await sqs.send(new SendMessageCommand({ QueueUrl: queueUrl, MessageBody: "slow" }));
   let others;
@@ -57,8 +57,9 @@ test("a message stays hidden for as long as its handler beats", { timeout: 90_00
   });
   // The last beat may come after the message was deleted.
   consumer.on("error", (error) => console.error(error.message));
+  context.after(() => consumer.stop());
   consumer.start();
-  await once(consumer, "message_processed");
-  consumer.stop();
+  // `events.once` would reject on that error.
+  await new Promise((resolve) => consumer.once("message_processed", resolve));
   assert.deepEqual(others, []);
 });

@@ -42,7 +42,7 @@ pub(crate) fn copy(
     clear(dir)?;
     let used = parts
         .iter()
-        .map(|part| size_of(part))
+        .map(|part| crate::disk::dir_bytes(part))
         .sum::<io::Result<u64>>()?;
     let free = Space::of(dir)?.free_bytes;
     if free < used {
@@ -89,19 +89,6 @@ pub(crate) fn put_in_place(dir: &Path, parts: &[PathBuf; 3]) -> io::Result<()> {
 /// Deletes copies that nothing refers to.
 pub(crate) fn clear(dir: &Path) -> io::Result<()> {
     remove_dir(&dir.join(WORK_DIR))
-}
-
-/// Bytes of all files in a directory.
-fn size_of(dir: &Path) -> io::Result<u64> {
-    let mut bytes = 0;
-    for entry in std::fs::read_dir(dir)? {
-        let entry = entry?;
-        bytes += match entry.file_type()?.is_dir() {
-            true => size_of(&entry.path())?,
-            false => entry.metadata()?.len(),
-        };
-    }
-    Ok(bytes)
 }
 
 fn copy_log(from: &Path, to: &Path, seal: &Arc<Seal>) -> io::Result<()> {

@@ -246,6 +246,21 @@ impl DataDir {
         if begun { Ok(None) } else { owner(path) }
     }
 
+    /// The subdirectories that [`Self::set_aside`] has created, with their `node.json` if it is readable.
+    pub fn list_set_aside(path: &Path) -> io::Result<Vec<(PathBuf, NodeFile)>> {
+        let mut found = Vec::new();
+        for entry in std::fs::read_dir(path)? {
+            let entry = entry?;
+            if aside::is_aside(&entry.file_name())
+                && let Ok(Some(node)) = owner(&entry.path())
+            {
+                found.push((entry.path(), node));
+            }
+        }
+        found.sort_by(|a, b| a.0.cmp(&b.0));
+        Ok(found)
+    }
+
     /// Whether a process uses the directory now.
     pub fn is_in_use(path: &Path) -> bool {
         let lock = File::options().write(true).open(path.join(LOCK_FILE));

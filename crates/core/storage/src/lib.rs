@@ -48,7 +48,7 @@ pub use checkpoint::{
 };
 pub use fatal::{FatalHook, abort_process};
 pub use identity::{DataDir, DataDirError, NodeFile};
-pub use log::{Done, LogEntry, LogOpenError, LogOptions, LogStats, LogStore, StateKey};
+pub use log::{Done, LogEntry, LogOpenError, LogOptions, LogStats, LogStore, NODE_STATE, StateKey};
 pub use master::{LocalKey, MasterKey, MasterKeyError, MasterKeys, WrappedKey};
 pub use seal::Seal;
 pub use space::{Space, SpaceWatch};

@@ -28,12 +28,12 @@ mod tail;
 mod threads;
 mod writer;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -44,6 +44,8 @@ pub use error::LogOpenError;
 pub use location::{CachedEntry, Origin};
 pub use pace::Slowness;
 pub use stats::{LogStats, SYNC_BUCKETS_US};
+#[cfg(feature = "fault")]
+pub use tail::newest_file;
 
 use crate::Work;
 use crate::disk::{Disk, RealDisk};
@@ -66,6 +68,9 @@ const KEY_FLOOR: u8 = 0xF1;
 /// The value of [`KEY_END`] if no truncation ends the log. The key itself is never deleted, because raft-engine may
 /// forget a deletion when it moves old values.
 const NO_END: u64 = u64::MAX;
+
+/// Holds the state of the node itself. Older versions take it for the mark of a removed replica, and preserve it.
+pub const NODE_STATE: PartitionId = PartitionId(u32::MAX);
 
 /// One numbered entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +96,12 @@ impl StateKey {
     pub const MEMBERSHIP: Self = Self(4);
     /// Written only to test whether the disk responds.
     pub const PROBE: Self = Self(5);
+    /// A recent entry that is known to be committed. The log may not contain it yet.
+    pub const KNOWN_COMMIT: Self = Self(6);
+    /// In [`NODE_STATE`]: the histories of this node's data directory and of its peers'.
+    pub const TIMELINES: Self = Self(7);
+    /// In [`NODE_STATE`]: see [`LogStore::count_writes`].
+    const WRITES: Self = Self(8);
 
     /// A key of the caller's choice, below `0xF0`.
     pub const fn new(key: u8) -> Option<Self> {
@@ -176,6 +187,8 @@ struct Shared {
     slowness: Slowness,
     fatal: FatalHook,
     seal: Option<Arc<Seal>>,
+    /// Set by [`LogStore::count_writes`].
+    writes: OnceLock<Arc<AtomicU64>>,
     /// Set after the fatal hook was called: every later request fails.
     dead: AtomicBool,
 }
@@ -184,10 +197,14 @@ struct Shared {
 struct Front {
     memory: Memory,
     queue: VecDeque<Operation>,
+    /// Values that are written with the next batch.
+    deferred: Deferred,
     queue_bytes: usize,
     next_seq: u64,
     closed: bool,
 }
+
+type Deferred = BTreeMap<(PartitionId, StateKey), Bytes>;
 
 /// One operation in the queue.
 struct Operation {
@@ -314,14 +331,35 @@ impl LogStore {
 
     /// Writes a small durable value.
     pub fn put_state(&self, partition: PartitionId, key: StateKey, value: Bytes, done: Done) {
+        self.shared.front().deferred.remove(&(partition, key));
         self.submit(partition, value.len(), Some(done), |memory, _| {
             memory.put_state(partition, key.0, value.clone());
             Ok(What::Put { key: key.0, value })
         });
     }
 
+    /// Like [`Self::put_state`], but causes no sync: the value is written with the next batch, if there is one. Never blocks.
+    pub fn defer_state(&self, partition: PartitionId, key: StateKey, value: Bytes) {
+        let mut front = self.shared.front();
+        front.memory.put_state(partition, key.0, value.clone());
+        front.deferred.insert((partition, key), value);
+    }
+
+    /// Numbers the batches from now on, and returns the number of the last synced one. The number is stored in its batch,
+    /// and is updated before the batch's callbacks run. It decreases only if the disk loses a synced write.
+    pub fn count_writes(&self) -> Arc<AtomicU64> {
+        let stored = || {
+            let value = self.state(NODE_STATE, StateKey::WRITES);
+            let count = value.and_then(|value| open::number(&value));
+            Arc::new(AtomicU64::new(count.unwrap_or(0)))
+        };
+        self.shared.writes.get_or_init(stored).clone()
+    }
+
     /// Drops everything of a partition.
     pub fn remove_partition(&self, partition: PartitionId, done: Done) {
+        let is_other = |(of, _): &(PartitionId, StateKey), _: &mut Bytes| *of != partition;
+        self.shared.front().deferred.retain(is_other);
         self.submit(partition, 0, Some(done), |memory, _| {
             memory.remove(partition);
             Ok(What::Remove)

@@ -77,6 +77,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         front: Mutex::new(Front {
             memory,
             queue: VecDeque::new(),
+            deferred: BTreeMap::new(),
             queue_bytes: 0,
             next_seq: 1,
             closed: false,
@@ -88,6 +89,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         slowness: Slowness::default(),
         fatal: options.fatal,
         seal: options.seal,
+        writes: std::sync::OnceLock::new(),
         dead: AtomicBool::new(false),
     })
 }
@@ -222,7 +224,7 @@ fn compact(engine: &Engine<EngineDisk>, region: u64, index: u64) -> Result<(), S
     Ok(())
 }
 
-fn number(value: &[u8]) -> Option<u64> {
+pub(super) fn number(value: &[u8]) -> Option<u64> {
     value.try_into().ok().map(u64::from_le_bytes)
 }
 

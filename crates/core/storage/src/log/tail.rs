@@ -58,6 +58,16 @@ pub(super) fn check(dir: &Path, disk: &dyn Disk) -> Result<(), LogOpenError> {
     }
 }
 
+/// The newest file of a closed log, and the length of its valid part. Faults that are injected there hit live data.
+#[cfg(feature = "fault")]
+pub fn newest_file(dir: &Path) -> io::Result<Option<(std::path::PathBuf, usize)>> {
+    let Some((number, path)) = files::numbered(dir)?.pop_last() else {
+        return Ok(None);
+    };
+    let (Ok(end) | Err(end)) = intact_end(&std::fs::read(&path)?, number as u32);
+    Ok(Some((path, end)))
+}
+
 /// The header of a file. It has no checksum, and the alignment is always 0.
 pub(super) fn file_header(version: u64) -> Vec<u8> {
     [MAGIC, &version.to_be_bytes(), &[0; 8]].concat()

@@ -16,7 +16,10 @@ use super::entry::{INDEX_LEN, Record, Records};
 use super::location::{Location, TrackedEntry};
 use super::memory::Purged;
 use super::pace::Pace;
-use super::{KEY_END, KEY_FLOOR, NO_END, Operation, QUEUE_BYTES_MAX, Shared, What, region};
+use super::{
+    KEY_END, KEY_FLOOR, NO_END, NODE_STATE, Operation, QUEUE_BYTES_MAX, Shared, StateKey, What,
+    region,
+};
 use crate::fatal::panic_text;
 
 /// Bytes of entries in one batch. More would make the first callers of a batch wait for the last.
@@ -177,6 +180,9 @@ fn write(
     if batch.is_empty() {
         return Ok(None);
     }
+    let number = shared.writes.get().map(|count| count.load(Relaxed) + 1);
+    add_deferred(shared, batch, number)
+        .map_err(|e| format!("failed to add state to the Raft log: {e}"))?;
     let overwrites = operations.iter().any(|op| {
         matches!(
             op.what,
@@ -198,9 +204,28 @@ fn write(
         .map_err(|panic| format!("writing the Raft log failed: {}", panic_text(&*panic)))?
         .map_err(|e| format!("writing the Raft log failed: {e}"))?;
     let took = begun.elapsed();
+    if let Some((count, number)) = shared.writes.get().zip(number) {
+        count.store(number, Release);
+    }
     shared.stats.count_write(took, bytes);
     layout.publish(shared, bytes);
     Ok(Some(took))
+}
+
+/// Adds the deferred values, and the number of the batch if batches are counted.
+fn add_deferred(
+    shared: &Shared,
+    batch: &mut LogBatch,
+    number: Option<u64>,
+) -> raft_engine::Result<()> {
+    let deferred = std::mem::take(&mut shared.front().deferred);
+    for ((partition, key), value) in deferred {
+        batch.put(region(partition), vec![key.0], value.to_vec())?;
+    }
+    number.map_or(Ok(()), |number| {
+        let value = number.to_le_bytes().to_vec();
+        batch.put(region(NODE_STATE), vec![StateKey::WRITES.0], value)
+    })
 }
 
 fn add(
@@ -317,7 +342,7 @@ mod tests {
 
     use levada_types::PartitionId;
 
-    use super::super::tests::{entry, options};
+    use super::super::tests::{P0, entry, options, wait as wait_for};
     use super::super::{LogOptions, LogStore};
     use super::*;
     use crate::Work;
@@ -348,6 +373,25 @@ mod tests {
     #[test]
     fn the_writer_waits_for_a_partition_that_it_expects() {
         waits_until(|log| append(log, 1));
+    }
+
+    #[test]
+    fn the_write_count_and_deferred_values_are_stored_with_the_next_batch() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || LogStore::open(&dir.path().join("log"), options()).unwrap();
+        let (log, key) = (open(), StateKey::KNOWN_COMMIT);
+        let writes = log.count_writes();
+        wait_for(|done| log.append(P0, vec![entry(1, 10)], done)).unwrap();
+        log.defer_state(P0, key, "written".into());
+        log.defer_state(PartitionId(1), key, "removed".into());
+        wait_for(|done| log.remove_partition(PartitionId(1), done)).unwrap();
+        log.defer_state(P0, key, "not written".into());
+        assert_eq!(writes.load(Acquire), 2);
+        drop(log);
+        let log = open();
+        assert_eq!(log.count_writes().load(Acquire), 2);
+        assert_eq!(log.state(P0, key), Some("written".into()));
+        assert_eq!(log.state(PartitionId(1), key), None);
     }
 
     #[test]

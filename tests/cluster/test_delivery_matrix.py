@@ -252,7 +252,7 @@ def test_every_pair(condition, matrix):
         assert not [pair.kinds for pair in pairs if pair.is_reported(report)], report
 
 
-@pytest.mark.parametrize("released_binary", [released.LAST], indirect=True)
+@pytest.mark.parametrize("released_binary", [released.FORMAT_5], indirect=True)
 def test_records_that_the_last_release_left_waiting_are_delivered(released_binary):
     with connected(TARGETS, released_binary) as (cluster, pairs):
         # That release ignores most denials, and drops a queue's copy at once.

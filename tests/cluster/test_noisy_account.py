@@ -24,7 +24,7 @@ from support.models.largest import create, creating_actions, largest_request
 from support.models.service import SERVICES, Resources, load_service
 from support.nodes import Cluster, free_ports
 from support.operate import levada
-from support.released import LAST
+from support.released import FORMAT_5
 
 pytestmark = pytest.mark.slow
 
@@ -213,7 +213,7 @@ def test_every_kind_of_resource_at_its_largest(site):
     assert quota["usage"] == pytest.approx(quota["limit"], rel=0.05)
 
 
-@pytest.mark.parametrize("released_binary", [LAST], indirect=True)
+@pytest.mark.parametrize("released_binary", [FORMAT_5], indirect=True)
 def test_a_catalog_that_the_previous_release_let_fill(released_binary):
     with started(1, released_binary) as site:
         iam = client(site.nodes[0], "iam")

@@ -59,7 +59,7 @@ def assert_nothing_missing(writer):
     eventually(lambda: not writer.missing(), TIMEOUT_S, lambda: f"{type(writer).__name__} lost {sorted(writer.missing())}")
 
 
-@pytest.mark.parametrize("released_binary", [released.FORMAT_3, released.LAST], indirect=True)
+@pytest.mark.parametrize("released_binary", [released.FORMAT_3, released.FORMAT_5, released.LAST], indirect=True)
 def test_a_rolling_upgrade_under_load_loses_nothing(released_binary, tmp_path, monkeypatch):
     # The release can drop a failed event while its dead-letter queue has no leader.
     monkeypatch.setattr(functions, "SOURCES", ("queue", "stream", "event"))

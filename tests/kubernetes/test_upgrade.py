@@ -1,4 +1,4 @@
-"""Upgrades an install of the last release's chart and image under load."""
+"""Upgrades an install of the chart and image of version 0.2.0 under load."""
 
 import time
 
@@ -13,10 +13,10 @@ pytestmark = pytest.mark.slow
 
 def test_an_upgrade_enables_tls_between_nodes_and_loses_nothing(machine, tmp_path):
     with machine.on_host_network():
-        old_binary = released.build(released.LAST)
+        old_binary = released.build(released.FORMAT_5)
     machine.load_levada(old_binary, "0.2.0")
     chart = tmp_path / "chart.tgz"
-    run("git", "archive", "--prefix=levada/", f"--output={chart}", f"{released.LAST}:cluster-configs/kubernetes/chart", cwd=ROOT)
+    run("git", "archive", "--prefix=levada/", f"--output={chart}", f"{released.FORMAT_5}:cluster-configs/kubernetes/chart", cwd=ROOT)
     with Release(machine, tmp_path) as release:
         release.install(old_chart=chart)
         before, members = release.status(), release.members()

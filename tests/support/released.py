@@ -10,8 +10,8 @@ from support.network import online
 from support.nodes import ROOT, Cluster
 
 EXIT_NO_COMMIT = 3
-# The last release, and the last one with partition format 3, whose rows need migrations.
-LAST, FORMAT_3 = "08eb3476", "644335f6"
+# The last release, and the last ones with partition formats 5 and 3, whose rows need migrations.
+LAST, FORMAT_5, FORMAT_3 = "17fd6d00", "08eb3476", "644335f6"
 
 
 def build(commit):

@@ -36,6 +36,7 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
         .compile_fds(read("command")?)?;
     tonic_prost_build::configure()
         .bytes(".")
+        .btree_map(".")
         .out_dir(&rpc)
         .compile_fds(read("peer")?)?;
     Config::new()
@@ -50,6 +51,7 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
         .retain(|file| file.package() == "levada.v1.cluster");
     Config::new()
         .bytes(["."])
+        .btree_map([".levada.v1.cluster.HealthGossip"])
         .extern_path(".levada.v1.Outcome", "::levada_engine::proto::Outcome")
         .out_dir(&router)
         .compile_fds(files)?;

@@ -301,6 +301,7 @@ impl Machine {
             master_keys: self.tls.is_some().then_some(master_keys),
             tier: self.tier.clone(),
             on_start_phase: Arc::new(|_| {}),
+            checks_timelines: true,
         }
     }
 

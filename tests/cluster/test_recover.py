@@ -2,19 +2,15 @@
 
 import hashlib
 import json
-import os
-import re
 import shutil
-import signal
 import subprocess
-from contextlib import suppress
 
 import pytest
-from support import panics
+from support import walk
 from support.aws import arn_of, client, receive_all, sqs_client
 from support.backups import back_up, restored
 from support.firehose import kinesis_stream
-from support.nodes import ROOT, Cluster, binary
+from support.nodes import Cluster, binary
 from support.operate import address, eventually, levada, refused
 from support.s3_server import S3Server
 from support.tiering import Stream, TieredCluster
@@ -260,37 +256,14 @@ def test_an_interrupted_recovery_can_be_repeated(stopped, tmp_path):
 
 
 def test_the_runbook(tmp_path):
-    page = (ROOT / "docs/operations/lost-majority.md").read_text()
-    sqs = "curl -sf --retry 5 http://127.0.0.1:{} -d QueueUrl=http://127.0.0.1:4566/000000000000/orders -d 'Action={}'"
     steps = [
         "scripts/cluster up",
         "scripts/cluster kill 3",
-        sqs.format(4567, "CreateQueue&QueueName=orders"),
-        sqs.format(4567, "SendMessage&MessageBody=survived"),
+        walk.sqs(4567, "CreateQueue&QueueName=orders"),
+        walk.sqs(4567, "SendMessage&MessageBody=survived"),
         "scripts/cluster kill 2",
-        *re.findall(r"^```sh\n(.*?)^```$", page, re.MULTILINE | re.DOTALL),
+        *walk.blocks("docs/operations/lost-majority.md"),
         "kill -9 %1",
-        sqs.format(4568, "ReceiveMessage&WaitTimeSeconds=20"),
+        walk.sqs(4568, "ReceiveMessage&WaitTimeSeconds=20"),
     ]
-    script = re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda port: str(int(port[0]) + PORT_OFFSET), "\n".join(steps))
-    script = script.replace("scripts/cluster", str(ROOT / "scripts/cluster"))
-    (tmp_path / "levada").symlink_to(binary())
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("LEVADA_")} | {
-        "LEVADA_BIN": str(binary()),
-        "LEVADA_CLUSTER_DIR": str(tmp_path / "target/cluster"),
-        "LEVADA_PORT_OFFSET": str(PORT_OFFSET),
-        "LEVADA_PARTITIONS": "6",
-        "LEVADA_ENDPOINT": f"http://127.0.0.1:{4566 + PORT_OFFSET}",
-        "PATH": f"{tmp_path}{os.pathsep}{os.environ['PATH']}",
-    }
-    output = panics.watch(tmp_path / "output")
-    with output.open("wb") as log:
-        options = {"cwd": tmp_path, "env": environment, "stdout": log, "stderr": log}
-        shell = subprocess.Popen(["bash", "-euxc", script], start_new_session=True, **options)
-        try:
-            code = shell.wait(300)
-        finally:
-            with suppress(ProcessLookupError):
-                os.killpg(shell.pid, signal.SIGKILL)
-            subprocess.run([ROOT / "scripts/cluster", "down"], check=False, **options)
-    assert code == 0 and "<Body>survived</Body>" in output.read_text(), output.read_text()[-4_000:]
+    assert "<Body>survived</Body>" in walk.walk(steps, tmp_path, PORT_OFFSET)

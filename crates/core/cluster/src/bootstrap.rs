@@ -16,52 +16,25 @@ use bytes::Bytes;
 use levada_engine::FORMAT;
 use levada_router::method::{self, malformed};
 use levada_router::proto;
-use levada_rpc::{Class, Peers, RemoteError};
+use levada_rpc::{Class, Peer, Peers, RemoteError};
 use levada_storage::DataDir;
 use levada_types::{NodeId, boxed};
 use prost::Message as _;
-use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
+
+use crate::stored_membership::Membership;
 
 /// Time-out of one request.
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between two rounds of requests: there is no other way to learn that a process has started to listen.
 const ASK_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a node's directory holds of its cluster, in `node.json`.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Membership {
-    /// How many partitions there are, the catalog included.
-    pub partitions: u32,
-    /// Peer addresses by node number.
-    pub members: BTreeMap<u64, String>,
-    /// This node founded the cluster, and initializes each group that is not initialized yet.
-    pub founder: bool,
-    /// This node joined an existing cluster: it has copies only of the partitions that the catalog gives it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub joined: bool,
-    /// When the node was taken out of the cluster, in milliseconds since the epoch. It takes no part in it any more.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub removed_at: Option<u64>,
-    /// The newest partition format that all initial members support. None if one of them predates 0.3.0.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub initial_format: Option<u32>,
-}
-
-impl Membership {
-    /// Peer addresses by node.
-    pub fn members(&self) -> BTreeMap<NodeId, String> {
-        self.members
-            .iter()
-            .map(|(id, address)| (NodeId(*id), address.clone()))
-            .collect()
-    }
-}
-
 /// The node's membership as its directory has it.
 pub struct Bootstrap {
     node: NodeId,
-    address: String,
+    /// Distinguishes this process from others with the same node ID.
+    pub(crate) process: u64,
+    pub(crate) address: String,
     peers: Peers,
     dir: Mutex<DataDir>,
     adopted: Notify,
@@ -80,6 +53,7 @@ impl Bootstrap {
     ) -> Self {
         Self {
             node: dir.node_id(),
+            process: rand::random::<u64>().max(1),
             address,
             peers,
             dir: Mutex::new(dir),
@@ -101,28 +75,27 @@ impl Bootstrap {
     /// The cluster's number and the stored membership, if this node belongs to a cluster.
     pub fn membership(&self) -> Result<Option<(u64, Membership)>, String> {
         let dir = self.dir();
-        let file = dir.node();
-        let Some(cluster) = file.cluster_id else {
-            return Ok(None);
-        };
-        let membership = serde_json::from_str(&file.members).map_err(|e| {
-            format!(
-                "{}: invalid member list in node.json: {e}",
-                dir.path().display()
-            )
-        })?;
-        Ok(Some((cluster, membership)))
+        Membership::of(dir.node()).map_err(|e| format!("{}: {e}", dir.path().display()))
     }
 
-    /// Stores the membership durably.
-    pub fn store(&self, cluster: u64, membership: &Membership) -> Result<(), String> {
-        let text = serde_json::to_string(membership).map_err(|e| e.to_string())?;
-        self.dir()
-            .set_cluster(cluster, &text)
-            .map_err(|e| e.to_string())?;
+    fn store(&self, cluster: u64, membership: &Membership) -> Result<(), String> {
+        membership.store(cluster, &mut self.dir())?;
         self.identity
             .store(cluster, std::sync::atomic::Ordering::Release);
         Ok(())
+    }
+
+    /// Changes the stored membership atomically, and returns the result.
+    pub(crate) fn update(
+        &self,
+        change: impl FnOnce(&mut Membership),
+    ) -> Result<Membership, String> {
+        let mut dir = self.dir();
+        let stored = Membership::of(dir.node())?;
+        let (cluster, mut membership) = stored.ok_or("this node has not joined a cluster")?;
+        change(&mut membership);
+        membership.store(cluster, &mut dir)?;
+        Ok(membership)
     }
 
     /// Waits until this node belongs to a cluster. Founds one or joins one if that is its part.
@@ -185,8 +158,7 @@ impl Bootstrap {
             members,
             founder: true,
             initial_format,
-            joined: false,
-            removed_at: None,
+            ..Membership::default()
         };
         self.store(cluster, &membership)?;
         tracing::info!(
@@ -230,19 +202,7 @@ impl Bootstrap {
     }
 
     pub(crate) async fn hello(&self, address: &str) -> Option<proto::HelloReply> {
-        let hello = proto::HelloRequest {
-            node: self.node.0,
-            address: self.address.clone(),
-            cluster: 0,
-        };
-        let body = hello.encode_to_vec().into();
-        let reply = self
-            .peers
-            .get(address)
-            .call(Class::Request, method::HELLO, 0, body, ASK_TIMEOUT)
-            .await
-            .ok()?;
-        let reply = proto::HelloReply::decode(reply).ok()?;
+        let reply = identify(&self.peers.get(address)).await?;
         // A host name may still resolve to an old address, where another node is by now.
         if reply.address.is_empty() || reply.address == address {
             return Some(reply);
@@ -299,10 +259,8 @@ impl Bootstrap {
         let membership = Membership {
             partitions: reply.partitions,
             members,
-            founder: false,
             joined: true,
-            initial_format: None,
-            removed_at: None,
+            ..Membership::default()
         };
         self.store(reply.cluster, &membership)?;
         tracing::info!(
@@ -355,6 +313,7 @@ impl Bootstrap {
             format: Some(FORMAT),
             initial_format: membership.initial_format,
             address: self.address.clone(),
+            process: self.process,
         };
         Ok(reply.encode_to_vec().into())
     }
@@ -388,9 +347,7 @@ impl Bootstrap {
             partitions: request.partitions,
             initial_format: request.initial_format,
             members,
-            founder: false,
-            joined: false,
-            removed_at: None,
+            ..Membership::default()
         };
         self.store(request.cluster, &membership)?;
         self.adopted.notify_one();
@@ -399,6 +356,12 @@ impl Bootstrap {
             cluster: request.cluster,
         })
     }
+}
+
+/// Asks a process who it is. No version reads the request's body.
+pub(crate) async fn identify(peer: &Peer) -> Option<proto::HelloReply> {
+    let reply = peer.call(Class::Request, method::HELLO, 0, Bytes::new(), ASK_TIMEOUT);
+    proto::HelloReply::decode(reply.await.ok()?).ok()
 }
 
 enum Survey {

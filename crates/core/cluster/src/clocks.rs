@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::Cluster;
 use crate::health::Health;
+use crate::isolation::CONFIRMATION_DELAY;
 
 /// Interval between two rounds of samples.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -43,8 +44,12 @@ pub async fn compare_clocks(cluster: Cluster) {
         tokio::time::sleep(INTERVAL_MIN).await;
         // A new verdict is checked at once: the samples may predate a jump of all clocks.
         if clock.verified().is_some() && clock.is_skewed() == was_skewed {
+            let interval = match state.health.is_undecided() {
+                true => CONFIRMATION_DELAY,
+                false => INTERVAL,
+            };
             // Either result starts the next round.
-            let _ = tokio::time::timeout(INTERVAL, clock.wait_for_jump()).await;
+            let _ = tokio::time::timeout(interval, clock.wait_for_jump()).await;
         }
     }
 }

@@ -6,13 +6,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use levada_router::{AskSpace, CatalogChange, Duties, Router, Watcher, method};
-use levada_types::NodeId;
+use levada_types::{NodeId, PartitionId};
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::backup::{self, Cuts, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
-use crate::{leader_transfer, local_copies, membership, removal, report};
+use crate::{leader_transfer, local_copies, membership, rejoin, removal, report};
 
 /// A node's handle on the cluster that it is part of; cheap to clone.
 #[derive(Clone)]
@@ -137,6 +137,31 @@ impl Cluster {
         async move {
             state.gone.cancelled().await;
             removal::farewell(node, state.removed.borrow().unwrap_or(0))
+        }
+    }
+
+    /// Records the result of this node's periodic readiness check, for its reports and its log.
+    pub fn record_readiness(&self, result: Result<(), String>) {
+        self.state.health.own().record_readiness(result);
+    }
+
+    /// The partitions whose local replica is behind and makes no progress.
+    pub fn stuck_replicas(&self) -> Vec<PartitionId> {
+        self.state.health.own().stuck()
+    }
+
+    /// Looks for data that was set aside with acknowledged writes, and returns whether there is any. Blocks the thread.
+    pub fn find_diverged_data(&self) -> bool {
+        match rejoin::find_diverged(&self.state.data_dir) {
+            Ok(diverged) => {
+                let is_found = !diverged.is_empty();
+                self.state.health.own().diverged = diverged;
+                is_found
+            }
+            Err(error) => {
+                tracing::warn!(%error, "failed to list the data directory; will retry");
+                true
+            }
         }
     }
 

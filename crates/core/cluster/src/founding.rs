@@ -15,8 +15,9 @@ use levada_router::{REQUEST_TIMEOUT, RouteError, Router};
 use levada_types::PartitionId;
 
 use crate::Cluster;
-use crate::bootstrap::{Bootstrap, Membership};
+use crate::bootstrap::Bootstrap;
 use crate::membership::adopt_members;
+use crate::stored_membership::Membership;
 use crate::{formats, report};
 
 /// The delay before a retry, unless the catalog changes first.
@@ -98,6 +99,15 @@ async fn try_settle(
     router.catch_up_catalog().await?;
     if !router.is_created() && (membership.founder || router.catalog().group().is_leader()) {
         create(cluster, membership, initial_values).await?;
+    }
+    for (node, address) in router.members().moved() {
+        let listed = router.catalog().read(|c| c.member(*node).cloned());
+        if let Some(mut row) = listed.filter(|row| row.peer_address != *address) {
+            row.peer_address.clone_from(address);
+            if router.change(set_member(row)).await?.is_err() {
+                return Ok(false);
+            }
+        }
     }
     let Some(listed) = router.catalog().read(|c| c.member(router.node()).cloned()) else {
         // The cluster does not exist yet, or this node was replaced.

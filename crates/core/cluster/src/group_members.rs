@@ -41,6 +41,14 @@ pub(crate) async fn follow_catalog(router: Router, route: Arc<Route>, group: Arc
 async fn change_members(router: &Router, group: &Group) -> bool {
     let status = group.status();
     let partition = group.id();
+    let mut moved = router.members().moved().clone();
+    moved.retain(|node, new| status.addresses.get(node).is_some_and(|old| old != new));
+    if !moved.is_empty() && !status.changing {
+        if let Err(error) = group.set_addresses(moved).await {
+            tracing::warn!(%partition, %error, "failed to update the members' addresses; will retry");
+        }
+        return false;
+    }
     match next_step(router, &status) {
         Some((_, step)) if step == Step::default() && !status.changing => return true,
         Some(_) => {}

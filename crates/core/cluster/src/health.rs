@@ -11,6 +11,9 @@ use levada_router::{Router, proto};
 use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
+use crate::isolation::Isolation;
+use crate::own_health::{OwnHealth, voting_indexes};
+
 /// The state of automatic repair, as one node sees it.
 #[derive(Clone, Debug, Default)]
 pub struct RepairStatus {
@@ -22,12 +25,15 @@ pub struct RepairStatus {
     pub disk_full: BTreeSet<NodeId>,
     /// Partitions that have fewer live voters than the replication factor.
     pub under_replicated: BTreeSet<PartitionId>,
+    /// What each reachable member reports about itself. Version 0.3.0 reports nothing.
+    pub members: BTreeMap<NodeId, proto::MemberHealth>,
 }
 
 /// The results of the probes.
 pub(crate) struct Health {
     repair_after: Option<Duration>,
     rounds: Mutex<Rounds>,
+    own: Mutex<OwnHealth>,
 }
 
 struct Rounds {
@@ -37,6 +43,9 @@ struct Rounds {
     local: Vec<u32>,
     /// The same, according to the peers. The catalog cannot tell, as it lists a replica before that is complete.
     remote: BTreeSet<u32>,
+    /// What the peers reported about themselves.
+    peers: BTreeMap<NodeId, proto::MemberHealth>,
+    isolation: Isolation,
 }
 
 impl Health {
@@ -46,11 +55,23 @@ impl Health {
             last_at: Instant::now(),
             local: Vec::new(),
             remote: BTreeSet::new(),
+            peers: BTreeMap::new(),
+            isolation: Isolation::default(),
         });
         Self {
             repair_after,
             rounds,
+            own: Mutex::default(),
         }
+    }
+
+    pub(crate) fn own(&self) -> MutexGuard<'_, OwnHealth> {
+        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the next round of probes should follow soon, to confirm that a member is isolated.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.lock().isolation.is_undecided()
     }
 
     fn lock(&self) -> MutexGuard<'_, Rounds> {
@@ -69,8 +90,16 @@ impl Health {
 
     /// This node's response to a probe.
     pub(crate) fn gossip(&self, router: &Router) -> proto::HealthGossip {
+        let members = router.members().all().into_keys();
+        let unreachable = members.filter(|node| !router.is_healthy(Some(*node)));
+        let unreachable = unreachable.map(|node| node.0).collect();
+        let applied = self.own().applied.clone();
+        let own = self.own().report(router);
         let rounds = self.lock();
         proto::HealthGossip {
+            unreachable,
+            applied,
+            own: Some(own),
             suspects: rounds.detector.observations().iter().map(encode).collect(),
             under_replicated: rounds.local.clone(),
             disk_full: router.is_disk_full(),
@@ -87,6 +116,9 @@ impl Health {
         for (node, gossip) in responses {
             router.members().set_stopping(*node, gossip.is_stopping);
         }
+        self.record_isolation(router, responses);
+        let indexes = voting_indexes(router);
+        self.own().record_round(indexes, responses);
         let full = responses.iter().filter(|(_, gossip)| gossip.disk_full);
         router
             .members()
@@ -103,6 +135,8 @@ impl Health {
                 .record_round(&peers, observations.collect(), elapsed);
             let remote = responses.values().flat_map(|g| &g.under_replicated);
             rounds.remote = remote.copied().collect();
+            let own = responses.iter().map(|(n, g)| Some((*n, g.own.clone()?)));
+            rounds.peers = own.flatten().collect();
             live.retain(|node| !rounds.detector.is_unreachable(*node));
         }
         let local = under_replicated(router, &live);
@@ -119,7 +153,27 @@ impl Health {
         }
     }
 
+    fn record_isolation(&self, router: &Router, responses: &BTreeMap<NodeId, proto::HealthGossip>) {
+        let (me, members) = (router.node(), router.members());
+        let count = members.count();
+        let isolated = self.lock().isolation.record_round(me, count, responses);
+        match (members.isolated().contains(&me), isolated.contains(&me)) {
+            (false, true) => tracing::error!(
+                "no member can connect to this node's peer port; transferring leadership. Check firewalls and DNS"
+            ),
+            (true, false) => tracing::info!("the members can connect to this node again"),
+            _ => {}
+        }
+        members.set_isolated(isolated);
+    }
+
     pub(crate) fn repair_status(&self, router: &Router) -> RepairStatus {
+        let mut members = self.lock().peers.clone();
+        members.insert(router.node(), self.own().report(router));
+        let is_stuck = |node: &NodeId, partition: PartitionId| {
+            let health = members.get(node);
+            health.is_some_and(|health| health.stuck.contains(&partition.0))
+        };
         let mut under_replicated: BTreeSet<PartitionId> = {
             let rounds = self.lock();
             let reported = rounds.remote.iter().chain(&rounds.local);
@@ -128,7 +182,9 @@ impl Health {
         let full = router.full_members();
         for route in router.routes() {
             let mut live = router.set_of(route.partition());
-            live.retain(|node| router.is_healthy(Some(*node)));
+            live.retain(|node| {
+                router.is_healthy(Some(*node)) && !is_stuck(node, route.partition())
+            });
             // A full node is paused only while the others form a majority.
             let paused = live.iter().filter(|node| full.contains(node)).count();
             if 2 * paused < live.len() {
@@ -143,6 +199,7 @@ impl Health {
             dead: self.dead(),
             disk_full: full,
             under_replicated,
+            members,
         }
     }
 }

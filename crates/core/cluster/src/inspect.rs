@@ -16,8 +16,8 @@ use levada_storage::{
 };
 use levada_types::{NodeId, PartitionId};
 
-use crate::bootstrap::Membership;
-use crate::removal;
+use crate::stored_membership::Membership;
+use crate::{rejoin, removal};
 
 /// Below this much free space, in bytes, an operator is warned.
 const FREE_SPACE_LOW_BYTES: u64 = 1024 * 1024 * 1024;
@@ -114,6 +114,12 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
         Err(error) => return vec![Finding::problem(error.to_string())],
     };
     let mut findings = vec![judge_node(&node), judge_encryption(&node)];
+    for diverged in rejoin::find_diverged(dir).unwrap_or_default() {
+        findings.push(Finding::problem(format!(
+            "{} has acknowledged writes that the cluster lacks or may lack; see docs/operations/disk-faults.md to recover them",
+            diverged.path
+        )));
+    }
     match Space::of(dir) {
         Ok(space) => findings.push(judge_space(space.free_bytes, "disk")),
         Err(error) => findings.push(Finding::problem(format!(
@@ -155,6 +161,10 @@ fn judge_node(node: &NodeFile) -> Finding {
             removed_at: Some(at),
             ..
         }) => Finding::problem(removal::farewell(id, at)),
+        Ok(Membership {
+            fenced: Some(fenced),
+            ..
+        }) => Finding::problem(rejoin::waiting_message(&fenced)),
         Ok(membership) => Finding::fine(format!(
             "{id} of cluster {cluster:016x}, {} members, {} partitions",
             membership.members.len(),

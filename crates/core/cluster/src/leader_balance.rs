@@ -57,7 +57,8 @@ pub async fn balance_leaders(router: Router) {
         // The previous leader may be full or stopping, which this node learns only from its next probe.
         let is_passive = router.passive().contains(&router.node());
         led.retain(|group| is_passive || rounds_led[&group.id()] >= ROUNDS_LED_MIN);
-        let limit = if router.is_disk_full() {
+        let is_isolated = router.members().isolated().contains(&router.node());
+        let limit = if router.is_disk_full() || is_isolated {
             led.len()
         } else {
             HANDED_OVER_AT_ONCE

@@ -35,6 +35,9 @@ pub(crate) fn can_lead(router: &Router, group: &Group, node: NodeId) -> Result<(
     if router.members().stopping().contains(&node) {
         return Err(format!("{node} is shutting down"));
     }
+    if router.members().isolated().contains(&node) {
+        return Err(format!("{node} cannot reach a majority of the members"));
+    }
     // An election needs prompt syncs on a majority. Without them, a transfer would leave the partition without a leader.
     if !router.members().stalled().is_disjoint(&status.voters) {
         let is_responsive = |voter: NodeId| {

@@ -4,8 +4,10 @@
 //! `bootstrap`, `admission` and `founding`. On the catalog's leader, `membership` and `replica_placement` write to the
 //! catalog who the members are and where copies should be. On every node, `local_copies` opens copies and gives them
 //! away, and `group_members` changes the Raft groups that the node leads to the voters that they should have.
+//! `addresses` and `timelines` keep out copied and reverted data directories, and `rejoin` replaces a reverted one.
 //! Operators' requests come through the [`Operator`].
 
+mod addresses;
 mod admission;
 pub mod backup;
 mod bootstrap;
@@ -17,19 +19,25 @@ mod founding;
 mod group_members;
 mod health;
 mod inspect;
+mod isolation;
 mod leader_balance;
 mod leader_transfer;
 mod links;
 mod local_copies;
 mod membership;
 mod operations;
+mod own_health;
+pub mod rejoin;
 mod removal;
 mod replica_placement;
 mod report;
 mod start_error;
+mod stored_membership;
+mod timelines;
 
+pub use addresses::readdress;
 pub use admission::answer_join;
-pub use bootstrap::{Bootstrap, Membership};
+pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
 pub use cluster::{Cluster, State};
 pub use disk_watch::watch_disk;
@@ -39,6 +47,7 @@ pub use health::RepairStatus;
 pub use inspect::{Finding, IN_CLEAR, Severity, inspect, judge_space};
 pub use leader_balance::balance_leaders;
 pub use leader_transfer::hand_all_over;
+pub use levada_router::proto::MemberHealth;
 pub use levada_storage::master;
 pub use links::watch_members;
 pub use local_copies::{begin_copy, keep_copies};
@@ -47,3 +56,5 @@ pub use operations::{OperationError, Operator};
 pub use removal::{answer_standing, empty_directory, farewell, watch_standing};
 pub use report::{ClusterReport, NodeReport, PartitionReport};
 pub use start_error::StartError;
+pub use stored_membership::{Fenced, Membership};
+pub use timelines::{start_timeline, store_timelines, wait_for_verdicts};

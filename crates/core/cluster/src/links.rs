@@ -10,7 +10,7 @@ use levada_rpc::PeerState;
 use tokio_util::sync::DropGuard;
 
 use crate::Cluster;
-use crate::bootstrap::{Bootstrap, Membership};
+use crate::bootstrap::Bootstrap;
 
 /// While a peer is missing, elections for the partitions that it led are triggered up to this often: the first
 /// candidate may lack an entry, or the lease of a silent leader may still hold. After that only the usual election
@@ -21,11 +21,7 @@ const ELECTION_PAUSE: Duration = Duration::from_millis(100);
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Watches the link to every member, and stores the members when they change.
-pub async fn watch_members(
-    cluster: Cluster,
-    bootstrap: Arc<Bootstrap>,
-    mut membership: Membership,
-) {
+pub async fn watch_members(cluster: Cluster, bootstrap: Arc<Bootstrap>) {
     let router = cluster.router.clone();
     let members_changed = &cluster.state.members_changed;
     let mut watched: BTreeMap<String, DropGuard> = BTreeMap::new();
@@ -60,17 +56,17 @@ pub async fn watch_members(
         });
         let now: BTreeMap<u64, String> = members.iter().map(|(n, a)| (n.0, a.clone())).collect();
         let partitions = u32::try_from(router.partition_count()).unwrap_or(u32::MAX);
-        if now != membership.members || partitions != membership.partitions {
+        let stored = bootstrap.update(|membership| {
             membership.members = now;
             membership.partitions = partitions;
-            if let Err(error) = bootstrap.store(router.members().cluster(), &membership) {
-                tracing::error!(error, "failed to save the member list");
-            }
+        });
+        if let Err(error) = stored {
+            tracing::error!(error, "failed to save the member list");
         }
         router.look_at_health();
         if watched
             .keys()
-            .all(|address| membership.members.values().any(|at| at == address))
+            .all(|address| members.values().any(|at| at == address))
         {
             members_changed.notified().await;
         } else {

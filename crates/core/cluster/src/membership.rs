@@ -96,17 +96,17 @@ pub async fn see_changes_through(cluster: Cluster) {
 /// The members that the catalog names; `None` while this node knows an address that the catalog does not name yet. A
 /// founder before 0.3.0 writes the members one by one, and one that is not written yet must not be taken for removed.
 pub(crate) fn catalog_members(router: &Router) -> Option<BTreeMap<NodeId, String>> {
+    let moved = router.members().moved();
     let rows: BTreeMap<_, _> = router.catalog().read(|catalog| {
-        catalog
-            .members()
-            .map(|m| (NodeId(m.node), m.peer_address.clone()))
+        let rows = catalog.members().map(|m| (NodeId(m.node), &m.peer_address));
+        rows.map(|(node, at)| (node, moved.get(&node).unwrap_or(at).clone()))
             .collect()
     });
     let known = router.members().all();
     let left = |node: &NodeId| router.catalog().read(|c| c.former_member(*node).is_some());
-    let complete = known
-        .iter()
-        .all(|(node, address)| rows.values().any(|named| named == address) || left(node));
+    let complete = known.iter().all(|(node, address)| {
+        rows.contains_key(node) || rows.values().any(|named| named == address) || left(node)
+    });
     (complete && !rows.is_empty()).then_some(rows)
 }
 

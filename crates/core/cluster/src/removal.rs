@@ -19,7 +19,8 @@ use levada_types::NodeId;
 use prost::Message as _;
 use tokio::time::Instant;
 
-use crate::bootstrap::{Bootstrap, Membership};
+use crate::bootstrap::Bootstrap;
+use crate::stored_membership::Membership;
 use crate::{Cluster, StartError};
 
 /// How often a node asks while it knows no leader of the catalog, or has learned that it was taken out.
@@ -85,27 +86,17 @@ fn standing_of(router: &Router, request: &proto::StandingRequest) -> proto::Stan
 }
 
 /// Waits until this node is taken out of the cluster, then stores that and cancels `State::gone`.
-pub async fn watch_standing(
-    cluster: Cluster,
-    bootstrap: Arc<Bootstrap>,
-    configured: Vec<String>,
-    membership: Membership,
-) {
+pub async fn watch_standing(cluster: Cluster, bootstrap: Arc<Bootstrap>, configured: Vec<String>) {
     let (router, state) = (&cluster.router, &cluster.state);
     let at = ask_until_removed(&cluster, &configured).await;
     state.removed.send_replace(Some(at));
     tracing::warn!("{}", farewell(router.node(), at));
-    let gone = Membership {
-        removed_at: Some(at),
-        members: router
-            .members()
-            .all()
-            .into_iter()
-            .map(|(n, a)| (n.0, a))
-            .collect(),
-        ..membership
-    };
-    if let Err(error) = bootstrap.store(router.members().cluster(), &gone) {
+    let stored = bootstrap.update(|membership| {
+        membership.removed_at = Some(at);
+        let members = router.members().all().into_iter();
+        membership.members = members.map(|(node, at)| (node.0, at)).collect();
+    });
+    if let Err(error) = stored {
         tracing::error!(
             error,
             "failed to record this node's removal from the cluster"

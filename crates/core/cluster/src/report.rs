@@ -66,6 +66,8 @@ pub struct NodeReport {
     pub disk_free_bytes: u64,
     /// Size of that file system, in bytes.
     pub disk_total_bytes: u64,
+    /// Its readiness, stuck replicas, connections and diverged data.
+    pub health: proto::MemberHealth,
 }
 
 /// One partition, as its leader knows it.
@@ -208,6 +210,7 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
             .collect(),
         workers_paused: state.workers_paused.load(Ordering::Relaxed),
         signing_percent: state.signing_percent.get().map_or(0, |read| read()),
+        health: Some(state.health.gossip(router)),
         ..clocks_of_this_node(router)
     }
 }
@@ -362,6 +365,7 @@ fn add_reply(
         disk_stalled: reply.disk_stalled,
         disk_free_bytes: reply.disk_free_bytes,
         disk_total_bytes: reply.disk_total_bytes,
+        health: reply.health.and_then(|h| h.own).unwrap_or_default(),
     }
 }
 

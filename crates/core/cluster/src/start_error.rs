@@ -26,6 +26,9 @@ pub enum StartError {
     /// The node was taken out of its cluster.
     #[error("{0}")]
     Removed(String),
+    /// The directory belongs to a member at another address, or to a member that is already running.
+    #[error("{0}")]
+    Address(String),
     /// The node could not be put together.
     #[error("{0}")]
     Failed(String),

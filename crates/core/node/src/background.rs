@@ -4,19 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use levada_broker::{Broker, TIERING_TASK, keep_streams, keep_topics, run_tiering};
+use levada_broker::{TIERING_TASK, keep_streams, keep_topics, run_tiering};
 use levada_cluster::{
-    Bootstrap, Cluster, Membership, Own, balance_leaders, begin_copy, compare_clocks, keep_copies,
-    keep_formats, see_changes_through, settle, watch_members, watch_standing,
+    Cluster, Membership, Own, balance_leaders, begin_copy, compare_clocks, keep_copies,
+    keep_formats, see_changes_through, settle, store_timelines, watch_disk, watch_members,
+    watch_standing,
 };
-use levada_replica::Group;
+use levada_replica::{Blocking, Group};
 use levada_router::{
     Router, compact_blocks, measure_loads, recover_paused_replicas, watch_health, watch_space,
 };
-use levada_types::PartitionId;
 
 use crate::environment::Environment;
+use crate::node::Node;
 use crate::options::{NodeOptions, RepairOptions};
+use crate::readiness::{Readiness, missing_replicas};
 
 /// Limit of bytes of proposals after the last checkpoints, of all partitions together: about what a restart replays.
 const UNCHECKPOINTED_BYTES: u64 = 64 * 1024 * 1024;
@@ -31,16 +33,33 @@ const RELEASE_EVERY: Duration = Duration::from_millis(250);
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(100);
 /// The first pause is short, because a single node elects itself within milliseconds.
 const CATCH_UP_PAUSE_MIN: Duration = Duration::from_millis(2);
+/// The interval at which the node checks its own readiness.
+const READINESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which the node checks whether diverged data is still there.
+const DIVERGED_DATA_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Starts all tasks. `caught_up` is set when this node holds what the others had acknowledged when it started.
+/// Starts all tasks.
 pub(crate) fn start(
     environment: &Environment,
     options: &NodeOptions,
-    (broker, cluster, router): (Broker, Cluster, Router),
-    bootstrap: &Arc<Bootstrap>,
+    node: &Node,
     membership: &Membership,
-    caught_up: Arc<AtomicBool>,
 ) {
+    let (broker, cluster, router) = (node.broker(), node.cluster.clone(), node.router.clone());
+    let (bootstrap, caught_up) = (&node.bootstrap, node.readiness.caught_up.clone());
+    let disk = (router.clone(), node.storage.log.clone());
+    router.supervise("disk-health", &disk, |(router, log)| {
+        watch_disk(router, log)
+    });
+    if router.members().peers().roster().is_checked() {
+        router.supervise("timelines", &disk, |(router, log)| {
+            store_timelines(router.members().peers().clone(), log)
+        });
+    }
+    let checks = (cluster.clone(), node.readiness.clone());
+    router.supervise("readiness", &checks, check_readiness);
+    let diverged = (cluster.clone(), environment.host.blocking);
+    router.supervise("diverged-data", &diverged, watch_diverged_data);
     for route in router.routes() {
         watch_health(&router, route.clone());
         if let Some(group) = route.group() {
@@ -51,8 +70,8 @@ pub(crate) fn start(
     router.supervise("replicas", &cluster, keep_copies);
     router.supervise("load", &router, measure_loads);
     let member = (cluster.clone(), bootstrap.clone(), membership.clone());
-    router.supervise("members", &member, |(cluster, bootstrap, membership)| {
-        watch_members(cluster, bootstrap, membership)
+    router.supervise("members", &member, |(cluster, bootstrap, _)| {
+        watch_members(cluster, bootstrap)
     });
     router.supervise("heartbeats", &router, beat);
     router.supervise("checkpoints", &router, checkpoint);
@@ -70,13 +89,9 @@ pub(crate) fn start(
     router.supervise(TIERING_TASK, &broker, run_tiering);
     router.supervise("topics", &broker, keep_topics);
     let configured = options.members.clone();
-    router.supervise(
-        "removal",
-        &member,
-        move |(cluster, bootstrap, membership)| {
-            watch_standing(cluster, bootstrap, configured.clone(), membership)
-        },
-    );
+    router.supervise("removal", &member, move |(cluster, bootstrap, _)| {
+        watch_standing(cluster, bootstrap, configured.clone())
+    });
     let (dir, space) = (options.data_dir.clone(), environment.space.clone());
     router.supervise("disk-space", &router, move |router| {
         watch_space(router, dir.clone(), space.clone())
@@ -94,6 +109,25 @@ pub(crate) fn start(
             settle(cluster, bootstrap, membership, own.clone(), values.clone())
         },
     );
+}
+
+async fn check_readiness((cluster, readiness): (Cluster, Readiness)) {
+    loop {
+        cluster.record_readiness(readiness.ready());
+        tokio::time::sleep(READINESS_INTERVAL).await;
+    }
+}
+
+/// Ends when there is no such data, because it appears only at a start.
+async fn watch_diverged_data((cluster, blocking): (Cluster, Blocking)) {
+    loop {
+        let cluster = cluster.clone();
+        let is_found = blocking.run(move || cluster.find_diverged_data()).await;
+        if matches!(is_found, Ok(false)) {
+            return;
+        }
+        tokio::time::sleep(DIVERGED_DATA_INTERVAL).await;
+    }
 }
 
 async fn beat(router: Router) {
@@ -126,23 +160,6 @@ async fn catch_up(router: Router, caught_up: Arc<AtomicBool>, repair: RepairOpti
     let bytes_per_s = u64::from(repair.mib_per_sec) << 20;
     router.replicas().receive_limit.limit_moves(bytes_per_s);
     caught_up.store(true, Ordering::Relaxed);
-}
-
-/// The number of partitions assigned to this node in which it is still catching up, or is neither a voter nor, for the
-/// catalog, a learner.
-pub(crate) fn missing_replicas(router: &Router) -> usize {
-    let node = router.node();
-    let is_member = |group: Arc<Group>| {
-        let status = group.status();
-        status.voters.contains(&node)
-            || (group.id() == PartitionId::CATALOG && status.learners.contains(&node))
-    };
-    let mut routes = router.routes();
-    routes.retain(|route| {
-        router.is_assigned(route.partition()) != Some(false)
-            && !route.serving_group().is_some_and(is_member)
-    });
-    routes.len()
 }
 
 /// Writes checkpoints when a restart would have much to replay, or when old entries keep the log's files from being

@@ -8,7 +8,7 @@ use levada_cluster::StartError;
 use levada_replica::Host;
 use levada_router::AskSpace;
 use levada_router::tier::TierOptions;
-use levada_rpc::Transport;
+use levada_rpc::{PeerOptions, Transport};
 use levada_storage::{
     BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore, MasterKeys, Seal,
     Space,
@@ -77,6 +77,8 @@ pub struct Environment {
     pub tier: Option<TierOptions>,
     /// Called when startup enters a phase or makes progress in it.
     pub on_start_phase: Arc<dyn Fn(StartPhase) + Send + Sync>,
+    /// Cleared only by the simulator, for a node that speaks the peer protocol of version 0.3.0.
+    pub checks_timelines: bool,
 }
 
 impl Default for Environment {
@@ -89,6 +91,7 @@ impl Default for Environment {
             master_keys: None,
             tier: None,
             on_start_phase: Arc::new(|_| {}),
+            checks_timelines: true,
         }
     }
 }
@@ -99,6 +102,13 @@ impl Environment {
         Self {
             open_stores: Arc::new(|paths| open_on_disk(paths, 0)),
             ..Self::default()
+        }
+    }
+
+    pub(crate) fn peer_options(&self) -> PeerOptions {
+        PeerOptions {
+            transport: self.transport.clone(),
+            ..PeerOptions::default()
         }
     }
 }

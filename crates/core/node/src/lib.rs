@@ -11,13 +11,15 @@ mod lost_blocks;
 mod node;
 mod options;
 mod peer_server;
+mod readiness;
+mod replace_data;
 mod start;
 mod start_phase;
 mod status;
 
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
 pub use figures::NodeStats;
-pub use levada_cluster::{RepairStatus, StartError};
+pub use levada_cluster::{MemberHealth, RepairStatus, StartError};
 pub use levada_router::AskSpace;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};

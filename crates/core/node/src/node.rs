@@ -1,24 +1,20 @@
 //! One node of a cluster, from its data directory to the broker that it offers.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use levada_broker::Broker;
 use levada_cluster::{Bootstrap, Cluster, Operator, StartError, hand_all_over};
-use levada_replica::{GroupStatus, Replicas};
-use levada_router::{Route, Router};
+use levada_replica::Replicas;
+use levada_router::Router;
 use levada_storage::{BlockStore, LogStore};
-use levada_types::{NodeId, PartitionId, boxed};
+use levada_types::boxed;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::background::missing_replicas;
 use crate::environment::Environment;
 use crate::options::NodeOptions;
+use crate::readiness::Readiness;
 use crate::start;
-
-const DISK_STALLED: &str = "this node's disk has stalled; check the device and the kernel log";
 
 /// A running node.
 pub struct Node {
@@ -27,8 +23,7 @@ pub struct Node {
     pub(crate) cluster: Cluster,
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) storage: Storage,
-    /// Whether this node has caught up with the leader of every partition since its start.
-    pub(crate) caught_up: Arc<AtomicBool>,
+    pub(crate) readiness: Readiness,
     pub(crate) stop: CancellationToken,
     pub(crate) server: JoinHandle<()>,
 }
@@ -87,102 +82,35 @@ impl Node {
         self.cluster.removed()
     }
 
-    /// Whether this node leads a partition of whose voters no majority is alive. It stays the leader then, but commits
-    /// nothing.
-    fn leads_a_minority(&self, route: &Route) -> bool {
-        let led = route.led_group();
-        led.is_some_and(|group| !self.router.has_majority(&group.status().voters))
+    /// Resolves when this node was fenced, and has stored that. The process must be restarted, without a graceful shutdown.
+    pub fn fenced(&self) -> impl Future<Output = String> + Send + 'static {
+        let roster = self.router.members().peers().roster().clone();
+        let bootstrap = self.bootstrap.clone();
+        async move {
+            let reason = roster.fenced().await;
+            if let Err(error) = bootstrap.record_fence(reason) {
+                tracing::error!(error, "failed to record that this node is fenced");
+            }
+            reason.to_string()
+        }
     }
 
-    /// Whether clients can be served, and another node could be lost together with its disk: every partition has a live
-    /// leader; this node has caught up since its start, and votes in each partition by a committed change; and no
-    /// partition counts a voter that was replaced or is no member. Else why not.
+    /// Whether clients can be served, and another node could be lost together with its disk. Else why not.
     pub fn ready(&self) -> Result<(), String> {
-        let routes = self.router.routes();
-        let leaderless = routes
-            .iter()
-            .filter(|r| !r.is_healthy() || self.leads_a_minority(r));
-        let leaderless: Vec<PartitionId> = leaderless.map(|r| r.partition()).collect();
-        if self.router.is_leaving() {
-            return Err("this node is shutting down".into());
-        }
-        if self.router.is_disk_stalled() {
-            return Err(DISK_STALLED.into());
-        }
-        self.check_replication()?;
-        if !leaderless.is_empty() {
-            return Err(format!(
-                "{} of {} partitions have no reachable leader: {}",
-                leaderless.len(),
-                routes.len(),
-                names(&leaderless)
-            ));
-        }
-        if !self.replicas().clock().is_known() {
-            return Err("waiting for a majority of members whose clocks agree; check NTP, and start the members that are down".into());
-        }
-        // A replica that moves here later does not make the node unready: it is a learner, and serves no request.
-        if !self.caught_up.load(Ordering::Relaxed) {
-            return Err(match missing_replicas(&self.router) {
-                0 => "this node is still catching up with the cluster after starting".into(),
-                missing => format!("this node is waiting for its replicas of {missing} partitions"),
-            });
-        }
-        // Until it has caught up, a moved replica has no membership, or an outdated one from the log that it replays.
-        let groups: Vec<GroupStatus> = routes
-            .iter()
-            .filter_map(|route| Some(route.serving_group()?.status()))
-            .filter(|status| !status.voters.is_empty())
-            .collect();
-        let members: BTreeSet<NodeId> = self
-            .router
-            .catalog()
-            .read(|catalog| catalog.members().map(|m| NodeId(m.node)).collect());
-        // An uncommitted change may be undone by an election, and until a change of members is finished it needs the
-        // majority of the old voters, too. A voter that was replaced, or is no member, counts towards the majority but
-        // never answers.
-        let changing = |s: &&GroupStatus| {
-            !s.settled || s.has_replaced_voter() || !s.voters.is_subset(&members)
-        };
-        let changing = groups.iter().filter(changing);
-        let changing: Vec<PartitionId> = changing.map(|s| s.partition).collect();
-        if !changing.is_empty() {
-            return Err(format!(
-                "the membership of {} partitions is changing: {}",
-                changing.len(),
-                names(&changing)
-            ));
-        }
-        Ok(())
+        let result = self.readiness.ready();
+        // The other members must not hear of an earlier failure after a caller has seen a success.
+        self.cluster.record_readiness(result.clone());
+        result
     }
 
     /// Whether this node can serve the partitions that are available, even if others are not.
     pub fn serving(&self) -> Result<(), String> {
-        if self.router.is_disk_stalled() {
-            return Err(DISK_STALLED.into());
-        }
-        let members = self.router.members().all().into_keys().collect();
-        if !self.router.has_majority(&members) || !self.replicas().clock().is_known() {
-            return Err("this node cannot reach a majority of the members".into());
-        }
-        if !self.router.routes().iter().any(|route| route.is_healthy()) {
-            return Err("no partition has a reachable leader".into());
-        }
-        Ok(())
+        self.readiness.serving()
     }
 
     /// Fails while this node lacks data because its disk is or was full.
     pub fn check_replication(&self) -> Result<(), String> {
-        match (
-            self.router.is_replication_paused(),
-            self.router.is_disk_full(),
-        ) {
-            (true, true) => Err("this node's disk is full, so it has stopped replicating; \
-                free some space or enlarge the disk"
-                .into()),
-            (true, false) => Err("this node is catching up after its disk was full".into()),
-            (false, _) => Ok(()),
-        }
+        self.readiness.check_replication()
     }
 
     /// Resolves when every partition has had a leader, and this node's catalog is current.
@@ -226,15 +154,4 @@ impl Node {
             tracing::warn!("the peer listener did not stop cleanly");
         }
     }
-}
-
-/// The names of the first few, for a line of text.
-fn names(partitions: &[PartitionId]) -> String {
-    const NAMED_MAX: usize = 8;
-    let named = partitions.iter().take(NAMED_MAX).map(ToString::to_string);
-    let mut text = named.collect::<Vec<_>>().join(", ");
-    if partitions.len() > NAMED_MAX {
-        text += ", ...";
-    }
-    text
 }

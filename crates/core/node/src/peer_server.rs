@@ -9,13 +9,14 @@ use levada_cluster::{Bootstrap, answer_join, answer_standing};
 use levada_replica::is_raft_method;
 use levada_router::method::{self, NOT_A_MEMBER};
 use levada_router::{Question, Router};
-use levada_rpc::{Caller, PeerHandler, RemoteError, StreamReceiver, StreamSender};
+use levada_rpc::{Caller, PeerHandler, Peers, RemoteError, StreamReceiver, StreamSender};
 use levada_types::PartitionId;
 
 /// Answers peers. Until the node belongs to a cluster, `router` is empty and only the methods that form a cluster are
 /// answered.
 pub(crate) struct Handler {
     pub(crate) bootstrap: Arc<Bootstrap>,
+    pub(crate) peers: Peers,
     pub(crate) router: OnceLock<Router>,
 }
 
@@ -39,6 +40,10 @@ impl Handler {
 }
 
 impl PeerHandler for Handler {
+    fn peers(&self) -> Option<Peers> {
+        Some(self.peers.clone())
+    }
+
     fn call(
         &self,
         from: Caller,

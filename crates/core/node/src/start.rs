@@ -1,145 +1,69 @@
 //! Starts a node: opens its directory, waits until it belongs to a cluster, opens every replica.
-//!
-//! A member whose directory is damaged sets its contents aside and comes back as a new member, if the others have a
-//! majority without it. Otherwise it stops and says so, because what the damaged directory still holds may be needed.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use levada_broker::Broker;
-use levada_cluster::{Bootstrap, Cluster, Membership, StartError, farewell, watch_disk};
+use levada_cluster::{
+    Bootstrap, Cluster, Membership, StartError, farewell, start_timeline, wait_for_verdicts,
+};
 use levada_placement::COPIES;
-use levada_replica::{Group, ReplicaOptions, Replicas};
+use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
 use levada_router::tier::Tier;
-use levada_router::{Members, Records, Router, RouterParts, method};
-use levada_rpc::{Class, Identity, PeerOptions, PeerServer, Peers, TransportServer};
+use levada_router::{Members, Records, Router, RouterParts};
+use levada_rpc::{Identity, PeerOptions, PeerServer, Peers, Roster, TransportServer};
 use levada_storage::DataDir;
 use levada_storage::identity::DataDirError;
 use levada_types::PartitionId;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::background;
-use crate::environment::{Environment, LOCK_PAUSE, LOCK_TRIES_MAX, StorePaths, Stores};
+use crate::environment::{Environment, StorePaths, Stores};
 use crate::node::{Node, Storage};
 use crate::options::NodeOptions;
 use crate::peer_server::Handler;
+use crate::readiness::Readiness;
+use crate::replace_data::{FencedNode, anonymous_peers, replace_damaged, replace_fenced};
 use crate::start_phase::StartPhase;
 
-/// Time-out of asking another member whether there is a majority without this node.
-const SPARE_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the others are asked: after a power failure all may start at the same time.
-const SPARE_PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two rounds of requests.
-const SPARE_PAUSE: Duration = Duration::from_secs(1);
 /// A member that has been silent for this long is to be replaced as leader. It is less than a lease, so that an
 /// election can begin as soon as the lease ends; a member that is only slow keeps its leases.
 const SILENCE: Duration = Duration::from_millis(450);
+
+/// Why one attempt to start has ended.
+enum Interruption {
+    Failed(StartError),
+    /// The node must replace its data.
+    Fenced(Box<FencedNode>),
+}
+
+impl From<StartError> for Interruption {
+    fn from(error: StartError) -> Self {
+        Self::Failed(error)
+    }
+}
 
 pub(crate) async fn start(
     environment: &Environment,
     options: NodeOptions,
 ) -> Result<Node, StartError> {
     match start_once(environment, &options).await {
-        Err(StartError::Damaged(damage)) if !options.members.is_empty() => {
-            tracing::error!(damage, "this node's data directory is damaged");
-            (environment.on_start_phase)(StartPhase::WaitingForPeers);
-            if !can_be_spared(environment, &options).await {
-                return Err(StartError::Damaged(format!(
-                    "{damage}; automatic recovery was not attempted because the other members did not confirm within {} s that they have a majority without this node",
-                    SPARE_PATIENCE.as_secs()
-                )));
-            }
-            let aside = set_aside(&options.data_dir).await.map_err(|e| {
-                StartError::Damaged(format!(
-                    "{damage}; failed to move the damaged data aside: {e}"
-                ))
-            })?;
-            tracing::error!(aside = %aside.display(), "moved the damaged data aside; this node will rejoin as a new member");
-            start_once(environment, &options).await
+        Ok(node) => return Ok(node),
+        Err(Interruption::Fenced(node)) => replace_fenced(environment, &options, *node).await?,
+        Err(Interruption::Failed(StartError::Damaged(damage))) if !options.members.is_empty() => {
+            replace_damaged(environment, &options, damage).await?;
         }
-        other => other,
+        Err(Interruption::Failed(error)) => return Err(error),
     }
-}
-
-fn peer_options(environment: &Environment) -> PeerOptions {
-    PeerOptions {
-        transport: environment.transport.clone(),
-        ..PeerOptions::default()
-    }
-}
-
-/// Whether the cluster has a majority without this node, as confirmed by a member that has just reached that majority.
-async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool {
-    let Some(dir) = open_again(&options.data_dir).await else {
-        return false;
-    };
-    let cluster = Arc::new(AtomicU64::new(dir.node().cluster_id.unwrap_or(0)));
-    let peers = Peers::new(
-        Identity {
-            node: dir.node_id(),
-            cluster,
-        },
-        peer_options(environment),
-    );
-    let others: Vec<&String> = options
-        .members
-        .iter()
-        .filter(|address| **address != options.peers_address)
-        .collect();
-    let deadline = Instant::now() + SPARE_PATIENCE;
-    while !others.is_empty() {
-        let asked = others.iter().map(|address| {
-            let peer = peers.get(address);
-            async move {
-                peer.call(
-                    Class::Request,
-                    method::SPARE,
-                    0,
-                    Bytes::new(),
-                    SPARE_TIMEOUT,
-                )
-                .await
-                .is_ok()
-            }
-        });
-        if futures::future::join_all(asked).await.contains(&true) {
-            return true;
-        }
-        if Instant::now() >= deadline {
-            break;
-        }
-        tracing::warn!(
-            "waiting for another member to confirm that the cluster has a majority without this node"
-        );
-        tokio::time::sleep(SPARE_PAUSE).await;
-    }
-    false
-}
-
-/// Opens a directory after a failed start, whose last tasks may hold the lock for a moment.
-async fn open_again(path: &Path) -> Option<DataDir> {
-    for _ in 0..LOCK_TRIES_MAX {
-        match DataDir::open(path) {
-            Ok(dir) => return Some(dir),
-            Err(error) => tracing::debug!(%error, "cannot open the data directory yet; retrying"),
-        }
-        tokio::time::sleep(LOCK_PAUSE).await;
-    }
-    None
-}
-
-async fn set_aside(path: &Path) -> Result<PathBuf, String> {
-    match open_again(path).await {
-        Some(dir) => dir.set_aside().map_err(|error| error.to_string()),
-        None => Err("cannot open the data directory".to_owned()),
-    }
+    let restarted = start_once(environment, &options).await;
+    restarted.map_err(|interruption| match interruption {
+        Interruption::Failed(error) => error,
+        Interruption::Fenced(node) => StartError::Failed(node.fenced.reason),
+    })
 }
 
 /// What a node needs before it belongs to a cluster.
@@ -147,64 +71,94 @@ struct EarlyParts {
     bootstrap: Arc<Bootstrap>,
     handler: Arc<Handler>,
     peers: Peers,
-    paths: StorePaths,
+    stores: Stores,
+    is_encrypted: bool,
     stop: CancellationToken,
     server: JoinHandle<()>,
 }
 
-async fn start_once(environment: &Environment, options: &NodeOptions) -> Result<Node, StartError> {
+async fn start_once(
+    environment: &Environment,
+    options: &NodeOptions,
+) -> Result<Node, Interruption> {
     let early = open_early_parts(environment, options).await?;
-    if !options.members.is_empty() {
-        (environment.on_start_phase)(StartPhase::WaitingForPeers);
-    }
-    let belonged = early
-        .bootstrap
-        .belong(&options.members, options.partitions + 1)
-        .await;
-    let (cluster, membership) = match belonged {
-        Ok(found) => found,
-        Err(error) => return Err(close(early, StartError::DataDir(error)).await),
+    let open = async {
+        let (cluster, membership) = become_member(environment, options, &early).await?;
+        let opened = open_node(environment, &early, cluster, &membership, options).await?;
+        Ok((opened, membership))
     };
-    if let Some(removed_at) = membership.removed_at {
-        let error = StartError::Removed(farewell(early.bootstrap.node(), removed_at));
-        return Err(close(early, error).await);
-    }
-    (environment.on_start_phase)(StartPhase::Loading);
-    let (opened, storage) =
-        match open_node(environment, &early, cluster, &membership, options).await {
-            Ok(opened) => opened,
-            Err(error) => return Err(close(early, error).await),
-        };
+    let (opened, membership) = match open.await {
+        Ok(opened) => opened,
+        Err(error) => return Err(close(early, error).await),
+    };
     let (broker, cluster, router) = &opened;
     // Can't fail: it is set only here.
     let _ = early.handler.router.set(router.clone());
+    let Stores { log, blocks, .. } = early.stores;
     let node = Node {
         router: router.clone(),
         broker: broker.clone(),
         cluster: cluster.clone(),
         bootstrap: early.bootstrap,
-        storage,
-        caught_up: Arc::new(AtomicBool::new(false)),
+        readiness: Readiness::new(router.clone(), cluster.clone()),
+        storage: Storage { log, blocks },
         stop: early.stop,
         server: early.server,
     };
-    let log = node.storage.log.clone();
-    router.supervise("disk-health", router, move |router| {
-        watch_disk(router, log.clone())
-    });
-    background::start(
-        environment,
-        options,
-        opened,
-        &node.bootstrap,
-        &membership,
-        node.caught_up.clone(),
-    );
+    background::start(environment, options, &node, &membership);
     Ok(node)
 }
 
+/// Creates or joins a cluster, or else verifies that this process may resume its membership.
+async fn become_member(
+    environment: &Environment,
+    options: &NodeOptions,
+    early: &EarlyParts,
+) -> Result<(u64, Membership), Interruption> {
+    let (bootstrap, roster) = (&early.bootstrap, early.peers.roster());
+    let on_phase = &environment.on_start_phase;
+    if !options.members.is_empty() {
+        on_phase(StartPhase::WaitingForPeers);
+    }
+    let belonged = bootstrap.belong(&options.members, options.partitions + 1);
+    let (cluster, mut membership) = belonged.await.map_err(StartError::DataDir)?;
+    let anonymous = anonymous_peers(environment, cluster);
+    // A fenced node does not listen, so it cannot reach itself. Its address is checked when it joins.
+    if membership.fenced.is_none() || options.members.is_empty() {
+        membership = bootstrap.check_address(membership, &anonymous).await?;
+    }
+    if membership.fenced.is_none() && roster.is_checked() {
+        roster.set_members(membership.members());
+        let on_divergence = || {
+            tracing::error!("{}", StartPhase::Diverged);
+            on_phase(StartPhase::Diverged);
+        };
+        tokio::select! {
+            biased;
+            error = bootstrap.find_duplicate(&anonymous) => return Err(error.into()),
+            () = wait_for_verdicts(&early.peers, &on_divergence) => {}
+        }
+        if let Some(reason) = roster.fence_reason() {
+            let fenced = bootstrap.record_fence(reason);
+            membership.fenced = Some(fenced.map_err(StartError::DataDir)?);
+        }
+    }
+    if let Some(fenced) = membership.fenced.take() {
+        return Err(Interruption::Fenced(Box::new(FencedNode {
+            cluster,
+            fenced,
+            members: membership.members.into_values().collect(),
+            commits: KnownCommits::of(&early.stores.log),
+        })));
+    }
+    if !options.members.is_empty() {
+        on_phase(StartPhase::Loading);
+    }
+    Ok((cluster, membership))
+}
+
 /// Releases the port and the directory, and returns the error.
-async fn close(early: EarlyParts, error: StartError) -> StartError {
+async fn close(early: EarlyParts, error: Interruption) -> Interruption {
     early.stop.cancel();
     if early.server.await.is_err() {
         tracing::warn!("the peer listener did not stop cleanly");
@@ -212,10 +166,10 @@ async fn close(early: EarlyParts, error: StartError) -> StartError {
     error
 }
 
-async fn open_early_parts(
+async fn open_directory(
     environment: &Environment,
     options: &NodeOptions,
-) -> Result<EarlyParts, StartError> {
+) -> Result<DataDir, StartError> {
     let (path, keys) = (options.data_dir.clone(), environment.master_keys.clone());
     let on_phase = environment.on_start_phase.clone();
     let open = move || {
@@ -226,43 +180,60 @@ async fn open_early_parts(
         Ok::<_, DataDirError>(dir)
     };
     let opened = environment.host.blocking.run(open).await;
-    let dir = opened
+    opened
         .map_err(|e| StartError::Failed(e.to_string()))?
-        .map_err(|e| StartError::DataDir(e.to_string()))?;
-    let identity = Arc::new(AtomicU64::new(dir.node().cluster_id.unwrap_or(0)));
+        .map_err(|e| StartError::DataDir(e.to_string()))
+}
+
+/// The stores are opened before the peer port, because every connection starts with the timeline that the log holds.
+async fn open_early_parts(
+    environment: &Environment,
+    options: &NodeOptions,
+) -> Result<EarlyParts, StartError> {
+    let dir = open_directory(environment, options).await?;
+    let stored = Membership::of(dir.node())
+        .map_err(|e| StartError::DataDir(format!("{}: {e}", dir.path().display())))?;
+    let (cluster, membership) = stored.unwrap_or_default();
+    if let Some(removed_at) = membership.removed_at {
+        return Err(StartError::Removed(farewell(dir.node_id(), removed_at)));
+    }
+    (environment.on_start_phase)(StartPhase::Loading);
+    let (paths, open) = (StorePaths::of(&dir), environment.open_stores.clone());
+    let is_encrypted = paths.seal.is_some();
+    let stores = environment.host.blocking.run(move || open(&paths)).await;
+    let stores = stores.map_err(|e| StartError::Failed(e.to_string()))??;
+    let identity = Arc::new(AtomicU64::new(cluster));
     let me = Identity {
         node: dir.node_id(),
         cluster: identity.clone(),
     };
-    let with_silence = PeerOptions {
-        silence: SILENCE,
-        ..peer_options(environment)
+    let roster = if options.peers_listen.is_some() && environment.checks_timelines {
+        start_timeline(me, &stores.log).await?
+    } else {
+        Roster::unchecked(me)
     };
-    let peers = Peers::new(me, with_silence);
-    let paths = StorePaths::of(&dir);
-    let bootstrap = Arc::new(Bootstrap::new(
-        options.peers_address.clone(),
-        peers.clone(),
-        dir,
-        identity,
-    ));
+    roster.set_members(membership.members());
+    let peer_options = PeerOptions {
+        silence: SILENCE,
+        ..environment.peer_options()
+    };
+    let peers = Peers::with_roster(roster, peer_options);
+    let address = options.peers_address.clone();
+    let bootstrap = Arc::new(Bootstrap::new(address, peers.clone(), dir, identity));
     let handler = Arc::new(Handler {
         bootstrap: bootstrap.clone(),
+        peers: peers.clone(),
         router: OnceLock::new(),
     });
     let stop = CancellationToken::new();
-    let server = listen(
-        environment,
-        options.peers_listen,
-        handler.clone(),
-        stop.clone(),
-    )
-    .await?;
+    let address = options.peers_listen.filter(|_| membership.fenced.is_none());
+    let server = listen(environment, address, handler.clone(), stop.clone()).await?;
     Ok(EarlyParts {
         bootstrap,
         handler,
         peers,
-        paths,
+        stores,
+        is_encrypted,
         stop,
         server,
     })
@@ -296,31 +267,16 @@ async fn open_node(
     cluster: u64,
     membership: &Membership,
     options: &NodeOptions,
-) -> Result<((Broker, Cluster, Router), Storage), StartError> {
-    let paths = early.paths.clone();
-    let open = environment.open_stores.clone();
-    let blocking = environment.host.blocking;
-    let Stores {
-        log,
-        blocks,
-        checkpoints,
-    } = blocking
-        .run(move || open(&paths))
-        .await
-        .map_err(|e| StartError::Failed(e.to_string()))??;
-    let storage = Storage {
-        log: log.clone(),
-        blocks: blocks.clone(),
-    };
-    let node = early.bootstrap.node();
-    let members = Arc::new(Members::new(node, early.peers.clone()));
+) -> Result<(Broker, Cluster, Router), StartError> {
+    let (node, blocking) = (early.bootstrap.node(), environment.host.blocking);
+    let members = Arc::new(Members::new(node, early.peers.clone(), membership.moved()));
     members.set(cluster, membership.members());
     let replicas = Arc::new(Replicas::new(
         node,
         early.peers.clone(),
-        log,
-        blocks.clone(),
-        checkpoints,
+        early.stores.log.clone(),
+        early.stores.blocks.clone(),
+        early.stores.checkpoints.clone(),
         ReplicaOptions {
             host: environment.host.clone(),
             members: members.count(),
@@ -329,14 +285,10 @@ async fn open_node(
     ));
     let records = Arc::new(Records {
         node,
-        blocks,
+        blocks: early.stores.blocks.clone(),
         members: members.clone(),
         blocking,
-        tier: Tier::new(
-            environment.tier.clone(),
-            early.paths.seal.is_some(),
-            blocking,
-        ),
+        tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
     });
     // Checked before the copy is opened: if it has not taken part in anything yet, the cluster is new.
     let is_new = !replicas.has_copy(PartitionId::CATALOG);
@@ -369,12 +321,11 @@ async fn open_node(
         router.replicas().shutdown().await;
         return Err(error);
     }
-    let opened = (
+    Ok((
         Broker::new(router.clone(), broker),
         Cluster::new(router.clone(), cluster),
         router,
-    );
-    Ok((opened, storage))
+    ))
 }
 
 fn unreadable(partition: PartitionId, error: &std::io::Error) -> StartError {

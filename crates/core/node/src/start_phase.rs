@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// The current activity of a starting node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StartPhase {
     /// Opening the data directory, the stores and the replicas.
     Loading,
@@ -14,6 +14,10 @@ pub enum StartPhase {
     },
     /// Creating or joining a cluster.
     WaitingForPeers,
+    /// Waiting for a majority to decide between this node's data and that of a member with a different history.
+    Diverged,
+    /// Waiting to replace its data, for the given reason.
+    Fenced(String),
 }
 
 impl fmt::Display for StartPhase {
@@ -24,6 +28,10 @@ impl fmt::Display for StartPhase {
                 write!(f, "encrypting the existing data: {percent}% done")
             }
             Self::WaitingForPeers => f.write_str("waiting for the other nodes of the cluster"),
+            Self::Diverged => f.write_str(
+                "another member has continued from an older state of its data directory. Start the members that are down, so that a majority decides whose data is retained. If they are lost, stop all nodes and run `levada recover`; see docs/operations/disk-faults.md",
+            ),
+            Self::Fenced(reason) => f.write_str(reason),
         }
     }
 }

@@ -140,10 +140,18 @@ pub struct TransferReply {
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
 }
+/// With `committed`, the leader ignores its lease, and reports whether its log has that entry.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadIndexRequest {
+    #[prost(message, optional, tag = "1")]
+    pub committed: ::core::option::Option<LogId>,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadIndexReply {
     #[prost(message, optional, tag = "1")]
     pub log_id: ::core::option::Option<LogId>,
+    #[prost(bool, optional, tag = "2")]
+    pub has_committed: ::core::option::Option<bool>,
 }
 /// A snapshot travels as begin, any number of parts, end; each is answered before the next is sent.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -26,6 +26,7 @@ use thiserror::Error;
 use tokio::sync::{Notify, RwLock, Semaphore};
 
 use crate::cluster_clock::ClusterClock;
+use crate::commit_guard::CommitGuard;
 use crate::config::{Command, TypeConfig};
 use crate::detail::GroupDetail;
 use crate::host::Host;
@@ -117,6 +118,7 @@ pub struct Group {
     id: PartitionId,
     raft: Raft<TypeConfig, Machine>,
     log: Arc<LogStore>,
+    pub(crate) guard: Arc<CommitGuard>,
     applied: Arc<Applied>,
     clock: Arc<ClusterClock>,
     events: Arc<Events>,
@@ -141,7 +143,7 @@ impl Group {
     pub(crate) fn new(
         id: PartitionId,
         raft: Raft<TypeConfig, Machine>,
-        log: Arc<LogStore>,
+        (log, guard): (Arc<LogStore>, Arc<CommitGuard>),
         applied: Arc<Applied>,
         clock: Arc<ClusterClock>,
         events: Arc<Events>,
@@ -151,6 +153,7 @@ impl Group {
             id,
             raft,
             log,
+            guard,
             applied,
             clock,
             events,
@@ -391,6 +394,11 @@ impl Group {
             // The lease has run out since the last write. Asking a majority renews it.
             Err(RaftError::APIError(_)) => {}
         }
+        self.confirm_leadership().await
+    }
+
+    /// Like [`Self::read_index`], but always asks a majority.
+    pub(crate) async fn confirm_leadership(&self) -> Result<u64, ProposeError> {
         match self.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
             Ok((read, _)) => Ok(read.index()),
             Err(RaftError::APIError(_)) => Err(ProposeError::NotLeader(self.leader())),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use levada_engine::Partition;
-use levada_rpc::{Identity, PeerOptions, Peers, RemoteError};
+use levada_rpc::{Identity, PeerOptions, Peers, RemoteError, Roster};
 use levada_storage::checkpoint::CheckpointMeta;
 use levada_storage::log::{LogEntry, StateKey};
 use levada_storage::{BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore};
@@ -25,6 +25,7 @@ use crate::log_store::GroupLog;
 use crate::network::{append_reply_from, append_to, method};
 use crate::{Group, Host, ReplicaOptions, Replicas, proto};
 
+mod lost_entries;
 mod watchdog;
 
 const P: PartitionId = PartitionId(3);
@@ -125,6 +126,14 @@ impl Follower {
     }
 
     async fn start_with(path: &Path, election_timeout_ms: u64) -> Self {
+        Self::start_as(path, election_timeout_ms, Roster::unchecked).await
+    }
+
+    async fn start_as(
+        path: &Path,
+        election_timeout_ms: u64,
+        roster: impl FnOnce(Identity) -> Roster,
+    ) -> Self {
         let stores = Arc::new(Stores::open(path));
         let ended = Arc::new(AtomicBool::new(false));
         let ends = ended.clone();
@@ -143,7 +152,7 @@ impl Follower {
         };
         let replicas = Arc::new(Replicas::new(
             me.node,
-            Peers::new(me, PeerOptions::default()),
+            Peers::with_roster(roster(me), PeerOptions::default()),
             stores.log.clone(),
             stores.blocks.clone(),
             stores.checkpoints.clone(),

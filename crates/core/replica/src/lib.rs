@@ -9,6 +9,7 @@
 mod backup;
 mod cluster_clock;
 mod codec;
+mod commit_guard;
 mod config;
 mod detail;
 mod group;
@@ -39,6 +40,7 @@ pub mod proto {
 
 pub use backup::{CutPoint, Frozen, lay_down};
 pub use cluster_clock::{ClockSample, ClusterClock};
+pub use commit_guard::{CommitStatus, KnownCommits};
 pub use config::{ReplicaOptions, TypeConfig};
 pub use detail::GroupDetail;
 pub use group::{Events, Group, GroupStatus, Lead, Pending, ProposeError, WriteBarrier};

@@ -18,6 +18,7 @@ use prost::Message as _;
 use tokio::sync::oneshot;
 
 use crate::codec::{self, Entry, LogId, Vote};
+use crate::commit_guard::{CommitGuard, conflicts};
 use crate::config::TypeConfig;
 use crate::proto;
 
@@ -32,11 +33,36 @@ const PURGED: StateKey = StateKey::PURGED;
 pub(crate) struct GroupLog {
     partition: PartitionId,
     store: Arc<LogStore>,
+    guard: Option<Arc<CommitGuard>>,
 }
 
 impl GroupLog {
     pub(crate) fn new(partition: PartitionId, store: Arc<LogStore>) -> Self {
-        Self { partition, store }
+        Self {
+            partition,
+            store,
+            guard: None,
+        }
+    }
+
+    /// Reports appends and commits to the guard.
+    pub(crate) fn with_guard(mut self, guard: Arc<CommitGuard>) -> Self {
+        self.guard = Some(guard);
+        self
+    }
+
+    /// Whether this log has an entry; `None` if that part of the log is purged and its last entry does not tell.
+    pub(crate) fn contains(&self, id: &LogId) -> io::Result<Option<bool>> {
+        let entry = self
+            .entries(id.index, id.index.saturating_add(1), usize::MAX)?
+            .pop();
+        Ok(match (entry, self.purged()?) {
+            (Some(entry), _) if entry.log_id.index == id.index => Some(entry.log_id == *id),
+            (_, Some(purged)) if purged.index >= id.index && !conflicts(&purged, id) => {
+                (purged.leader_id == id.leader_id).then_some(true)
+            }
+            _ => Some(false),
+        })
     }
 
     pub(crate) fn stored<M: prost::Message + Default>(
@@ -163,11 +189,22 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             .await
     }
 
+    /// `read_committed` is not implemented, because a restarted replica learns the commit index from its leader.
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
+        if let Some((guard, committed)) = self.guard.as_ref().zip(committed) {
+            guard.record_commit(committed);
+        }
+        Ok(())
+    }
+
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
+        if let Some(guard) = &self.guard {
+            guard.record_append();
+        }
         let entries = entries
             .into_iter()
             .map(|e| LogEntry {

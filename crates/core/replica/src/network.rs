@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_rpc::{CallError, Class, Peer, Peers};
 use levada_storage::blocks::{BlockId, BlockStore};
-use levada_types::{PartitionId, QueueId};
+use levada_types::{NodeId, PartitionId, QueueId};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -115,10 +115,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 impl Network {
     fn connection(&self, target: u64, node: &BasicNode, heartbeat: bool) -> Connection {
+        // The group's own addresses are outdated for a moment after the cluster has moved.
+        let address = self.peers.roster().address_of(NodeId(target));
         Connection {
             partition: self.partition,
             target,
-            peer: self.peers.get(&node.addr),
+            peer: self.peers.get(address.as_ref().unwrap_or(&node.addr)),
             blocks: self.blocks.clone(),
             blocking: self.blocking,
             events: self.events.clone(),

@@ -156,6 +156,9 @@ pub struct HelloReply {
     /// the format in which its cluster is created
     #[prost(uint32, optional, tag = "7")]
     pub initial_format: ::core::option::Option<u32>,
+    /// random; distinguishes processes that have the same node ID
+    #[prost(fixed64, tag = "8")]
+    pub process: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Member {
@@ -259,6 +262,42 @@ pub struct HealthGossip {
     pub disk_full: bool,
     #[prost(bool, tag = "4")]
     pub is_stopping: bool,
+    /// members to which it has no connection now
+    #[prost(uint64, repeated, tag = "5")]
+    pub unreachable: ::prost::alloc::vec::Vec<u64>,
+    /// the last applied entry of each of its replicas
+    #[prost(btree_map = "uint32, uint64", tag = "6")]
+    pub applied: ::prost::alloc::collections::BTreeMap<u32, u64>,
+    #[prost(message, optional, tag = "7")]
+    pub own: ::core::option::Option<MemberHealth>,
+}
+/// What a member reports about itself.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MemberHealth {
+    /// empty unless it has been unready for several seconds
+    #[prost(string, tag = "1")]
+    pub unready_reason: ::prost::alloc::string::String,
+    /// partitions whose replica is behind and makes no progress
+    #[prost(uint32, repeated, tag = "2")]
+    pub stuck: ::prost::alloc::vec::Vec<u32>,
+    /// members that it reaches only through another member
+    #[prost(uint64, repeated, tag = "3")]
+    pub relayed: ::prost::alloc::vec::Vec<u64>,
+    /// members that it rejects because their data is older than it was
+    #[prost(uint64, repeated, tag = "4")]
+    pub reverted: ::prost::alloc::vec::Vec<u64>,
+    #[prost(message, repeated, tag = "5")]
+    pub diverged: ::prost::alloc::vec::Vec<DivergedData>,
+}
+/// A directory that was set aside with committed entries that the cluster lacks or may lack.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DivergedData {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint32, repeated, tag = "2")]
+    pub lost: ::prost::alloc::vec::Vec<u32>,
+    #[prost(uint32, repeated, tag = "3")]
+    pub unverified: ::prost::alloc::vec::Vec<u32>,
 }
 /// A member that has been unreachable, or has responded again after being dead, for this long.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

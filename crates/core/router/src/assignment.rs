@@ -100,11 +100,12 @@ impl Router {
         preferred_leader(&members, &self.passive(), wish, partition)
     }
 
-    /// Members that should lead nothing: an operator drains or removes them, their clocks are skewed, or their
-    /// disks are stalled or full.
+    /// Members that should lead nothing: an operator drains or removes them, their clocks are skewed, their
+    /// disks are stalled or full, or they are isolated.
     pub fn passive(&self) -> BTreeSet<NodeId> {
         let mut passive = self.members().skewed();
         passive.extend(self.members().stalled());
+        passive.extend(self.members().isolated());
         passive.extend(self.full_members());
         self.catalog().read(|catalog| {
             let drained = catalog.members().filter(|m| m.draining || m.leaving);

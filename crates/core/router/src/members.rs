@@ -29,11 +29,13 @@ pub struct Members {
     skewed: RwLock<BTreeSet<NodeId>>,
     full_peers: RwLock<BTreeSet<NodeId>>,
     stopping: RwLock<BTreeSet<NodeId>>,
+    isolated: RwLock<BTreeSet<NodeId>>,
+    moved: BTreeMap<NodeId, String>,
 }
 
 impl Members {
-    /// Knows no members yet. `node` is this node.
-    pub fn new(node: NodeId, peers: Peers) -> Self {
+    /// Knows no members yet. `node` is this node. For `moved`, see [`Self::moved`].
+    pub fn new(node: NodeId, peers: Peers, moved: BTreeMap<NodeId, String>) -> Self {
         Self {
             node,
             peers,
@@ -43,6 +45,8 @@ impl Members {
             skewed: RwLock::default(),
             full_peers: RwLock::default(),
             stopping: RwLock::default(),
+            isolated: RwLock::default(),
+            moved,
         }
     }
 
@@ -62,6 +66,7 @@ impl Members {
             .write()
             .unwrap_or_else(|e| e.into_inner())
             .retain(|node, _| rows.contains_key(node));
+        self.peers.roster().set_members(rows.clone());
         *self.rows.write().unwrap_or_else(|e| e.into_inner()) = rows;
         self.cluster.store(cluster, Ordering::Release);
     }
@@ -134,6 +139,24 @@ impl Members {
         } else {
             stopping.remove(&node);
         }
+    }
+
+    /// The members that cannot lead, because they reach no majority or no member reaches them.
+    pub fn isolated(&self) -> BTreeSet<NodeId> {
+        self.isolated
+            .read()
+            .unwrap_or_else(|e| e.into_inner())
+            .clone()
+    }
+
+    /// Replaces [`Self::isolated`].
+    pub fn set_isolated(&self, nodes: BTreeSet<NodeId>) {
+        *self.isolated.write().unwrap_or_else(|e| e.into_inner()) = nodes;
+    }
+
+    /// The addresses that an operator has changed. They override the catalog, whose older entries have the previous ones.
+    pub fn moved(&self) -> &BTreeMap<NodeId, String> {
+        &self.moved
     }
 
     /// How many there are.

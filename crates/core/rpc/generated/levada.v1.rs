@@ -4,6 +4,56 @@
 pub struct Frames {
     #[prost(message, repeated, tag = "1")]
     pub frames: ::prost::alloc::vec::Vec<Frame>,
+    /// The sender's count of synced log writes. It covers every write that these frames acknowledge.
+    #[prost(uint64, tag = "2")]
+    pub writes: u64,
+}
+/// One execution of a node's process on its data directory.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Run {
+    #[prost(fixed64, tag = "1")]
+    pub id: u64,
+    /// The count of synced log writes when it started.
+    #[prost(uint64, tag = "2")]
+    pub first_write: u64,
+    /// It has appended entries of an elected leader.
+    #[prost(bool, tag = "3")]
+    pub has_replicated: bool,
+}
+/// The recent history of a data directory.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Timeline {
+    /// Oldest first.
+    #[prost(message, repeated, tag = "1")]
+    pub runs: ::prost::alloc::vec::Vec<Run>,
+    /// The count of synced log writes.
+    #[prost(uint64, tag = "2")]
+    pub writes: u64,
+}
+/// What a node stores in its log.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct StoredTimelines {
+    #[prost(message, repeated, tag = "1")]
+    pub own_runs: ::prost::alloc::vec::Vec<Run>,
+    #[prost(btree_map = "uint64, message", tag = "2")]
+    pub peers: ::prost::alloc::collections::BTreeMap<u64, Timeline>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Greeting {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(uint64, tag = "2")]
+    pub cluster: u64,
+    #[prost(message, optional, tag = "3")]
+    pub timeline: ::core::option::Option<Timeline>,
+    /// The members that currently accept the sender.
+    #[prost(uint64, repeated, tag = "4")]
+    pub accepted_by: ::prost::alloc::vec::Vec<u64>,
+    /// The sender's verdict on `judged_run`, a run of the receiver.
+    #[prost(enumeration = "Verdict", tag = "5")]
+    pub verdict: i32,
+    #[prost(fixed64, tag = "6")]
+    pub judged_run: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Frame {
@@ -18,6 +68,46 @@ pub struct Frame {
     pub partition: u32,
     #[prost(bytes = "bytes", tag = "5")]
     pub body: ::prost::bytes::Bytes,
+}
+/// A node's decision about a run of its peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Verdict {
+    Accepted = 0,
+    /// The run has not responded at the member's address yet.
+    Unconfirmed = 1,
+    /// A different run responds at the member's address.
+    Duplicate = 2,
+    /// Its directory lacks writes that it had reported.
+    Reverted = 3,
+    /// As above, and it has made progress from that state.
+    Diverged = 4,
+}
+impl Verdict {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Accepted => "VERDICT_ACCEPTED",
+            Self::Unconfirmed => "VERDICT_UNCONFIRMED",
+            Self::Duplicate => "VERDICT_DUPLICATE",
+            Self::Reverted => "VERDICT_REVERTED",
+            Self::Diverged => "VERDICT_DIVERGED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "VERDICT_ACCEPTED" => Some(Self::Accepted),
+            "VERDICT_UNCONFIRMED" => Some(Self::Unconfirmed),
+            "VERDICT_DUPLICATE" => Some(Self::Duplicate),
+            "VERDICT_REVERTED" => Some(Self::Reverted),
+            "VERDICT_DIVERGED" => Some(Self::Diverged),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -97,7 +187,8 @@ pub mod peer_client {
     /// Each node serves Peer on its peer port. A node that wants to reach another opens one connection
     /// with three Link streams on it, one per class. The class, the caller's node id and the cluster id
     /// travel in the request's metadata: `levada-class` (raft, request, bulk), `levada-node` and
-    /// `levada-cluster` (decimal).
+    /// `levada-cluster` (decimal). The request and the response or error also carry a Greeting, in
+    /// `levada-greeting-bin`. Versions up to 0.3.0 neither send nor read it.
     #[derive(Debug, Clone)]
     pub struct PeerClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -228,7 +319,8 @@ pub mod peer_server {
     /// Each node serves Peer on its peer port. A node that wants to reach another opens one connection
     /// with three Link streams on it, one per class. The class, the caller's node id and the cluster id
     /// travel in the request's metadata: `levada-class` (raft, request, bulk), `levada-node` and
-    /// `levada-cluster` (decimal).
+    /// `levada-cluster` (decimal). The request and the response or error also carry a Greeting, in
+    /// `levada-greeting-bin`. Versions up to 0.3.0 neither send nor read it.
     #[derive(Debug)]
     pub struct PeerServer<T> {
         inner: Arc<T>,

@@ -4,26 +4,26 @@
 
 use std::error::Error as _;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
+use std::time::Duration;
 
-use futures::{Stream, future};
-use tonic::metadata::MetadataValue;
+use futures::future;
+use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Streaming};
+use tonic::{Request, Status, Streaming};
 
-use crate::identity::{Class, Identity};
+use crate::handshake;
+use crate::identity::Class;
 use crate::limits::{
     CONNECTION_WINDOW_BYTES, HTTP2_FRAME_BYTES_MAX, LINK_WINDOW_BYTES, MESSAGE_BYTES_MAX,
 };
-use crate::link::Link;
+use crate::link::{Link, Outgoing};
 use crate::outbox::Source;
-use crate::peer::PeerOptions;
-use crate::proto::Frames;
 use crate::proto::peer_client::PeerClient;
-use crate::transport::Connector;
+use crate::proto::{Frames, Greeting, Verdict};
+use crate::roster::{Remote, Roster};
+use crate::transport::{Connector, Transport};
 
 /// Metadata of a link's request.
 pub(crate) const CLASS_KEY: &str = "levada-class";
@@ -41,14 +41,28 @@ pub(crate) enum DialError {
     #[error("connected, but the peer did not respond")]
     Silent,
     #[error("connected, but failed to open the RPC stream: {0}")]
-    Link(tonic::Status),
+    Link(Status),
+    #[error("the connection was rejected: {1}")]
+    Rejected(Verdict, String),
+    #[error("the peer's data directory has lost writes that it had confirmed")]
+    Reverted(Remote, Verdict),
 }
 
-/// The opened links and the frames that arrive on each, in the order of [`Class::ALL`].
-pub(crate) type Opened = [(Arc<Link>, Streaming<Frames>); 3];
+/// A connection whose links are open.
+pub(crate) struct Opened {
+    /// The links and the frames that arrive on each, in the order of [`Class::ALL`].
+    pub(crate) links: [(Arc<Link>, Streaming<Frames>); 3],
+    /// The peer's run, unless it is an older version.
+    pub(crate) remote: Option<Remote>,
+    pub(crate) is_relayed: bool,
+}
 
 /// Connects within the dial timeout. [`open`] then opens the links and has no timeout.
-pub(crate) async fn connect(address: &str, options: &PeerOptions) -> Result<Channel, DialError> {
+pub(crate) async fn connect(
+    address: &str,
+    transport: Option<Arc<dyn Transport>>,
+    timeout: Duration,
+) -> Result<Channel, DialError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| DialError::Connect(describe(&error)))?
         .tcp_nodelay(true)
@@ -56,15 +70,12 @@ pub(crate) async fn connect(address: &str, options: &PeerOptions) -> Result<Chan
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(HTTP2_FRAME_BYTES_MAX);
     let connecting = async {
-        match &options.transport {
+        match transport {
             None => endpoint.connect().await,
-            Some(transport) => {
-                let connector = Connector(Arc::clone(transport));
-                endpoint.connect_with_connector(connector).await
-            }
+            Some(transport) => endpoint.connect_with_connector(Connector(transport)).await,
         }
     };
-    match tokio::time::timeout(options.dial_timeout, connecting).await {
+    match tokio::time::timeout(timeout, connecting).await {
         Ok(Ok(channel)) => Ok(channel),
         Ok(Err(error)) if refused(&error) => Err(DialError::Refused),
         Ok(Err(error)) => Err(DialError::Connect(describe(&error))),
@@ -72,39 +83,59 @@ pub(crate) async fn connect(address: &str, options: &PeerOptions) -> Result<Chan
     }
 }
 
-pub(crate) async fn open(channel: Channel, me: &Identity) -> Result<Opened, DialError> {
+/// Opens the links to the peer at `address`, and verifies its timeline. `metadata` carries this node's greeting.
+pub(crate) async fn open(
+    channel: Channel,
+    address: &str,
+    roster: &Arc<Roster>,
+    metadata: MetadataMap,
+) -> Result<Opened, DialError> {
     let client = PeerClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let links = Class::ALL.map(|class| open_link(client.clone(), me, class));
-    let [raft, request, bulk] = links;
-    let (raft, request, bulk) = future::try_join3(raft, request, bulk).await?;
-    Ok([raft, request, bulk])
+    let floors = roster.floors();
+    let verify = |metadata: &MetadataMap| -> Result<Option<Greeting>, DialError> {
+        let greeting = handshake::read(metadata).map_err(DialError::Link)?;
+        let Some(greeting) = greeting.filter(|greeting| roster.applies_to(greeting)) else {
+            return Ok(None);
+        };
+        roster.receive_verdict(&greeting);
+        match roster.judge_server(address, &greeting, &floors) {
+            Verdict::Accepted => Ok(Some(greeting)),
+            verdict => Err(DialError::Reverted(greeting.sender(), verdict)),
+        }
+    };
+    let [raft, request, bulk] =
+        Class::ALL.map(|class| open_link(client.clone(), roster, class, metadata.clone()));
+    match future::try_join3(raft, request, bulk).await {
+        Ok((raft, request, bulk)) => Ok(Opened {
+            remote: verify(raft.1.metadata())?.map(|greeting| greeting.sender()),
+            links: [raft, request, bulk].map(|(link, response)| (link, response.into_inner())),
+            is_relayed: false,
+        }),
+        Err(status) => Err(match verify(status.metadata())? {
+            Some(greeting) => DialError::Rejected(greeting.verdict(), status.message().to_owned()),
+            None => DialError::Link(status),
+        }),
+    }
 }
 
 async fn open_link(
     mut client: PeerClient<Channel>,
-    me: &Identity,
+    roster: &Arc<Roster>,
     class: Class,
-) -> Result<(Arc<Link>, Streaming<Frames>), DialError> {
-    let link = Link::new();
-    let mut request = Request::new(Outgoing(Source(Arc::clone(&link))));
-    let metadata = request.metadata_mut();
+    mut metadata: MetadataMap,
+) -> Result<(Arc<Link>, tonic::Response<Streaming<Frames>>), Status> {
+    let (link, me) = (Link::new(), &roster.me);
     metadata.insert(CLASS_KEY, MetadataValue::from_static(class.name()));
     metadata.insert(NODE_KEY, me.node.0.into());
     metadata.insert(CLUSTER_KEY, me.cluster.load(Ordering::Acquire).into());
-    let response = client.link(request).await.map_err(DialError::Link)?;
-    Ok((link, response.into_inner()))
-}
-
-struct Outgoing(Source<Link>);
-
-impl Stream for Outgoing {
-    type Item = Frames;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
-        self.0.poll_frames(cx)
-    }
+    let mut request = Request::new(Outgoing {
+        source: Source(Arc::clone(&link)),
+        roster: Some(Arc::clone(roster)),
+    });
+    *request.metadata_mut() = metadata;
+    Ok((link, client.link(request).await?))
 }
 
 fn refused(error: &tonic::transport::Error) -> bool {

@@ -6,6 +6,7 @@ use levada_types::ids::NodeId;
 
 use crate::error::RemoteError;
 use crate::identity::Class;
+use crate::peer::Peers;
 use crate::stream::{StreamReceiver, StreamSender};
 
 /// Who opened the link that a call or stream came by.
@@ -22,6 +23,12 @@ pub struct Caller {
 /// Answers calls and streams. Called by [`crate::PeerServer`] in the order in which frames arrive
 /// on a link.
 pub trait PeerHandler: Send + Sync + 'static {
+    /// The node's own connections, by which the server verifies callers and relays for them. Without them, every caller is
+    /// accepted.
+    fn peers(&self) -> Option<Peers> {
+        None
+    }
+
     /// Answers one call. The future is polled once where the frame was read, and calls of one link
     /// are polled in the order of their arrival; so what it does before its first wait happens in
     /// order, and an answer that is ready then costs no task. It must therefore not block.

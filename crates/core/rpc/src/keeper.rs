@@ -1,299 +1,258 @@
-//! Keeps the connection to one peer up: dials, reads what arrives, pings, and publishes the peer's
-//! state. One task per peer, and one per link for reading.
+//! Keeps the connection to one peer up, directly or through a relay. There is one task for each peer.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until};
-use tonic::Streaming;
+use tokio::time::{Instant, sleep, timeout};
+use tonic::transport::Channel;
 
 use crate::dial::{self, DialError, Opened};
-use crate::identity::{Class, Identity};
-use crate::limits::{BACKOFF_MAX, BACKOFF_MIN, SILENCE_MAX, STABLE_AFTER, STALL};
-use crate::link::{Link, frame};
-use crate::peer::{PeerOptions, PeerState};
-use crate::proto::{FrameKind, Frames};
+use crate::handshake;
+use crate::limits::{
+    BACKOFF_MAX, BACKOFF_MIN, DIRECT_RETRY_MAX, DIRECT_RETRY_MIN, RELAY_DRAIN, SILENCE_MAX,
+    STABLE_AFTER,
+};
+use crate::live::{Live, PeerState, Status};
+use crate::peer::{PeerOptions, WeakPeers};
+use crate::proto::Verdict;
+use crate::relay::Tunnel;
 
-/// What the keeper and the callers of one peer share.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) address: Arc<str>,
-    pub(crate) state: watch::Sender<PeerState>,
-    /// Whether a dial has ended, well or not. Until then callers wait for it.
-    pub(crate) dialled: AtomicBool,
-    links: RwLock<Option<[Arc<Link>; 3]>>,
-    me: Identity,
-    options: PeerOptions,
+/// The task of one peer.
+pub(crate) struct Keeper {
+    pub(crate) status: Arc<Status>,
+    pub(crate) options: PeerOptions,
+    pub(crate) peers: WeakPeers,
+    /// Notified when a process with the peer's ID has called this node.
+    pub(crate) redial: Arc<Notify>,
 }
 
-impl Shared {
-    pub(crate) fn new(address: &str, me: Identity, options: PeerOptions) -> Self {
-        Self {
-            address: Arc::from(address),
-            state: watch::Sender::new(PeerState::Connecting),
-            dialled: AtomicBool::new(false),
-            links: RwLock::new(None),
-            me,
-            options,
-        }
-    }
-
-    /// The link of a class, if the connection is up.
-    pub(crate) fn link(&self, class: Class) -> Option<Arc<Link>> {
-        let links = self.links.read().unwrap_or_else(PoisonError::into_inner);
-        links
-            .as_ref()
-            .map(|links| Arc::clone(&links[class.index()]))
-    }
-
-    pub(crate) fn dial_timeout(&self) -> Duration {
-        self.options.dial_timeout
-    }
-
-    fn set_links(&self, links: Option<[Arc<Link>; 3]>) {
-        *self.links.write().unwrap_or_else(PoisonError::into_inner) = links;
-    }
-
-    pub(crate) fn publish(&self, state: PeerState) {
-        let changed = self.state.send_if_modified(|now| {
-            let changed = *now != state;
-            *now = state;
-            changed
-        });
-        if changed {
-            tracing::debug!(peer = %self.address, ?state, "peer");
-        }
-    }
-}
-
-/// Publishes a peer as unreachable when its task ends, so that no caller waits for a dial any more.
-struct UnreachableOnDrop<'a>(&'a Shared);
-
-impl Drop for UnreachableOnDrop<'_> {
+impl Drop for Keeper {
+    /// No caller may wait for a dial any more.
     fn drop(&mut self) {
-        self.0.dialled.store(true, Ordering::Release);
-        self.0.publish(PeerState::Unreachable);
+        self.status.set_current(None);
+        self.status.publish(PeerState::Unreachable);
     }
 }
 
-/// Runs until its task is aborted.
-pub(crate) async fn keep(shared: Arc<Shared>) {
-    let _guard = UnreachableOnDrop(&shared);
-    let mut backoff = Duration::ZERO;
-    loop {
-        // After a stable connection broke it is dialled at once: a port that refuses shows that the
-        // process is gone.
-        if !backoff.is_zero() {
-            sleep(backoff).await;
-        }
-        backoff = (backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
-        match dial(&shared).await {
-            Ok(opened) => {
-                let since = Instant::now();
-                let why = Live::new(&shared, &opened).run(opened).await;
-                if since.elapsed() >= STABLE_AFTER {
-                    backoff = Duration::ZERO;
+impl Keeper {
+    /// Runs until its task is aborted.
+    pub(crate) async fn run(self) {
+        let (mut backoff, mut direct_retry) = (Duration::ZERO, DIRECT_RETRY_MIN);
+        for attempt in 0.. {
+            // After a stable connection broke it is dialled at once: a port that refuses shows that the
+            // process is gone.
+            if !backoff.is_zero() {
+                sleep(BACKOFF_MIN).await;
+                // Either result starts the next dial.
+                let _ = timeout(backoff - BACKOFF_MIN, self.redial.notified()).await;
+            }
+            backoff = (backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
+            let Some(opened) = self.connect(attempt, backoff == BACKOFF_MAX).await else {
+                continue;
+            };
+            let since = Instant::now();
+            let why = self.stay_connected(opened, &mut direct_retry).await;
+            if since.elapsed() >= STABLE_AFTER {
+                backoff = Duration::ZERO;
+            }
+            tracing::info!(peer = %self.status.address, why, "lost the connection to a peer");
+            // A silent peer stays silent until something arrives from it.
+            self.status.state.send_if_modified(|state| {
+                let up = *state == PeerState::Up;
+                if up {
+                    *state = PeerState::Connecting;
                 }
-                tracing::info!(peer = %shared.address, why, "lost the connection to a peer");
-                // A silent peer stays silent until something arrives from it.
-                shared.state.send_if_modified(|state| {
-                    let up = *state == PeerState::Up;
-                    if up {
-                        *state = PeerState::Connecting;
-                    }
-                    up
+                up
+            });
+        }
+    }
+
+    /// Makes one attempt to connect, and publishes a failure. `is_overdue` is set after several failed attempts.
+    async fn connect(&self, attempt: usize, is_overdue: bool) -> Option<Opened> {
+        let relayed = async {
+            sleep(self.options.silence).await;
+            self.retry_relays(attempt).await
+        };
+        let error = tokio::select! {
+            biased;
+            dialled = self.dial() => match dialled {
+                Ok(opened) => return Some(opened),
+                Err(error) => error,
+            },
+            opened = relayed => return Some(opened),
+        };
+        let (state, has_responded) = match &error {
+            // Usual after a start, until the peer has dialled back.
+            DialError::Rejected(Verdict::Unconfirmed, _) if !is_overdue => return None,
+            DialError::Rejected(..) | DialError::Reverted(..) => (PeerState::Unreachable, true),
+            DialError::Refused => (PeerState::Refused, false),
+            DialError::Silent => (PeerState::Silent, false),
+            DialError::Connect(_) | DialError::TimedOut | DialError::Link(_) => {
+                (PeerState::Unreachable, false)
+            }
+        };
+        if !self.status.is(state) {
+            tracing::info!(peer = %self.status.address, %error, "cannot reach a peer");
+        }
+        self.status.publish(state);
+        if has_responded {
+            return None;
+        }
+        let relayed = self.dial_relay(attempt).await;
+        if !matches!(relayed, Some(Err(DialError::Reverted(..)))) {
+            self.status.rejection.send_replace(None);
+        }
+        relayed?.ok()
+    }
+
+    /// Connects directly. A peer that takes the connection and then says nothing is silent.
+    async fn dial(&self) -> Result<Opened, DialError> {
+        let opening = self.open(self.connect_directly().await?);
+        tokio::pin!(opening);
+        if let Ok(opened) = timeout(self.options.silence, &mut opening).await {
+            return opened;
+        }
+        self.status.publish(PeerState::Silent);
+        let opened = timeout(SILENCE_MAX, opening).await;
+        opened.unwrap_or(Err(DialError::Silent))
+    }
+
+    async fn connect_directly(&self) -> Result<Channel, DialError> {
+        let transport = self.options.transport.clone();
+        dial::connect(&self.status.address, transport, self.options.dial_timeout).await
+    }
+
+    async fn open(&self, channel: Channel) -> Result<Opened, DialError> {
+        let status = &self.status;
+        let rejection = *status.rejection.borrow();
+        let peers = self.peers.upgrade();
+        let metadata = peers.map(|peers| handshake::greet(&peers, rejection));
+        let metadata = metadata.unwrap_or_default();
+        let opened = dial::open(channel, &status.address, &status.roster, metadata).await;
+        let found = match &opened {
+            Err(DialError::Reverted(remote, verdict)) => Some((*remote, *verdict)),
+            _ => None,
+        };
+        if let Some((remote, _)) = found.filter(|_| found != rejection) {
+            tracing::warn!(node = %remote.node, peer = %status.address,
+                "rejecting a member whose data directory has lost writes that it had confirmed");
+        }
+        status.rejection.send_replace(found);
+        opened
+    }
+
+    /// Connects through one member, which `attempt` selects. Returns `None` if there is none.
+    async fn dial_relay(&self, attempt: usize) -> Option<Result<Opened, DialError>> {
+        let address = &self.status.address;
+        let mut relays = self.peers.upgrade()?.relays_to(address);
+        let relay = relays.swap_remove(attempt.checked_rem(relays.len())?);
+        let limit = self.options.dial_timeout;
+        let dial = async {
+            let channel = dial::connect(address, Some(Arc::new(Tunnel(relay))), limit).await?;
+            Ok(Opened {
+                is_relayed: true,
+                ..self.open(channel).await?
+            })
+        };
+        Some(
+            timeout(limit, dial)
+                .await
+                .unwrap_or(Err(DialError::TimedOut)),
+        )
+    }
+
+    /// Tries the relays in turn until one succeeds.
+    async fn retry_relays(&self, mut attempt: usize) -> Opened {
+        loop {
+            if let Some(Ok(opened)) = self.dial_relay(attempt).await {
+                return opened;
+            }
+            attempt = attempt.wrapping_add(1);
+            sleep(self.options.ping_interval).await;
+        }
+    }
+
+    /// Resolves with a relayed connection, when the peer is silent on the current one but responds through a relay.
+    async fn bypass_silence(&self) -> Opened {
+        let mut state = self.status.state.subscribe();
+        loop {
+            // The sender lives in `self`.
+            let _ = state.wait_for(|state| *state == PeerState::Silent).await;
+            tokio::select! {
+                biased;
+                _ = state.wait_for(|state| *state != PeerState::Silent) => {}
+                opened = self.retry_relays(0) => return opened,
+            }
+        }
+    }
+
+    /// Resolves with a direct connection, after `delay` at the earliest.
+    async fn retry_directly(&self, delay: Duration) -> Opened {
+        sleep(delay).await;
+        loop {
+            let dial = async { self.open(self.connect_directly().await?).await };
+            if let Ok(Ok(opened)) = timeout(self.options.dial_timeout, dial).await {
+                return opened;
+            }
+            sleep(DIRECT_RETRY_MIN).await;
+        }
+    }
+
+    /// Resolves when the peer is silent and a process with its ID calls, as after a restart at a new IP address.
+    async fn restarted(&self) {
+        loop {
+            self.redial.notified().await;
+            if self.status.is(PeerState::Silent) {
+                return;
+            }
+        }
+    }
+
+    /// Uses the connection, and those that replace it, until one breaks. Returns why.
+    async fn stay_connected(&self, mut opened: Opened, direct_retry: &mut Duration) -> String {
+        let (peer, options) = (&self.status.address, &self.options);
+        let mut draining = JoinSet::new();
+        loop {
+            let (is_relayed, since) = (opened.is_relayed, Instant::now());
+            if is_relayed {
+                tracing::warn!(%peer, "cannot reach a peer directly; relaying through another member");
+            }
+            let (live, mut readers) =
+                Live::start(&self.status, opened.links, opened.remote, is_relayed);
+            let next = tokio::select! {
+                biased;
+                why = readers.join_next() => Err(why.and_then(Result::ok).unwrap_or_default()),
+                () = live.watch(options.ping_interval, options.silence) => {
+                    Err("the peer stopped responding".to_owned())
+                }
+                () = self.restarted() => Err("the peer has restarted".to_owned()),
+                opened = self.bypass_silence() => Ok(opened),
+                opened = self.retry_directly(*direct_retry), if is_relayed => Ok(opened),
+            };
+            if !is_relayed && since.elapsed() >= DIRECT_RETRY_MAX {
+                *direct_retry = DIRECT_RETRY_MIN;
+            }
+            opened = match next {
+                Ok(opened) => opened,
+                Err(why) => {
+                    self.status.set_current(None);
+                    return why;
+                }
+            };
+            if !opened.is_relayed {
+                tracing::info!(%peer, "the direct connection to a peer works again");
+                *direct_retry = DIRECT_RETRY_MAX.min(*direct_retry * 2);
+            }
+            if self.status.is(PeerState::Up) {
+                draining.shutdown().await;
+                draining.spawn(async move {
+                    // A link that breaks ends the connection early.
+                    let _ = timeout(RELAY_DRAIN, readers.join_next()).await;
+                    drop(live);
                 });
             }
-            Err(error) => {
-                let state = match &error {
-                    DialError::Refused => PeerState::Refused,
-                    DialError::Silent => PeerState::Silent,
-                    DialError::Connect(_) | DialError::TimedOut | DialError::Link(_) => {
-                        PeerState::Unreachable
-                    }
-                };
-                if *shared.state.borrow() != state {
-                    tracing::info!(peer = %shared.address, %error, "cannot reach a peer");
-                }
-                shared.dialled.store(true, Ordering::Release);
-                shared.publish(state);
-            }
-        }
-    }
-}
-
-/// Connects and opens the links. A peer that takes the connection and then says nothing is silent.
-async fn dial(shared: &Shared) -> Result<Opened, DialError> {
-    let channel = dial::connect(&shared.address, &shared.options).await?;
-    let opening = dial::open(channel, &shared.me);
-    tokio::pin!(opening);
-    tokio::select! {
-        opened = &mut opening => return opened,
-        () = sleep(shared.options.silence) => {}
-    }
-    shared.dialled.store(true, Ordering::Release);
-    shared.publish(PeerState::Silent);
-    match tokio::time::timeout(SILENCE_MAX, opening).await {
-        Ok(opened) => opened,
-        Err(_elapsed) => Err(DialError::Silent),
-    }
-}
-
-/// When a frame last arrived, on any link of one connection.
-#[derive(Debug)]
-struct Heard {
-    since: Instant,
-    at_us: AtomicU64,
-    /// Whether the peer is published as silent, so that the next frame must take that back.
-    silent: AtomicBool,
-}
-
-impl Heard {
-    fn new() -> Self {
-        Self {
-            since: Instant::now(),
-            at_us: AtomicU64::new(0),
-            silent: AtomicBool::new(false),
-        }
-    }
-
-    fn now(&self) {
-        let at = u64::try_from(self.since.elapsed().as_micros()).unwrap_or(u64::MAX);
-        self.at_us.store(at, Ordering::Relaxed);
-    }
-
-    fn last(&self) -> Instant {
-        self.since + Duration::from_micros(self.at_us.load(Ordering::Relaxed))
-    }
-}
-
-/// A connection that is up. Dropping it ends its links, even if the keeper is aborted.
-struct Live<'a> {
-    shared: &'a Arc<Shared>,
-    links: [Arc<Link>; 3],
-    heard: Arc<Heard>,
-}
-
-impl<'a> Live<'a> {
-    fn new(shared: &'a Arc<Shared>, opened: &Opened) -> Self {
-        let links = [0, 1, 2].map(|class| Arc::clone(&opened[class].0));
-        shared.set_links(Some(links.clone()));
-        shared.dialled.store(true, Ordering::Release);
-        shared.publish(PeerState::Up);
-        Self {
-            shared,
-            links,
-            heard: Arc::new(Heard::new()),
-        }
-    }
-
-    /// Reads and pings until a link ends. Returns why.
-    async fn run(self, opened: Opened) -> String {
-        let mut readers = JoinSet::new();
-        for (link, inbound) in opened {
-            let (shared, heard) = (Arc::clone(self.shared), Arc::clone(&self.heard));
-            readers.spawn(read(shared, heard, link, inbound));
-        }
-        tokio::select! {
-            why = readers.join_next() => match why {
-                Some(Ok(why)) => why,
-                Some(Err(error)) => error.to_string(),
-                None => String::new(),
-            },
-            () = self.watch() => "the peer stopped responding".to_owned(),
-        }
-    }
-
-    /// Pings while nothing arrives. Returns when the peer was silent for too long.
-    async fn watch(&self) {
-        let options = &self.shared.options;
-        let mut pinged: Option<Instant> = None;
-        // Silence before this instant doesn't count, because this process itself was stopped then.
-        let mut counted_from = self.heard.last();
-        loop {
-            let heard = self.heard.last().max(counted_from);
-            // A ping is unanswered only as long as nothing arrived after it.
-            pinged = pinged.filter(|&ping| ping > heard);
-            let silent = self.heard.silent.load(Ordering::Relaxed);
-            let started = Instant::now();
-            let due = match pinged {
-                None => heard + options.ping_interval,
-                Some(_) if !silent => heard + options.silence,
-                // Checks often whether something arrived, so that a second silence isn't missed.
-                Some(_) => started + options.ping_interval,
-            };
-            let due = due.max(started);
-            sleep_until(due).await;
-            let now = Instant::now();
-            if now.duration_since(due) > STALL {
-                counted_from = now;
-                pinged = None;
-                continue;
-            }
-            if self.heard.last().max(counted_from) != heard {
-                continue;
-            }
-            match pinged {
-                None => {
-                    let ping = frame(0, FrameKind::Ping);
-                    let _ = self.links[Class::Raft.index()].outbox.push_small(ping);
-                    pinged = Some(now);
-                }
-                Some(_) if !silent => self.publish_silent(heard),
-                Some(_) if now.duration_since(heard) < SILENCE_MAX => {}
-                Some(_) => return,
-            }
-        }
-    }
-
-    fn publish_silent(&self, heard: Instant) {
-        self.heard.silent.store(true, Ordering::SeqCst);
-        self.shared.publish(PeerState::Silent);
-        // A frame may have arrived just before its reader could see the flag.
-        if self.heard.last() > heard {
-            end_silence(self.shared, &self.heard);
-        }
-    }
-}
-
-impl Drop for Live<'_> {
-    fn drop(&mut self) {
-        self.shared.set_links(None);
-        for link in &self.links {
-            link.end();
-        }
-    }
-}
-
-fn end_silence(shared: &Shared, heard: &Heard) {
-    if heard.silent.swap(false, Ordering::SeqCst) {
-        shared.publish(PeerState::Up);
-    }
-}
-
-/// Reads one link until it ends. Returns why.
-async fn read(
-    shared: Arc<Shared>,
-    heard: Arc<Heard>,
-    link: Arc<Link>,
-    mut inbound: Streaming<Frames>,
-) -> String {
-    loop {
-        match inbound.message().await {
-            Ok(Some(frames)) => {
-                heard.now();
-                if heard.silent.load(Ordering::SeqCst) {
-                    end_silence(&shared, &heard);
-                }
-                for frame in frames.frames {
-                    link.take(frame.kind(), frame);
-                }
-            }
-            Ok(None) => return "the peer closed the connection".to_owned(),
-            Err(status) => return status.to_string(),
         }
     }
 }

@@ -79,3 +79,25 @@ pub const SERVER_KEEPALIVE: Duration = Duration::from_secs(10);
 /// How long a server waits after a connection could not be accepted: without a pause, a process that
 /// has no file descriptor left would try without end.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+
+/// Runs in a timeline. A peer that has missed more restarts compares only the write counts.
+pub const RUNS_MAX: usize = 16;
+/// Peers whose timelines are retained: all members, and some former ones.
+pub const TIMELINES_MAX: usize = 48;
+/// How long a diverged member must report a majority before this node yields. It exceeds the time in which that member
+/// notices lost connections.
+pub const SUPERSEDED_AFTER: Duration = Duration::from_millis(1_500);
+/// The minimum interval between two warnings about a duplicate process.
+pub const DUPLICATE_WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Tunnels that a node serves at once: more than one for each ordered pair of 15 members.
+pub const RELAYS_MAX: usize = 256;
+/// The largest item of a tunnel's stream.
+pub const RELAY_CHUNK_BYTES: usize = 256 * 1024;
+/// The first delay before a relayed peer is dialled directly again. It doubles each time that the direct path fails early.
+pub const DIRECT_RETRY_MIN: Duration = Duration::from_secs(1);
+/// The longest such delay. A direct connection that lasts this long resets the delay.
+pub const DIRECT_RETRY_MAX: Duration = Duration::from_secs(30);
+/// How long a relayed connection stays open for its calls in flight after a direct one has replaced it. It is not
+/// pinged meanwhile, so this also limits how long its streams hang if it fails.
+pub const RELAY_DRAIN: Duration = Duration::from_secs(1);

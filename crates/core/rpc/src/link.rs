@@ -5,16 +5,19 @@
 
 use std::collections::HashMap;
 use std::collections::HashSet;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use crate::error::{CallError, RemoteError, code};
 use crate::limits::{CALLS_MAX, STREAM_WINDOW_UNITS, STREAMS_MAX};
-use crate::outbox::Outbox;
-use crate::proto::{Frame, FrameKind};
+use crate::outbox::{Outbox, Source};
+use crate::proto::{Frame, FrameKind, Frames};
+use crate::roster::Roster;
 use crate::stream::{StreamReceiver, StreamSender};
 
 type Answer = Result<Bytes, CallError>;
@@ -245,6 +248,24 @@ impl Link {
     }
 }
 
+/// The outgoing messages of a link, each with this node's current write count.
+pub(crate) struct Outgoing {
+    pub(crate) source: Source<Link>,
+    pub(crate) roster: Option<Arc<Roster>>,
+}
+
+impl futures::Stream for Outgoing {
+    type Item = Frames;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Frames>> {
+        let stamp = |frames| Frames {
+            writes: self.roster.as_ref().map_or(0, |roster| roster.writes()),
+            ..frames
+        };
+        self.source.poll_frames(cx).map(|frames| frames.map(stamp))
+    }
+}
+
 /// A call whose caller waits for the answer. Dropping it cancels the call unless it was answered.
 #[derive(Debug)]
 pub(crate) struct Waiting<'a> {
@@ -298,7 +319,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use super::*;
     use crate::error::Closed;
-    use crate::outbox::Source;
 
     fn send(link: &Link, call: u64) {
         let room = link.outbox.try_room(0).expect("room");

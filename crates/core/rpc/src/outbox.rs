@@ -177,7 +177,7 @@ impl Outbox {
         }
         drop(queue);
         self.room.add_permits(units);
-        Poll::Ready(Some(Frames { frames }))
+        Poll::Ready(Some(Frames { frames, writes: 0 }))
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {

@@ -3,22 +3,24 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_types::boxed;
-use tokio::sync::watch;
+use levada_types::{NodeId, boxed};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout_at};
 
 use crate::error::CallError;
 use crate::identity::{Class, Identity};
-use crate::keeper::{self, Shared};
-use crate::limits::BODY_BYTES_MAX;
+use crate::keeper::Keeper;
+use crate::limits::{BODY_BYTES_MAX, DUPLICATE_WARNING_INTERVAL, RELAYS_MAX};
 use crate::link::{Link, NoStream, frame};
+use crate::live::{PeerState, Status};
 use crate::outbox::{NoRoom, Room};
-use crate::proto::{Frame, FrameKind};
+use crate::proto::{Frame, FrameKind, Verdict};
+use crate::roster::{Remote, Roster};
 use crate::stream::{StreamReceiver, StreamSender};
 use crate::transport::Transport;
 
@@ -46,22 +48,6 @@ impl Default for PeerOptions {
     }
 }
 
-/// What is known of a peer from its connection alone.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerState {
-    /// Being dialled for the first time, or redialled at once after a break.
-    Connecting,
-    /// All links are open and the peer is not known to be silent.
-    Up,
-    /// The peer's port refuses: its process is gone. Dialled again and again.
-    Refused,
-    /// The links are open but no frame came for [`PeerOptions::silence`] though a ping is out: the
-    /// process is stopped, its machine has no time for it, or the network drops what it sends.
-    Silent,
-    /// Dialling failed in another way: no route, no answer in time, no peer behind the port.
-    Unreachable,
-}
-
 /// All peers that this node talks to, one per address. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Peers {
@@ -70,17 +56,36 @@ pub struct Peers {
 
 #[derive(Debug)]
 struct Pool {
-    me: Identity,
+    roster: Arc<Roster>,
+    relays: Arc<Semaphore>,
+    duplicate_warned_at: Mutex<Option<Instant>>,
     options: PeerOptions,
     /// By address. Bounded by the number of addresses in the cluster's membership.
     peers: Mutex<HashMap<String, Peer>>,
 }
 
+/// A reference from a peer to its pool.
+#[derive(Clone, Debug)]
+pub(crate) struct WeakPeers(Weak<Pool>);
+
+impl WeakPeers {
+    pub(crate) fn upgrade(&self) -> Option<Peers> {
+        self.0.upgrade().map(|pool| Peers { pool })
+    }
+}
+
 impl Peers {
-    /// A pool whose links name `me` as the caller. Nothing is dialled yet.
+    /// A pool whose links name `me` as the caller, and that verifies no timelines. Nothing is dialled yet.
     pub fn new(me: Identity, options: PeerOptions) -> Self {
+        Self::with_roster(Roster::unchecked(me), options)
+    }
+
+    /// The pool of a member.
+    pub fn with_roster(roster: Roster, options: PeerOptions) -> Self {
         let pool = Pool {
-            me,
+            roster: Arc::new(roster),
+            relays: Arc::new(Semaphore::new(RELAYS_MAX)),
+            duplicate_warned_at: Mutex::default(),
             options,
             peers: Mutex::default(),
         };
@@ -96,10 +101,12 @@ impl Peers {
         if let Some(peer) = peers.get(address) {
             return peer.clone();
         }
-        let (me, options) = (self.pool.me.clone(), self.pool.options.clone());
         let peer = Peer {
             kept: Arc::new(Kept {
-                shared: Arc::new(Shared::new(address, me, options)),
+                status: Arc::new(Status::new(address, Arc::clone(self.roster()))),
+                options: self.pool.options.clone(),
+                peers: WeakPeers(Arc::downgrade(&self.pool)),
+                redial: Arc::default(),
                 keeper: OnceLock::new(),
             }),
         };
@@ -116,6 +123,62 @@ impl Peers {
         }
     }
 
+    /// The members and their timelines.
+    pub fn roster(&self) -> &Arc<Roster> {
+        &self.pool.roster
+    }
+
+    /// The other members.
+    pub fn members(&self) -> Vec<(NodeId, Peer)> {
+        let mut members = self.roster().members();
+        members.remove(&self.roster().me.node);
+        let members = members.into_iter();
+        members.map(|(node, at)| (node, self.get(&at))).collect()
+    }
+
+    pub(crate) fn options(&self) -> &PeerOptions {
+        &self.pool.options
+    }
+
+    /// The members to which this node has a working connection.
+    pub(crate) fn accepted_by(&self) -> Vec<u64> {
+        let members = self.members().into_iter();
+        let up = members.filter(|(_, peer)| peer.kept.status.is(PeerState::Up));
+        up.map(|(node, _)| node.0).collect()
+    }
+
+    /// The members to which this node has a working connection without a relay.
+    pub(crate) fn direct_members(&self) -> Vec<Peer> {
+        let members = self.members().into_iter().map(|(_, peer)| peer);
+        let is_direct =
+            |peer: &Peer| peer.kept.status.is(PeerState::Up) && peer.relayed_for().is_none();
+        members.filter(is_direct).collect()
+    }
+
+    /// The members that may be able to relay to `address`.
+    pub(crate) fn relays_to(&self, address: &str) -> Vec<Peer> {
+        let mut relays = self.direct_members();
+        relays.retain(|peer| peer.address() != address && self.roster().is_checked());
+        relays
+    }
+
+    pub(crate) fn may_relay_for(&self, node: NodeId) -> bool {
+        self.roster().is_checked() && self.roster().address_of(node).is_some()
+    }
+
+    pub(crate) fn relay_permit(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.pool.relays).try_acquire_owned().ok()
+    }
+
+    pub(crate) fn warn_of_duplicate(&self, node: NodeId) {
+        let mut warned_at =
+            (self.pool.duplicate_warned_at.lock()).unwrap_or_else(PoisonError::into_inner);
+        if warned_at.is_none_or(|at| at.elapsed() >= DUPLICATE_WARNING_INTERVAL) {
+            *warned_at = Some(Instant::now());
+            tracing::warn!(%node, "rejected a second process with a member's ID; find and stop the node that runs on a copy of its data directory");
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<String, Peer>> {
         (self.pool.peers.lock()).unwrap_or_else(PoisonError::into_inner)
     }
@@ -129,7 +192,10 @@ pub struct Peer {
 
 #[derive(Debug)]
 struct Kept {
-    shared: Arc<Shared>,
+    status: Arc<Status>,
+    options: PeerOptions,
+    peers: WeakPeers,
+    redial: Arc<Notify>,
     keeper: OnceLock<AbortHandle>,
 }
 
@@ -144,7 +210,40 @@ impl Drop for Kept {
 impl Peer {
     /// The address that is dialled.
     pub fn address(&self) -> &str {
-        &self.kept.shared.address
+        &self.kept.status.address
+    }
+
+    /// For how long the connection has gone through another member, if it does.
+    pub fn relayed_for(&self) -> Option<Duration> {
+        let since = self.kept.status.current(|current| current.relayed_since);
+        since.flatten().map(|since| since.elapsed())
+    }
+
+    /// Whether the process at this address is rejected because its data directory has lost writes.
+    pub fn is_reverted(&self) -> bool {
+        self.rejection().is_some()
+    }
+
+    /// Whether it has also made progress from that state, so that a majority must decide whose data is retained.
+    pub fn has_diverged(&self) -> bool {
+        matches!(self.rejection(), Some((_, Verdict::Diverged)))
+    }
+
+    pub(crate) fn rejection(&self) -> Option<(Remote, Verdict)> {
+        *self.kept.status.rejection.borrow()
+    }
+
+    /// The run that currently responds at this address.
+    pub(crate) fn connected_to(&self) -> Option<Remote> {
+        let status = &self.kept.status;
+        let remote = status.current(|current| current.remote).flatten();
+        remote.filter(|_| status.is(PeerState::Up))
+    }
+
+    /// Dials without the usual delay, unless the connection works.
+    pub(crate) fn redial(&self) {
+        self.keep();
+        self.kept.redial.notify_one();
     }
 
     /// Sends one call and waits for its answer. Dropping the future tells the peer that nobody
@@ -205,7 +304,7 @@ impl Peer {
         method: u32,
         partition: u32,
     ) -> Result<(StreamSender, StreamReceiver), CallError> {
-        let deadline = Instant::now() + self.kept.shared.dial_timeout();
+        let deadline = Instant::now() + self.kept.options.dial_timeout;
         let link = self.link(class, deadline).await?;
         let room = room(&link, class, 0, deadline).await?;
         let call = link.next_call();
@@ -228,30 +327,36 @@ impl Peer {
     /// was asked of it before.
     pub fn state(&self) -> watch::Receiver<PeerState> {
         self.keep();
-        self.kept.shared.state.subscribe()
+        self.kept.status.state.subscribe()
     }
 
     fn keep(&self) {
         self.kept.keeper.get_or_init(|| {
-            let shared = Arc::clone(&self.kept.shared);
-            tokio::spawn(keeper::keep(shared)).abort_handle()
+            let keeper = Keeper {
+                status: Arc::clone(&self.kept.status),
+                options: self.kept.options.clone(),
+                peers: self.kept.peers.clone(),
+                redial: Arc::clone(&self.kept.redial),
+            };
+            tokio::spawn(keeper.run()).abort_handle()
         });
     }
 
     /// The link of a class. Waits for the first dial only.
     async fn link(&self, class: Class, deadline: Instant) -> Result<Arc<Link>, CallError> {
-        let shared = &self.kept.shared;
-        if let Some(link) = shared.link(class) {
+        let status = &self.kept.status;
+        let link = || status.current(|current| Arc::clone(&current.links[class.index()]));
+        if let Some(link) = link() {
             return Ok(link);
         }
         self.keep();
-        if !shared.dialled.load(Ordering::Acquire) {
-            let mut state = shared.state.subscribe();
+        if !status.dialled.load(Ordering::Acquire) {
+            let mut state = status.state.subscribe();
             let dialled = state.wait_for(|state| *state != PeerState::Connecting);
             // After a timeout too, whether there is a link decides.
             let _ = timeout_at(deadline, dialled).await;
         }
-        (shared.link(class)).ok_or(CallError::Unreachable { sent: false })
+        link().ok_or(CallError::Unreachable { sent: false })
     }
 }
 
@@ -259,7 +364,7 @@ impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Peer")
             .field("address", &self.address())
-            .field("state", &*self.kept.shared.state.borrow())
+            .field("state", &*self.kept.status.state.borrow())
             .finish()
     }
 }

@@ -5,12 +5,12 @@
 
 use std::collections::HashMap;
 use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use futures::{FutureExt, Stream};
+use futures::stream::Map;
+use futures::{FutureExt, StreamExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
@@ -20,23 +20,21 @@ use crate::error::{RemoteError, code};
 use crate::handler::{Caller, PeerHandler};
 use crate::identity::Class;
 use crate::limits::{BODY_BYTES_MAX, CALLS_MAX, ERROR_BYTES_MAX, STREAMS_MAX};
-use crate::link::{Link, NoStream, frame};
+use crate::link::{Link, NoStream, Outgoing, frame};
 use crate::outbox::{Ended, Source};
+use crate::peer::Peers;
 use crate::proto::{Frame, FrameKind, Frames};
+use crate::relay;
+use crate::roster::Remote;
 
 /// The outgoing messages of a served link.
-pub(crate) struct Replies(Source<Link>);
-
-impl Stream for Replies {
-    type Item = Result<Frames, Status>;
-
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_frames(cx).map(|frames| frames.map(Ok))
-    }
-}
+pub(crate) type Replies = Map<Outgoing, fn(Frames) -> Result<Frames, Status>>;
 
 pub(crate) struct Served {
     from: Caller,
+    /// The caller's run, unless it is an older version.
+    remote: Option<Remote>,
+    peers: Option<Peers>,
     handler: Arc<dyn PeerHandler>,
     link: Arc<Link>,
     running: Arc<Running>,
@@ -57,11 +55,21 @@ impl Running {
 }
 
 impl Served {
-    pub(crate) fn new(from: Caller, handler: Arc<dyn PeerHandler>) -> (Self, Replies) {
-        let link = Link::new();
-        let replies = Replies(Source(Arc::clone(&link)));
+    pub(crate) fn new(
+        from: Caller,
+        remote: Option<Remote>,
+        handler: Arc<dyn PeerHandler>,
+    ) -> (Self, Replies) {
+        let (link, peers) = (Link::new(), handler.peers());
+        let outgoing = Outgoing {
+            source: Source(Arc::clone(&link)),
+            roster: peers.as_ref().map(|peers| Arc::clone(peers.roster())),
+        };
+        let replies: Replies = outgoing.map(Ok);
         let served = Self {
             from,
+            remote,
+            peers,
             handler,
             link,
             running: Arc::default(),
@@ -92,6 +100,10 @@ impl Served {
 
     async fn read(&self, mut inbound: Streaming<Frames>) -> Result<(), Status> {
         while let Some(frames) = inbound.message().await? {
+            let roster = self.peers.as_ref().map(Peers::roster);
+            if roster.is_some_and(|roster| !roster.observe(self.remote, frames.writes)) {
+                return Ok(());
+            }
             for frame in frames.frames {
                 if self.take(frame).await.is_err() {
                     return Ok(());
@@ -173,8 +185,12 @@ impl Served {
             Err(NoStream::Taken) => return Ok(()),
             Err(NoStream::TooMany) => return self.refuse_stream(call).await,
         };
-        let served =
-            (self.handler).stream(self.from, open.method, open.partition, inbound, outbound);
+        let served = match &self.peers {
+            Some(peers) if open.method == relay::METHOD && peers.may_relay_for(self.from.node) => {
+                relay::serve(peers.clone(), inbound, outbound).boxed()
+            }
+            _ => (self.handler).stream(self.from, open.method, open.partition, inbound, outbound),
+        };
         tokio::spawn(async move {
             if AssertUnwindSafe(served).catch_unwind().await.is_err() {
                 tracing::error!("an RPC stream handler panicked");

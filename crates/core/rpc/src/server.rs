@@ -20,6 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::connections::{Admission, Connections};
 use crate::dial::{CLASS_KEY, CLUSTER_KEY, NODE_KEY};
 use crate::handler::{Caller, PeerHandler};
+use crate::handshake;
 use crate::identity::Class;
 use crate::limits::{
     ACCEPT_PAUSE, CONNECTION_WINDOW_BYTES, HTTP2_FRAME_BYTES_MAX, HTTP2_STREAMS_MAX,
@@ -177,6 +178,10 @@ impl Peer for Service {
 
     async fn link(&self, request: Request<Streaming<Frames>>) -> Result<Response<Replies>, Status> {
         let from = caller(request.metadata())?;
+        let (remote, greeting) = match self.handler.peers() {
+            Some(peers) => handshake::admit(&peers, from.node, request.metadata())?,
+            None => (None, MetadataMap::new()),
+        };
         if let Some(admission) = request.extensions().get::<Admission>() {
             admission.has_link();
         }
@@ -185,14 +190,16 @@ impl Peer for Service {
                 "too many peer connections are open",
             ));
         };
-        let (served, replies) = Served::new(from, Arc::clone(&self.handler));
+        let (served, replies) = Served::new(from, remote, Arc::clone(&self.handler));
         let ending = self.ending.clone();
         let inbound = request.into_inner();
         tokio::spawn(async move {
             served.run(inbound, ending).await;
             drop(permit);
         });
-        Ok(Response::new(replies))
+        let mut response = Response::new(replies);
+        *response.metadata_mut() = greeting;
+        Ok(response)
     }
 }
 

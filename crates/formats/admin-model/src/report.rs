@@ -69,6 +69,30 @@ pub struct Health {
     pub disk_free_bytes: u64,
     #[serde(default)]
     pub disk_total_bytes: u64,
+    /// Why it has been unready for several seconds, if it has.
+    #[serde(default)]
+    pub unready_reason: Option<String>,
+    /// The partitions whose replica is behind and makes no progress.
+    #[serde(default)]
+    pub stuck_partitions: Vec<u32>,
+    /// The members that it reaches only through another member.
+    #[serde(default)]
+    pub relayed_peers: Vec<String>,
+    /// The members that it rejects because their data directories have lost writes.
+    #[serde(default)]
+    pub reverted_peers: Vec<String>,
+    #[serde(default)]
+    pub diverged_data: Vec<DivergedData>,
+}
+
+/// A directory that a member has set aside, and the partitions in which it has committed entries that the cluster lacks or
+/// may lack.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DivergedData {
+    pub path: String,
+    pub lost_partitions: Vec<u32>,
+    pub unverified_partitions: Vec<u32>,
 }
 
 /// Records that a member discarded without delivering them.

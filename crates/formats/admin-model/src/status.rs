@@ -52,6 +52,10 @@ pub struct Member {
     pub leaving: bool,
     pub dead: bool,
     pub disk_full: bool,
+    /// Why it has been unready for several seconds, by its own report.
+    pub unready_reason: Option<String>,
+    /// Whether the reporting node reaches it only through another member.
+    pub relayed: bool,
 }
 
 /// A membership change in progress: `add`, `remove` or `replace`.

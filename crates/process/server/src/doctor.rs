@@ -5,6 +5,7 @@ mod backups;
 mod cluster;
 mod document;
 mod dropped;
+mod member_health;
 mod outbox;
 mod quotas;
 mod repair;

@@ -12,7 +12,7 @@ mod certs;
 pub mod config;
 pub use auth::OPERATOR_TOKEN_FILE;
 pub use levada_cluster::backup;
-pub use levada_cluster::master;
+pub use levada_cluster::{master, readdress};
 pub use levada_gateway::{BACKUP_TOKEN, OPERATOR_TOKEN};
 
 mod console;
@@ -30,6 +30,7 @@ mod process;
 mod prometheus;
 mod quotas;
 mod resource_types;
+mod restart;
 mod serve;
 mod services;
 mod startup;

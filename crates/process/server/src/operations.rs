@@ -271,6 +271,16 @@ fn health(report: &NodeReport) -> report::Health {
         count: dropped.count,
         last_age_ms: dropped.last_age_ms,
     });
+    let own = &report.health;
+    let names = |ids: &[u64]| {
+        let nodes = ids.iter().copied().map(levada_types::NodeId);
+        nodes.map(|node| node.to_string()).collect()
+    };
+    let diverged = own.diverged.iter().map(|data| report::DivergedData {
+        path: data.path.clone(),
+        lost_partitions: data.lost.clone(),
+        unverified_partitions: data.unverified.clone(),
+    });
     report::Health {
         version: report.version.clone(),
         format: report.format,
@@ -284,6 +294,11 @@ fn health(report: &NodeReport) -> report::Health {
         clock_error_ms: report.clock_error_ms,
         disk_free_bytes: report.disk_free_bytes,
         disk_total_bytes: report.disk_total_bytes,
+        unready_reason: status::unready_reason(own),
+        stuck_partitions: own.stuck.clone(),
+        relayed_peers: names(&own.relayed),
+        reverted_peers: names(&own.reverted),
+        diverged_data: diverged.collect(),
     }
 }
 

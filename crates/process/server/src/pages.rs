@@ -67,10 +67,8 @@ impl Pages {
     }
 
     pub(crate) fn start_phase(&self) -> StartPhase {
-        *self
-            .start_phase
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
+        let phase = self.start_phase.read();
+        phase.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(crate) fn set_start_phase(&self, phase: StartPhase) {

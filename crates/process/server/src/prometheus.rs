@@ -10,7 +10,7 @@ use levada_broker::Broker;
 use levada_gateway::{AuthMode, LATENCY_BOUNDS_MICROS, Outcome, RequestMetrics};
 use levada_host::Host;
 use levada_host::prometheus::Page;
-use levada_node::{ClusterStatus, NodeStats};
+use levada_node::{ClusterStatus, MemberHealth, NodeStats};
 
 use crate::process::Process;
 
@@ -371,6 +371,7 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
         }
     }
     write_repair(page, status);
+    write_member_health(page, status);
     let name = "levada_member_up";
     page.family(
         name,
@@ -413,6 +414,42 @@ fn write_repair(page: &mut Page, status: &ClusterStatus) {
             );
         }
     }
+}
+
+/// What each reachable member reports about itself.
+fn write_member_health(page: &mut Page, status: &ClusterStatus) {
+    let mut family = |name: &str, help: &str, value: fn(&MemberHealth) -> usize| {
+        page.family(name, "gauge", help);
+        for member in &status.members {
+            if let Some(health) = status.repair.members.get(&member.node) {
+                page.line(
+                    name,
+                    &[("node", &member.node), ("address", &member.peer_address)],
+                    value(health),
+                );
+            }
+        }
+    };
+    family(
+        "levada_member_unready",
+        "1 if a reachable member has reported not ready for 5 seconds, otherwise 0",
+        |health| usize::from(!health.unready_reason.is_empty()),
+    );
+    family(
+        "levada_member_stuck_replicas",
+        "A member's replicas that are behind and have applied nothing for 10 seconds",
+        |health| health.stuck.len(),
+    );
+    family(
+        "levada_member_relayed_peers",
+        "Peers that a member reaches only through another member",
+        |health| health.relayed.len(),
+    );
+    family(
+        "levada_member_diverged_directories",
+        "Directories that a member has set aside with acknowledged writes that the cluster lacks or may lack",
+        |health| health.diverged.len(),
+    );
 }
 
 fn write_clock(page: &mut Page, stats: &NodeStats) {

@@ -21,19 +21,18 @@ use levada_sns::deliver::NodeSigner;
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use crate::config::Config;
 use crate::console::Console;
 use crate::dev::directory::DevDirectory;
-use crate::dev::restart;
 use crate::pages::Pages;
 use crate::peer_tls::{PeerTlsError, PeerTlsFiles, TlsTransport};
 use crate::resource_types::resource_types;
 use crate::tls::{self, TlsStartError};
 use crate::trace::otlp::Exporter;
 use crate::transports::{Transports, TransportsError};
-use crate::{auth, doctor, function_host, greeting, process, services, startup};
+use crate::{auth, doctor, function_host, greeting, process, restart, services, startup};
 
 /// Time for requests under way, once the process was told to stop.
 const DRAIN_MAX: Duration = Duration::from_secs(4);
@@ -81,6 +80,9 @@ pub enum ServeError {
     /// The node was taken out of its cluster while it served.
     #[error("{0}")]
     Removed(String),
+    /// The node must replace its data, which it does at its next start.
+    #[error("{0}")]
+    Fenced(String),
     /// The system gives no threads, or no signals.
     #[error("operating system error while starting the node: {0}")]
     System(#[from] io::Error),
@@ -171,6 +173,10 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         never = following => match never {},
         never = follow_peers(peer_tls.clone()) => match never {},
         failed = &mut running => {
+            if let ServeError::Fenced(reason) = &failed {
+                error!("{reason}; restarting to replace this node's data");
+                return restart_unless_stopped(&mut signals, None).await;
+            }
             if matches!(failed, ServeError::Removed(_)) {
                 stop(listening, &pages).await;
                 if config.peers.as_ref().is_some_and(|peers| peers.rejoin)
@@ -185,12 +191,7 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
             info!("resetting");
             drop(running);
             listening.stop(RESET_DRAIN_MAX).await;
-            // Executing the program would discard a signal that arrived meanwhile.
-            return tokio::select! {
-                biased;
-                _ = signals.next() => Ok(Ending::Graceful),
-                error = restart::execute(socket) => Err(error.into()),
-            };
+            return restart_unless_stopped(&mut signals, Some(socket)).await;
         }
         name = signals.next() => name,
     };
@@ -215,6 +216,18 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
         }
     }
     Ok(ending)
+}
+
+/// Executing the program would discard a signal that has arrived meanwhile.
+async fn restart_unless_stopped(
+    signals: &mut Signals,
+    socket: Option<TcpListener>,
+) -> Result<Ending, ServeError> {
+    tokio::select! {
+        biased;
+        _ = signals.next() => Ok(Ending::Graceful),
+        error = restart::execute(socket) => Err(error.into()),
+    }
 }
 
 /// Returns the admin pages, the gateway, and the receiver of its audit records.
@@ -298,7 +311,7 @@ pub(crate) async fn run(
         Err(e) => return e.into(),
     };
     let broker = node.broker();
-    let removed = node.removed();
+    let (removed, fenced) = (node.removed(), node.fenced());
     let clock = node.replicas().clock().clone();
     // Neither requests nor workers may act on a wall clock that no other member has confirmed.
     let has_time = async move { clock.wait_until_known().await };
@@ -377,6 +390,7 @@ pub(crate) async fn run(
     };
     tokio::select! {
         farewell = removed => ServeError::Removed(farewell),
+        reason = fenced => ServeError::Fenced(reason),
         reason = function_host::run(&host, config, http) => ServeError::RunFunctions(reason),
         Err(reason) = startup::run(&stacks, &host, pages, config, http) => ServeError::Startup(reason),
         (.., never) = serving => match never {},

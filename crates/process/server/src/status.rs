@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use levada_admin_model::status::{Change, Member, Partition, Readiness, Status};
 use levada_gateway::AuthMode;
-use levada_node::{ChangeStatus, ClusterStatus, MemberStatus, PartitionStatus, RepairStatus};
+use levada_node::{
+    ChangeStatus, ClusterStatus, MemberHealth, MemberStatus, PartitionStatus, RepairStatus,
+};
 use levada_types::NodeId;
 
 /// The document.
@@ -27,7 +29,7 @@ pub(crate) fn document(
         members: status
             .members
             .into_iter()
-            .map(|m| member(m, repair))
+            .map(|m| member(m, status.node, repair))
             .collect(),
         members_version: status.members_version,
         change: status.change.map(change),
@@ -40,7 +42,8 @@ pub(crate) fn document(
     }
 }
 
-fn member(member: MemberStatus, repair: &RepairStatus) -> Member {
+fn member(member: MemberStatus, me: NodeId, repair: &RepairStatus) -> Member {
+    let (own, health) = (repair.members.get(&me), repair.members.get(&member.node));
     Member {
         node: member.node.to_string(),
         peer_address: member.peer_address,
@@ -53,7 +56,13 @@ fn member(member: MemberStatus, repair: &RepairStatus) -> Member {
         leaving: member.leaving,
         dead: repair.dead.contains(&member.node),
         disk_full: repair.disk_full.contains(&member.node),
+        unready_reason: health.and_then(unready_reason),
+        relayed: own.is_some_and(|own| own.relayed.contains(&member.node.0)),
     }
+}
+
+pub(crate) fn unready_reason(health: &MemberHealth) -> Option<String> {
+    Some(health.unready_reason.clone()).filter(|reason| !reason.is_empty())
 }
 
 fn change(change: ChangeStatus) -> Change {

@@ -21,7 +21,7 @@ use levada_storage::{
 use levada_types::{NodeId, PartitionId};
 
 use super::files::BackupError;
-use crate::bootstrap::Membership;
+use crate::stored_membership::Membership;
 
 /// The subdirectory in which the new directory is built.
 pub(super) const WORK_DIR: &str = "restoring";
@@ -116,8 +116,7 @@ impl NewCluster {
             members: BTreeMap::from([(self.node.0, self.address)]),
             ..Membership::default()
         };
-        let text = serde_json::to_string(&membership).map_err(failed)?;
-        data.set_cluster(self.cluster, &text).map_err(failed)?;
+        membership.store(self.cluster, data).map_err(failed)?;
         Ok(Created {
             node: self.node,
             cluster: self.cluster,

@@ -17,7 +17,7 @@ use super::new_cluster::{NewCluster, create_cluster, failed};
 use super::recovery_report::{
     Origin, Recovered, RecoveredPartition, describe, resource_name, resources_in,
 };
-use crate::bootstrap::Membership;
+use crate::stored_membership::Membership;
 
 /// Progress is reported and free space is checked after this many blocks, which are usually 64 MiB.
 const BLOCKS_PER_STEP: usize = 256;

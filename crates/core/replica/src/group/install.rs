@@ -26,6 +26,9 @@ impl Group {
             entries: Vec::new(),
             leader_commit: last,
         };
+        if !self.guard.admits(&append) {
+            return Err("the snapshot lacks entries that this replica has committed".to_owned());
+        }
         let answer = self.raft.append_entries(append).await;
         match answer.map_err(|e| e.to_string())? {
             AppendEntriesResponse::Conflict => {}

@@ -122,6 +122,21 @@ impl Group {
         Ok(())
     }
 
+    /// Replaces the addresses of members. At the leader.
+    #[boxed]
+    pub async fn set_addresses(
+        &self,
+        addresses: BTreeMap<NodeId, String>,
+    ) -> Result<(), ProposeError> {
+        let nodes = addresses.into_iter();
+        let nodes = nodes.map(|(node, addr)| (node.0, BasicNode { addr }));
+        self.raft
+            .change_membership(ChangeMembers::SetNodes(nodes.collect()), true)
+            .await
+            .map_err(change_refused)?;
+        Ok(())
+    }
+
     /// Removes a member that does not vote. At the leader.
     #[boxed]
     pub async fn forget_learner(&self, node: NodeId) -> Result<(), ProposeError> {

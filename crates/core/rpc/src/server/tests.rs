@@ -97,7 +97,10 @@ impl Raw {
     }
 
     async fn send(&self, frames: Vec<Frame>) {
-        self.out.send(Frames { frames }).await.expect("open");
+        self.out
+            .send(Frames { frames, writes: 0 })
+            .await
+            .expect("open");
     }
 
     async fn next(&mut self) -> Result<Vec<Frame>, Status> {

@@ -4,4 +4,5 @@ mod calls;
 mod common;
 mod failures;
 mod figures;
+mod members;
 mod streams;

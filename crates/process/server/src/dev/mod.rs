@@ -2,4 +2,3 @@
 
 pub(crate) mod directory;
 pub(crate) mod init_scripts;
-pub(crate) mod restart;

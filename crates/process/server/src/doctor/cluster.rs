@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use levada_admin_model::report::{MemberReport, Report};
 use levada_admin_model::status::{Member, Status};
 
-use super::{Finding, IN_CLEAR, dropped, judge_space, repair};
+use super::{Finding, IN_CLEAR, dropped, judge_space, member_health, repair};
 
 /// Entries that a member may lag behind without a warning.
 const LAG_MAX: u64 = 1_000;
@@ -123,6 +123,7 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
         ))];
     };
     let mut findings = vec![judge_space(health.disk_free_bytes, node)];
+    findings.extend(member_health::findings(node, health, status));
     let ahead = health.clock_ahead_ms;
     // The clock can't be measured more exactly than the time that the request took.
     let skew = ahead.unsigned_abs().saturating_sub(health.clock_error_ms);
@@ -282,6 +283,56 @@ mod tests {
         let (severity, text) = at(50);
         assert_eq!(severity, Severity::Warning);
         assert!(text.contains("bottleneck on b:"), "{text}");
+    }
+
+    #[test]
+    fn what_another_member_reports_about_itself_is_a_finding() {
+        let lost = json!([{ "path": "/data/damaged-1", "lost_partitions": [3, 4] }]);
+        let unverified = json!([{ "path": "/d", "unverified_partitions": [5] }]);
+        for (key, value, severity, expected) in [
+            (
+                "unready_reason",
+                json!("stalled"),
+                Severity::Problem,
+                "b is not ready: stalled",
+            ),
+            (
+                "stuck_partitions",
+                json!([7]),
+                Severity::Problem,
+                "no entries in partitions 7",
+            ),
+            (
+                "relayed_peers",
+                json!(["n3"]),
+                Severity::Warning,
+                "b reaches n3 only through",
+            ),
+            (
+                "reverted_peers",
+                json!(["n3"]),
+                Severity::Problem,
+                "b rejects n3",
+            ),
+            (
+                "diverged_data",
+                lost,
+                Severity::Problem,
+                "has lost acknowledged writes in partitions 3, 4",
+            ),
+            (
+                "diverged_data",
+                unverified,
+                Severity::Problem,
+                "may have lost",
+            ),
+        ] {
+            let found = worst(|_, report| report["members"][1][key] = value);
+            assert!(
+                found.0 == severity && found.1.contains(expected),
+                "{found:?}"
+            );
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
-//! Resets a node by executing the program again, so that no task, cache or counter survives.
+//! Restarts a node that was reset or fenced by executing the program again, so that no task, cache or counter survives.
 //!
-//! The listening socket is passed on as standard input. Clients that connect meanwhile wait in its backlog.
+//! After a reset, the listening socket is passed on as standard input. Clients that connect meanwhile wait in its backlog.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -26,7 +26,7 @@ pub(crate) async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Returns only if the program cannot be executed.
-pub(crate) async fn execute(listener: TcpListener) -> io::Error {
+pub(crate) async fn execute(listener: Option<TcpListener>) -> io::Error {
     // The function host must not connect to the new node.
     let children_exited = async {
         while wait(WaitOptions::NOHANG).is_ok() {
@@ -35,12 +35,14 @@ pub(crate) async fn execute(listener: TcpListener) -> io::Error {
     };
     // As a container's first process, the node can have adopted a daemon.
     let _ = timeout(CHILD_EXIT_MAX, children_exited).await;
-    match std::env::current_exe() {
-        Ok(program) => Command::new(program)
-            .args(std::env::args_os().skip(1))
+    let mut command = match std::env::current_exe() {
+        Ok(program) => Command::new(program),
+        Err(error) => return error,
+    };
+    if let Some(listener) = listener {
+        command
             .env(VARIABLE, std::process::id().to_string())
-            .stdin(OwnedFd::from(listener))
-            .exec(),
-        Err(error) => error,
+            .stdin(OwnedFd::from(listener));
     }
+    command.args(std::env::args_os().skip(1)).exec()
 }

@@ -1,0 +1,77 @@
+//! Finds the members that must not lead, because their connections work in only one direction and no relay helps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use levada_router::proto::HealthGossip;
+use levada_types::NodeId;
+use tokio::time::Instant;
+
+/// A member counts as isolated if two rounds of probes agree that are this far apart. Setting up a relay takes less.
+pub(crate) const CONFIRMATION_DELAY: Duration = Duration::from_millis(300);
+
+/// The suspects, each with the time of the first round that found it.
+#[derive(Default)]
+pub(crate) struct Isolation(BTreeMap<NodeId, Instant>);
+
+impl Isolation {
+    /// Records the responses of one round, and returns the isolated members.
+    pub(crate) fn record_round(
+        &mut self,
+        me: NodeId,
+        members: usize,
+        responses: &BTreeMap<NodeId, HealthGossip>,
+    ) -> BTreeSet<NodeId> {
+        let has_majority = |gossip: &HealthGossip| 2 * gossip.unreachable.len() < members;
+        let mut suspects: BTreeSet<NodeId> = (responses.iter())
+            .filter(|(_, gossip)| !has_majority(gossip))
+            .map(|(node, _)| *node)
+            .collect();
+        // Without a peer that can take over, this node continues.
+        if responses.values().any(has_majority)
+            && responses.values().all(|g| g.unreachable.contains(&me.0))
+        {
+            suspects.insert(me);
+        }
+        self.0.retain(|node, _| suspects.contains(node));
+        suspects.retain(|node| {
+            let since = self.0.entry(*node).or_insert_with(Instant::now);
+            since.elapsed() >= CONFIRMATION_DELAY
+        });
+        suspects
+    }
+
+    /// Whether a suspect is waiting for its second round.
+    pub(crate) fn is_undecided(&self) -> bool {
+        self.0.values().any(|at| at.elapsed() < CONFIRMATION_DELAY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The isolated members in the view of node 1. Each response lists the members that its sender cannot reach.
+    async fn isolated(responses: &[(u64, &[u64])]) -> Vec<u64> {
+        let gossip = |unreachable: &[u64]| HealthGossip {
+            unreachable: unreachable.to_vec(),
+            ..HealthGossip::default()
+        };
+        let responses = responses.iter().map(|(n, u)| (NodeId(*n), gossip(u)));
+        let (mut isolation, responses) = (Isolation::default(), responses.collect());
+        assert!(isolation.record_round(NodeId(1), 3, &responses).is_empty());
+        tokio::time::advance(CONFIRMATION_DELAY).await;
+        let found = isolation.record_round(NodeId(1), 3, &responses);
+        found.into_iter().map(|node| node.0).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_is_isolated_if_nobody_reaches_it_or_it_reaches_no_majority() {
+        assert_eq!(isolated(&[(2, &[1]), (3, &[1])]).await, [1]);
+        assert_eq!(isolated(&[(2, &[1, 3]), (3, &[])]).await, [2]);
+        assert!(isolated(&[(2, &[1]), (3, &[])]).await.is_empty());
+        assert!(isolated(&[]).await.is_empty());
+        // Node 3 is down, and only node 1 can lead.
+        assert_eq!(isolated(&[(2, &[1, 3])]).await, [2]);
+    }
+}

@@ -1,0 +1,200 @@
+//! Replaces the data of a fenced node, once the cluster works without it (ADR 83).
+//!
+//! The directory is set aside, and its `node.json` records whether it has committed entries that the cluster lacks. Such a
+//! directory is reported until an operator moves or deletes it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use futures::future::join_all;
+use levada_replica::{CommitStatus, KnownCommits};
+use levada_router::{AskSpace, FREE_SPACE_RESERVE_BYTES, proto};
+use levada_rpc::{Fence, Peers};
+use levada_storage::DataDir;
+use levada_storage::disk::{dir_bytes, remove_dir};
+use levada_types::{PartitionId, boxed};
+use tokio::time::Instant;
+
+use crate::bootstrap::{Bootstrap, identify};
+use crate::stored_membership::{Fenced, Membership};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// The first reminder that the node is waiting is logged after this time.
+const FIRST_REMINDER: Duration = Duration::from_secs(5);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Says why a fenced node is waiting, and what resolves that.
+pub fn waiting_message(fenced: &Fenced) -> String {
+    format!(
+        "{}. The node rejoins by itself once the other members have a majority, so start any that are down. If several nodes report this, stop all nodes and run `levada recover`; see docs/operations/disk-faults.md",
+        fenced.reason
+    )
+}
+
+impl Bootstrap {
+    /// Records that this node is fenced, so that it stays so even if the peer that knew is down at the next start.
+    pub fn record_fence(&self, reason: Fence) -> Result<Fenced, String> {
+        let fenced = Fenced {
+            reason: reason.to_string(),
+            is_reverted: matches!(reason, Fence::Reverted(_)),
+            lost: match reason {
+                Fence::Overwritten(partition) => vec![partition.0],
+                Fence::Reverted(_) | Fence::Superseded(_) => Vec::new(),
+            },
+            unverified: Vec::new(),
+        };
+        self.update(|membership| membership.fenced = Some(fenced.clone()))?;
+        Ok(fenced)
+    }
+}
+
+/// Waits until each of this node's partitions has a leader with a majority, and adds to `fenced` what those leaders lack.
+/// `anonymous` is a pool without this node's identity.
+#[boxed]
+pub async fn wait_for_majority(
+    anonymous: &Peers,
+    seeds: BTreeSet<String>,
+    commits: &KnownCommits,
+    fenced: &mut Fenced,
+) {
+    let mut statuses: BTreeMap<PartitionId, CommitStatus> = BTreeMap::new();
+    let mut remind_at = Instant::now() + FIRST_REMINDER;
+    let mut peers = Vec::new();
+    loop {
+        if peers.is_empty() || statuses.is_empty() || Instant::now() >= remind_at {
+            let addresses = discover(anonymous, &seeds).await;
+            peers = addresses.iter().map(|at| anonymous.get(at)).collect();
+        }
+        let missing = commits.partitions().filter(|id| !statuses.contains_key(id));
+        let requests = missing.flat_map(|id| {
+            let verify = move |peer| async move { Some((id, commits.verify(peer, id).await?)) };
+            peers.iter().map(verify)
+        });
+        let requests: Vec<_> = requests.collect();
+        statuses.extend(join_all(requests).await.into_iter().flatten());
+        let missing = commits.partitions().count() - statuses.len();
+        if missing == 0 {
+            break;
+        }
+        if Instant::now() >= remind_at {
+            remind_at = Instant::now() + REMINDER_INTERVAL;
+            let message = waiting_message(fenced);
+            tracing::error!(partitions_without_majority = missing, "{message}");
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+    for (partition, status) in statuses {
+        match status {
+            _ if fenced.lost.contains(&partition.0) => {}
+            CommitStatus::Lost => fenced.lost.push(partition.0),
+            // The commits of an old snapshot are usually purged by now.
+            CommitStatus::Unknown if !fenced.is_reverted => fenced.unverified.push(partition.0),
+            CommitStatus::Unknown | CommitStatus::Retained => {}
+        }
+    }
+    fenced.lost.sort_unstable();
+}
+
+/// The seeds, and the members that they know. An old directory may not list today's leaders.
+async fn discover(anonymous: &Peers, seeds: &BTreeSet<String>) -> BTreeSet<String> {
+    let replies = seeds
+        .iter()
+        .map(|address| async move { identify(&anonymous.get(address)).await });
+    let replies = join_all(replies).await.into_iter().flatten();
+    let members = replies.flat_map(|reply| reply.members);
+    let addresses = members.map(|member| member.address);
+    addresses.chain(seeds.iter().cloned()).collect()
+}
+
+/// Sets the data of a fenced node aside, so that the directory belongs to a new node.
+pub fn set_aside(mut dir: DataDir, fenced: Fenced, space: &AskSpace) -> Result<(), String> {
+    let stored = Membership::of(dir.node())?;
+    let (cluster, mut membership) = stored.ok_or("the node has not joined a cluster")?;
+    membership.fenced = Some(fenced.clone());
+    membership.store(cluster, &mut dir)?;
+    let aside = dir.set_aside().map_err(|error| error.to_string())?;
+    let Fenced {
+        lost, unverified, ..
+    } = &fenced;
+    let path = aside.display();
+    if !lost.is_empty() || !unverified.is_empty() {
+        tracing::error!(%path, ?lost, ?unverified,
+            "moved aside data with acknowledged writes that the cluster lacks or may lack; run `levada doctor`. This node will rejoin as a new member");
+    } else if fenced.is_reverted && discard_if_crowded(&aside, space).map_err(|e| e.to_string())? {
+        tracing::warn!(
+            "deleted the outdated data, because the volume has no space for a second copy; this node will rejoin as a new member"
+        );
+    } else {
+        tracing::warn!(%path, "moved the outdated data aside; this node will rejoin as a new member. Delete that directory once the node is ready");
+    }
+    Ok(())
+}
+
+fn discard_if_crowded(aside: &Path, space: &AskSpace) -> io::Result<bool> {
+    let needed = dir_bytes(aside)? + 2 * FREE_SPACE_RESERVE_BYTES;
+    let is_crowded = space(aside)?.free_bytes < needed;
+    if is_crowded {
+        remove_dir(aside)?;
+    }
+    Ok(is_crowded)
+}
+
+/// The directories in `data_dir` that were set aside with entries that the cluster lacks or may lack.
+pub(crate) fn find_diverged(data_dir: &Path) -> io::Result<Vec<proto::DivergedData>> {
+    let diverged = |(path, node): (PathBuf, _)| {
+        let (_, membership) = Membership::of(&node).ok()??;
+        let Fenced {
+            lost, unverified, ..
+        } = membership.fenced?;
+        (!lost.is_empty() || !unverified.is_empty()).then(|| proto::DivergedData {
+            path: std::path::absolute(&path)
+                .unwrap_or(path)
+                .display()
+                .to_string(),
+            lost,
+            unverified,
+        })
+    };
+    let all = DataDir::list_set_aside(data_dir)?;
+    Ok(all.into_iter().filter_map(diverged).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_storage::Space;
+
+    use super::*;
+
+    /// Sets a member's data aside. Returns the number of retained directories, and of reported ones.
+    fn set_aside_with(fenced: Fenced, free_bytes: u64) -> (usize, usize) {
+        let root = tempfile::tempdir().unwrap();
+        let mut dir = DataDir::open(root.path()).unwrap();
+        Membership::default().store(1, &mut dir).unwrap();
+        let space = move |_: &Path| {
+            Ok(Space {
+                free_bytes,
+                total_bytes: u64::MAX,
+            })
+        };
+        set_aside(dir, fenced, &space).unwrap();
+        let retained = DataDir::list_set_aside(root.path()).unwrap();
+        (retained.len(), find_diverged(root.path()).unwrap().len())
+    }
+
+    #[test]
+    fn a_full_volume_deletes_only_data_that_the_cluster_has() {
+        let fenced = |is_reverted, lost: &[u32], unverified: &[u32]| Fenced {
+            is_reverted,
+            lost: lost.to_vec(),
+            unverified: unverified.to_vec(),
+            ..Fenced::default()
+        };
+        assert_eq!(set_aside_with(fenced(true, &[], &[]), u64::MAX), (1, 0));
+        assert_eq!(set_aside_with(fenced(true, &[], &[]), 0), (0, 0));
+        assert_eq!(set_aside_with(fenced(false, &[], &[]), 0), (1, 0));
+        assert_eq!(set_aside_with(fenced(true, &[1], &[]), 0), (1, 1));
+        assert_eq!(set_aside_with(fenced(false, &[], &[1]), 0), (1, 1));
+    }
+}

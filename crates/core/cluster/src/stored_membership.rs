@@ -1,0 +1,79 @@
+//! What `node.json` stores about a node's cluster.
+
+use std::collections::BTreeMap;
+
+use levada_storage::{DataDir, NodeFile};
+use levada_types::NodeId;
+use serde::{Deserialize, Serialize};
+
+/// What a node's directory holds of its cluster, in `node.json`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Membership {
+    /// How many partitions there are, the catalog included.
+    pub partitions: u32,
+    /// Peer addresses by node number.
+    pub members: BTreeMap<u64, String>,
+    /// This node founded the cluster, and initializes each group that is not initialized yet.
+    pub founder: bool,
+    /// This node joined an existing cluster: it has copies only of the partitions that the catalog gives it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub joined: bool,
+    /// When the node was taken out of the cluster, in milliseconds since the epoch. It takes no part in it any more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub removed_at: Option<u64>,
+    /// The newest partition format that all initial members support. None if one of them predates 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub initial_format: Option<u32>,
+    /// The addresses that an operator has changed, by node number.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub moved: BTreeMap<u64, String>,
+    /// Set when the node was fenced. It never takes part with this data again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fenced: Option<Fenced>,
+}
+
+/// Why a node was fenced, and what the cluster lacks of its data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Fenced {
+    /// The reason, for the operator.
+    pub reason: String,
+    /// The node's own data is outdated, as opposed to that of the other members.
+    pub is_reverted: bool,
+    /// The partitions whose leaders lack entries that this node had committed.
+    pub lost: Vec<u32>,
+    /// The partitions for which that could not be determined.
+    pub unverified: Vec<u32>,
+}
+
+impl Membership {
+    /// Peer addresses by node.
+    pub fn members(&self) -> BTreeMap<NodeId, String> {
+        by_node(&self.members)
+    }
+
+    /// The changed addresses by node.
+    pub fn moved(&self) -> BTreeMap<NodeId, String> {
+        by_node(&self.moved)
+    }
+
+    /// The cluster's number and the membership in a `node.json`, if its node belongs to a cluster.
+    pub fn of(file: &NodeFile) -> Result<Option<(u64, Self)>, String> {
+        let parse = |cluster| Ok((cluster, serde_json::from_str(&file.members)?));
+        let parsed = file.cluster_id.map(parse).transpose();
+        parsed.map_err(|e: serde_json::Error| format!("invalid member list in node.json: {e}"))
+    }
+
+    /// Stores the membership durably.
+    pub fn store(&self, cluster: u64, dir: &mut DataDir) -> Result<(), String> {
+        let text = serde_json::to_string(self).map_err(|e| e.to_string())?;
+        dir.set_cluster(cluster, &text).map_err(|e| e.to_string())
+    }
+}
+
+fn by_node(addresses: &BTreeMap<u64, String>) -> BTreeMap<NodeId, String> {
+    let addresses = addresses.iter();
+    addresses
+        .map(|(id, at)| (NodeId(*id), at.clone()))
+        .collect()
+}

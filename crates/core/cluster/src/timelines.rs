@@ -1,0 +1,78 @@
+//! Stores the timelines of this node and its peers in the log, and has the peers check this node at its start (ADR 83).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use levada_rpc::{Identity, Peer, PeerState, Peers, Roster};
+use levada_storage::{LogStore, NODE_STATE, StateKey};
+use levada_types::boxed;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::StartError;
+
+/// The interval at which the timelines are stored. Each write also advances this node's own count, so a snapshot of an idle
+/// node is detected, too.
+const STORE_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a starting node waits for members that do not respond. After a power failure, they start at about the same time.
+const PEER_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Starts a new run on the log's timeline, and returns when that is on the disk.
+#[boxed]
+pub async fn start_timeline(me: Identity, log: &LogStore) -> Result<Roster, StartError> {
+    let stored = log.state(NODE_STATE, StateKey::TIMELINES);
+    let run = rand::random::<u64>().max(1);
+    let roster = Roster::start(me, stored.unwrap_or_default(), run, log.count_writes())
+        .map_err(|e| StartError::Damaged(format!("failed to read the stored timelines: {e}")))?;
+    let (sender, result) = oneshot::channel();
+    let done = Box::new(move |result| drop(sender.send(result)));
+    log.put_state(NODE_STATE, StateKey::TIMELINES, roster.encode(), done);
+    match result.await {
+        Ok(Ok(())) => Ok(roster),
+        _ => Err(StartError::Failed(
+            "failed to write to the Raft log; check the disk".to_owned(),
+        )),
+    }
+}
+
+/// Runs as long as the node.
+pub async fn store_timelines(peers: Peers, log: Arc<LogStore>) {
+    loop {
+        tokio::time::sleep(STORE_INTERVAL).await;
+        if peers.members().is_empty() {
+            continue;
+        }
+        let value = peers.roster().encode();
+        // Adding to a full queue would block.
+        if log.stats().queue_bytes.load(Ordering::Relaxed) == 0 {
+            log.put_state(NODE_STATE, StateKey::TIMELINES, value, Box::new(drop));
+        } else {
+            log.defer_state(NODE_STATE, StateKey::TIMELINES, value);
+        }
+    }
+}
+
+/// Returns when every member that responds has accepted this node, or when the node is fenced. It does not return while a
+/// member has diverged, because this node's replicas could overwrite that member's side of the cluster.
+#[boxed]
+pub async fn wait_for_verdicts(peers: &Peers, on_divergence: &(dyn Fn() + Sync)) {
+    let deadline = Instant::now() + PEER_TIMEOUT;
+    let mut has_reported = false;
+    while peers.roster().fence_reason().is_none() {
+        let members = peers.members();
+        let is_up = |peer: &Peer| *peer.state().borrow() == PeerState::Up;
+        // Not `all`, because reading the state starts the dial.
+        let up = members.iter().filter(|(_, peer)| is_up(peer)).count();
+        let is_overdue = Instant::now() >= deadline;
+        let has_divergence = members.iter().any(|(_, peer)| peer.has_diverged());
+        if up == members.len() || (is_overdue && !has_divergence) {
+            return;
+        }
+        if is_overdue && !std::mem::replace(&mut has_reported, true) {
+            on_divergence();
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

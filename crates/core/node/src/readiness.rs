@@ -1,0 +1,176 @@
+//! The checks behind `/health/ready` and `/health/serving` (ADR 17).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use levada_cluster::Cluster;
+use levada_replica::{Group, GroupStatus};
+use levada_router::{Route, Router};
+use levada_types::{NodeId, PartitionId};
+
+/// A node's health checks; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Readiness {
+    router: Router,
+    cluster: Cluster,
+    /// Whether this node has caught up with the leader of every partition since its start.
+    pub(crate) caught_up: Arc<AtomicBool>,
+}
+
+impl Readiness {
+    pub(crate) fn new(router: Router, cluster: Cluster) -> Self {
+        Self {
+            router,
+            cluster,
+            caught_up: Arc::default(),
+        }
+    }
+
+    /// Checks for the faults that affect only this node.
+    fn check_own_state(&self) -> Result<(), String> {
+        let members = self.router.members();
+        if let Some(reason) = members.peers().roster().fence_reason() {
+            return Err(reason.to_string());
+        }
+        if self.router.is_disk_stalled() {
+            return Err("this node's disk has stalled; check the device and the kernel log".into());
+        }
+        if members.isolated().contains(&self.router.node()) {
+            return Err(
+                "no member can connect to this node's peer port; check firewalls and DNS".into(),
+            );
+        }
+        Ok(())
+    }
+
+    /// Whether this node leads a partition of whose voters no majority is alive. It stays the leader then, but commits
+    /// nothing.
+    fn leads_a_minority(&self, route: &Route) -> bool {
+        let led = route.led_group();
+        led.is_some_and(|group| !self.router.has_majority(&group.status().voters))
+    }
+
+    /// Whether clients can be served, and another node could be lost together with its disk: every partition has a live
+    /// leader; this node has caught up since its start, and votes in each partition by a committed change; and no
+    /// partition counts a voter that was replaced or is no member. Else why not.
+    pub(crate) fn ready(&self) -> Result<(), String> {
+        let routes = self.router.routes();
+        let leaderless = routes
+            .iter()
+            .filter(|r| !r.is_healthy() || self.leads_a_minority(r));
+        let leaderless: Vec<PartitionId> = leaderless.map(|r| r.partition()).collect();
+        if self.router.is_leaving() {
+            return Err("this node is shutting down".into());
+        }
+        self.check_own_state()?;
+        self.check_replication()?;
+        if !leaderless.is_empty() {
+            return Err(format!(
+                "{} of {} partitions have no reachable leader: {}",
+                leaderless.len(),
+                routes.len(),
+                names(&leaderless)
+            ));
+        }
+        if !self.router.replicas().clock().is_known() {
+            return Err("waiting for a majority of members whose clocks agree; check NTP, and start the members that are down".into());
+        }
+        // A replica that moves here later does not make the node unready: it is a learner, and serves no request.
+        if !self.caught_up.load(Ordering::Relaxed) {
+            return Err(match missing_replicas(&self.router) {
+                0 => "this node is still catching up with the cluster after starting".into(),
+                missing => format!("this node is waiting for its replicas of {missing} partitions"),
+            });
+        }
+        let stuck = self.cluster.stuck_replicas();
+        if !stuck.is_empty() {
+            return Err(format!(
+                "the replicas of {} partitions are behind and make no progress: {}",
+                stuck.len(),
+                names(&stuck)
+            ));
+        }
+        // Until it has caught up, a moved replica has no membership, or an outdated one from the log that it replays.
+        let groups: Vec<GroupStatus> = routes
+            .iter()
+            .filter_map(|route| Some(route.serving_group()?.status()))
+            .filter(|status| !status.voters.is_empty())
+            .collect();
+        let members: BTreeSet<NodeId> = self
+            .router
+            .catalog()
+            .read(|catalog| catalog.members().map(|m| NodeId(m.node)).collect());
+        // An uncommitted change may be undone by an election, and until a change of members is finished it needs the
+        // majority of the old voters, too. A voter that was replaced, or is no member, counts towards the majority but
+        // never answers.
+        let changing = |s: &&GroupStatus| {
+            !s.settled || s.has_replaced_voter() || !s.voters.is_subset(&members)
+        };
+        let changing = groups.iter().filter(changing);
+        let changing: Vec<PartitionId> = changing.map(|s| s.partition).collect();
+        if !changing.is_empty() {
+            return Err(format!(
+                "the membership of {} partitions is changing: {}",
+                changing.len(),
+                names(&changing)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Whether this node can serve the partitions that are available, even if others are not.
+    pub(crate) fn serving(&self) -> Result<(), String> {
+        self.check_own_state()?;
+        let members = self.router.members().all().into_keys().collect();
+        if !self.router.has_majority(&members) || !self.router.replicas().clock().is_known() {
+            return Err("this node cannot reach a majority of the members".into());
+        }
+        if !self.router.routes().iter().any(|route| route.is_healthy()) {
+            return Err("no partition has a reachable leader".into());
+        }
+        Ok(())
+    }
+
+    /// Fails while this node lacks data because its disk is or was full.
+    pub(crate) fn check_replication(&self) -> Result<(), String> {
+        match (
+            self.router.is_replication_paused(),
+            self.router.is_disk_full(),
+        ) {
+            (true, true) => Err("this node's disk is full, so it has stopped replicating; \
+                free some space or enlarge the disk"
+                .into()),
+            (true, false) => Err("this node is catching up after its disk was full".into()),
+            (false, _) => Ok(()),
+        }
+    }
+}
+
+/// The number of partitions assigned to this node in which it is still catching up, or is neither a voter nor, for the
+/// catalog, a learner.
+pub(crate) fn missing_replicas(router: &Router) -> usize {
+    let node = router.node();
+    let is_member = |group: Arc<Group>| {
+        let status = group.status();
+        status.voters.contains(&node)
+            || (group.id() == PartitionId::CATALOG && status.learners.contains(&node))
+    };
+    let mut routes = router.routes();
+    routes.retain(|route| {
+        router.is_assigned(route.partition()) != Some(false)
+            && !route.serving_group().is_some_and(is_member)
+    });
+    routes.len()
+}
+
+/// The names of the first few, for a line of text.
+fn names(partitions: &[PartitionId]) -> String {
+    const NAMED_MAX: usize = 8;
+    let named = partitions.iter().take(NAMED_MAX).map(ToString::to_string);
+    let mut text = named.collect::<Vec<_>>().join(", ");
+    if partitions.len() > NAMED_MAX {
+        text += ", ...";
+    }
+    text
+}

@@ -1,0 +1,151 @@
+//! Sets aside the data of a member that is damaged or fenced, so that it can rejoin as a new member.
+//!
+//! This happens only if the others have a majority without it, because otherwise its data may be needed.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_cluster::{Fenced, StartError, rejoin};
+use levada_replica::KnownCommits;
+use levada_router::method;
+use levada_rpc::{Class, Identity, Peers};
+use levada_storage::DataDir;
+use levada_types::NodeId;
+use tokio::time::Instant;
+
+use crate::environment::{Environment, LOCK_PAUSE, LOCK_TRIES_MAX};
+use crate::options::NodeOptions;
+use crate::start_phase::StartPhase;
+
+/// Time-out of asking another member whether there is a majority without this node.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long the others are asked: after a power failure all may start at the same time.
+const SPARE_PATIENCE: Duration = Duration::from_secs(60);
+/// Pause between two rounds of requests.
+const SPARE_PAUSE: Duration = Duration::from_secs(1);
+
+const CANNOT_OPEN: &str = "cannot open the data directory";
+
+/// What a fenced node knows once its stores are closed.
+pub(crate) struct FencedNode {
+    pub(crate) cluster: u64,
+    pub(crate) fenced: Fenced,
+    pub(crate) members: Vec<String>,
+    pub(crate) commits: KnownCommits,
+}
+
+/// Connections that do not claim to come from a member.
+pub(crate) fn anonymous_peers(environment: &Environment, cluster: u64) -> Peers {
+    let me = Identity {
+        node: NodeId(0),
+        cluster: Arc::new(AtomicU64::new(cluster)),
+    };
+    Peers::new(me, environment.peer_options())
+}
+
+/// Waits without a limit, because the missing members may be down for long.
+pub(crate) async fn replace_fenced(
+    environment: &Environment,
+    options: &NodeOptions,
+    mut node: FencedNode,
+) -> Result<(), StartError> {
+    tracing::error!("{}", node.fenced.reason);
+    (environment.on_start_phase)(StartPhase::Fenced(rejoin::waiting_message(&node.fenced)));
+    let dir = open_again(&options.data_dir).await;
+    let dir = dir.ok_or_else(|| StartError::DataDir(CANNOT_OPEN.to_owned()))?;
+    let peers = anonymous_peers(environment, node.cluster);
+    let seeds = node
+        .members
+        .iter()
+        .chain(&options.members)
+        .cloned()
+        .collect();
+    rejoin::wait_for_majority(&peers, seeds, &node.commits, &mut node.fenced).await;
+    let space = environment.space.clone();
+    let set_aside = move || rejoin::set_aside(dir, node.fenced, &*space);
+    let result = environment.host.blocking.run(set_aside).await;
+    let result = result.map_err(|e| StartError::Failed(e.to_string()))?;
+    result.map_err(|e| StartError::DataDir(format!("failed to move the outdated data aside: {e}")))
+}
+
+pub(crate) async fn replace_damaged(
+    environment: &Environment,
+    options: &NodeOptions,
+    damage: String,
+) -> Result<(), StartError> {
+    tracing::error!(damage, "this node's data directory is damaged");
+    (environment.on_start_phase)(StartPhase::WaitingForPeers);
+    if !can_be_spared(environment, options).await {
+        return Err(StartError::Damaged(format!(
+            "{damage}; automatic recovery was not attempted because the other members did not confirm within {} s that they have a majority without this node",
+            SPARE_PATIENCE.as_secs()
+        )));
+    }
+    let aside = match open_again(&options.data_dir).await {
+        Some(dir) => dir.set_aside().map_err(|error| error.to_string()),
+        None => Err(CANNOT_OPEN.to_owned()),
+    };
+    let aside = aside.map_err(|e| {
+        StartError::Damaged(format!(
+            "{damage}; failed to move the damaged data aside: {e}"
+        ))
+    })?;
+    tracing::error!(aside = %aside.display(), "moved the damaged data aside; this node will rejoin as a new member");
+    Ok(())
+}
+
+/// Whether the cluster has a majority without this node, as confirmed by a member that has just reached that majority.
+async fn can_be_spared(environment: &Environment, options: &NodeOptions) -> bool {
+    let Some(dir) = open_again(&options.data_dir).await else {
+        return false;
+    };
+    let peers = anonymous_peers(environment, dir.node().cluster_id.unwrap_or(0));
+    let others: Vec<&String> = options
+        .members
+        .iter()
+        .filter(|address| **address != options.peers_address)
+        .collect();
+    let deadline = Instant::now() + SPARE_PATIENCE;
+    while !others.is_empty() {
+        let asked = others.iter().map(|address| {
+            let peer = peers.get(address);
+            async move {
+                peer.call(
+                    Class::Request,
+                    method::SPARE,
+                    0,
+                    Bytes::new(),
+                    SPARE_TIMEOUT,
+                )
+                .await
+                .is_ok()
+            }
+        });
+        if futures::future::join_all(asked).await.contains(&true) {
+            return true;
+        }
+        if Instant::now() >= deadline {
+            break;
+        }
+        tracing::warn!(
+            "waiting for another member to confirm that the cluster has a majority without this node"
+        );
+        tokio::time::sleep(SPARE_PAUSE).await;
+    }
+    false
+}
+
+/// Opens a directory after a failed start, whose last tasks may hold the lock for a moment.
+async fn open_again(path: &Path) -> Option<DataDir> {
+    for _ in 0..LOCK_TRIES_MAX {
+        match DataDir::open(path) {
+            Ok(dir) => return Some(dir),
+            Err(error) => tracing::debug!(%error, "cannot open the data directory yet; retrying"),
+        }
+        tokio::time::sleep(LOCK_PAUSE).await;
+    }
+    None
+}

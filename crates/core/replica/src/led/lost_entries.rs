@@ -1,0 +1,60 @@
+//! A replica that has lost entries, or whose leader has, is fenced.
+
+use levada_rpc::Fence;
+
+use super::*;
+
+async fn follower_with_ten_entries(path: &Path) -> Follower {
+    let roster = |me| Roster::start(me, Bytes::new(), 1, Arc::default()).expect("a roster");
+    let follower = Follower::start_as(path, NO_ELECTION_MS, roster).await;
+    let appended = follower.append(1, None, &ids(1, 0..=9), id(1, 9)).await;
+    assert!(appended.is_ok());
+    follower.has_applied(9).await;
+    follower
+}
+
+fn fence_reason(follower: &Follower) -> Option<Fence> {
+    follower.replicas.peers.roster().fence_reason()
+}
+
+/// This is all that a leader of version 0.3.0 reveals.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_heartbeat_for_a_missing_entry_shows_that_the_log_has_shrunk() {
+    let dir = tempfile::tempdir().unwrap();
+    let follower = follower_with_ten_entries(dir.path()).await;
+    let heartbeat = AppendEntriesRequest {
+        vote: Vote::new_committed(1, LEADER),
+        prev_log_id: Some(id(1, 10)),
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    let reply = follower.call(method::HEARTBEAT, append_to(heartbeat, FOLLOWER));
+    assert!(reply.await.is_err());
+    let expected = Fence::Reverted(NodeId(LEADER));
+    assert_eq!(fence_reason(&follower), Some(expected));
+    follower.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_contradicts_a_commit_is_not_installed() {
+    let dir = tempfile::tempdir().unwrap();
+    let follower = follower_with_ten_entries(dir.path()).await;
+    assert!(follower.install(2, id(2, 8)).await.is_err());
+    assert_eq!(fence_reason(&follower), Some(Fence::Overwritten(P)));
+    follower.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_tells_whether_it_has_an_entry_unless_that_part_is_purged() {
+    let dir = tempfile::tempdir().unwrap();
+    let follower = follower_with_ten_entries(dir.path()).await;
+    let log = GroupLog::new(P, follower.stores.log.clone());
+    let contains = |ids: [LogId; 3]| ids.map(|id| log.contains(&id).unwrap());
+    let (yes, no) = (Some(true), Some(false));
+    assert_eq!(contains([id(1, 9), id(2, 9), id(1, 10)]), [yes, no, no]);
+    follower.install(2, id(2, 50)).await.unwrap();
+    let purged = follower.group.raft().wait(Some(PATIENCE));
+    purged.purged(Some(id(2, 50)), "a purge").await.unwrap();
+    assert_eq!(contains([id(2, 20), id(3, 20), id(1, 20)]), [yes, no, None]);
+    follower.stop().await;
+}

@@ -1,0 +1,279 @@
+//! Handles the Raft requests of other nodes' replicas.
+
+use std::future::ready;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use levada_rpc::{Fence, RemoteError, StreamReceiver, StreamSender};
+use levada_types::{NodeId, PartitionId, boxed};
+use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use prost::Message as _;
+
+use super::Replicas;
+use crate::config::TypeConfig;
+use crate::group::{Group, ProposeError};
+use crate::log_store::GroupLog;
+use crate::network::{self, method, refusal};
+use crate::receive_limit::ReceiveLimit;
+use crate::{codec, proto};
+
+/// How long the answer to a vote request waits for this node itself to notice that the leader's process is gone.
+const DEATH_NOTICE: Duration = Duration::from_millis(60);
+
+impl Replicas {
+    /// Whether the node's process is known to be gone. Waits a moment for it, as this node may notice it some
+    /// milliseconds after the candidate whose vote request it answers.
+    async fn is_dead(&self, node: NodeId) -> bool {
+        let mut dead = self.dead.subscribe();
+        let seen = dead.wait_for(|gone| gone.contains(&node));
+        tokio::time::timeout(DEATH_NOTICE, seen).await.is_ok()
+    }
+
+    fn expect_group(&self, partition: PartitionId) -> Result<Arc<Group>, RemoteError> {
+        self.group(partition).ok_or_else(|| {
+            RemoteError::new(
+                refusal::NO_SUCH_PARTITION,
+                format!("this node has no replica of {partition} yet"),
+            )
+        })
+    }
+
+    fn expect_me(&self, to: u64) -> Result<(), RemoteError> {
+        if to == self.node.0 {
+            return Ok(());
+        }
+        let message = format!(
+            "this is node {}, not node {to}, which previously had this address",
+            self.node.0
+        );
+        Err(RemoteError::new(refusal::NOT_FOR_THIS_NODE, message))
+    }
+
+    /// Answers one call of a peer.
+    #[boxed]
+    pub async fn call(
+        &self,
+        from: NodeId,
+        method: u32,
+        partition: PartitionId,
+        body: Bytes,
+    ) -> Result<Bytes, RemoteError> {
+        let group = self.expect_group(partition)?;
+        match method {
+            method::HEARTBEAT => self.heartbeat(from, &group, body).await,
+            method::VOTE | method::PRE_VOTE => self.vote(&group, method, body).await,
+            method::TRANSFER => transfer(&group, body).await,
+            method::READ_INDEX => self.read_index(&group, body).await,
+            method::SNAPSHOT_BEGIN | method::SNAPSHOT_PART
+                if self.receive_limit.space_limit().rejects(partition, true) =>
+            {
+                Err(RemoteError::new(refusal::DISK_FULL, "the disk is full"))
+            }
+            method::SNAPSHOT_BEGIN => {
+                let begin: proto::SnapshotBegin =
+                    codec::decode(body, "snapshot").map_err(malformed)?;
+                self.expect_me(begin.to)?;
+                self.incoming
+                    .begin(from, partition, begin)
+                    .map_err(malformed)
+            }
+            method::SNAPSHOT_PART => {
+                let bytes = body.len();
+                let part = codec::decode(body, "snapshot part").map_err(malformed)?;
+                let reply = self
+                    .incoming
+                    .part(from, partition, part)
+                    .map_err(malformed)?;
+                let disk = ReceiveLimit::wait_for_disk(|| self.blocks.unwritten_bytes());
+                futures::future::join(self.receive_limit.snapshot(partition, bytes), disk).await;
+                Ok(reply)
+            }
+            method::SNAPSHOT_END => {
+                let end = codec::decode(body, "snapshot end").map_err(malformed)?;
+                let (vote, snapshot) =
+                    self.incoming.end(from, partition, end).map_err(malformed)?;
+                let vote = group.install(vote, snapshot).await.map_err(stopped)?;
+                self.receive_limit.installed(partition);
+                let vote = Some(codec::vote_to(&vote));
+                Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
+            }
+            other => Err(RemoteError::new(
+                refusal::MALFORMED,
+                format!("unknown RPC method: {other}"),
+            )),
+        }
+    }
+
+    async fn heartbeat(
+        &self,
+        from: NodeId,
+        group: &Group,
+        body: Bytes,
+    ) -> Result<Bytes, RemoteError> {
+        let (rpc, to) = network::append_from(body).map_err(malformed)?;
+        self.expect_me(to)?;
+        if !group.guard.admits(&rpc) {
+            return Err(stopped(
+                "the leader lacks entries that this replica has committed",
+            ));
+        }
+        let (prev, last) = (
+            rpc.prev_log_id,
+            rpc.entries.last().map(|e| e.log_id).or(rpc.prev_log_id),
+        );
+        let reply = group.raft().append_entries(rpc).await.map_err(stopped)?;
+        match reply {
+            AppendEntriesResponse::HigherVote(_) => {}
+            // A heartbeat names the last entry that this replica has confirmed, so the log has shrunk. This also works
+            // with leaders of versions without timelines. A delayed heartbeat may be meant for a removed replica.
+            AppendEntriesResponse::Conflict
+                if self.peers.roster().is_checked() && !self.was_given_away(group.id()) =>
+            {
+                self.peers.roster().fence(Fence::Reverted(from));
+                return Err(stopped(
+                    "this replica has lost entries that it had confirmed",
+                ));
+            }
+            _ => group.note_heartbeat(),
+        }
+        Ok(network::append_reply_to(
+            reply.into_stream_result(prev, last),
+        ))
+    }
+
+    async fn read_index(&self, group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
+        let request: proto::ReadIndexRequest =
+            codec::decode(body, "read index request").map_err(malformed)?;
+        let index = match request.committed {
+            Some(_) => group.confirm_leadership().await,
+            None => group.read_index().await,
+        };
+        let index = index.map_err(|error| match error {
+            ProposeError::Stopped(why) => RemoteError::new(refusal::STOPPED, why),
+            other => RemoteError::new(refusal::NOT_LEADER, other.to_string()),
+        })?;
+        let has_committed = match request.committed.as_ref().map(codec::log_id_from) {
+            Some(id) => GroupLog::new(group.id(), self.log.clone()).contains(&id),
+            None => Ok(None),
+        };
+        let reply = proto::ReadIndexReply {
+            log_id: Some(proto::LogId {
+                index,
+                ..Default::default()
+            }),
+            has_committed: has_committed.map_err(stopped)?,
+        };
+        Ok(reply.encode_to_vec().into())
+    }
+
+    async fn vote(&self, group: &Group, method: u32, body: Bytes) -> Result<Bytes, RemoteError> {
+        let request: proto::VoteRequest = codec::decode(body, "vote request").map_err(malformed)?;
+        self.expect_me(request.to)?;
+        if self.must_not_vote(group.id()).map_err(malformed)? {
+            let message = format!(
+                "this node cannot vote until its replica of {} has been restored",
+                group.id()
+            );
+            return Err(RemoteError::new(refusal::NO_SUCH_PARTITION, message));
+        }
+        let mut rpc = VoteRequest::<TypeConfig>::new(
+            codec::required_vote(request.vote).map_err(malformed)?,
+            request.last.as_ref().map(codec::log_id_from),
+        );
+        // The lease of a process that is gone is void. That it is gone this node must have seen itself, by a
+        // broken connection and a port that refuses; it does not rely on the candidate.
+        let leader_is_gone = match group.leader() {
+            Some(leader)
+                if leader != self.node
+                    && method == method::VOTE
+                    && !request.leadership_transfer =>
+            {
+                self.is_dead(leader).await
+            }
+            _ => false,
+        };
+        rpc.leadership_transfer = request.leadership_transfer || leader_is_gone;
+        let reply = if method == method::VOTE {
+            group.raft().vote(rpc).await.map_err(stopped)?
+        } else {
+            group.raft().pre_vote(rpc).await.map_err(stopped)?
+        };
+        let reply = proto::VoteReply {
+            vote: Some(codec::vote_to(&reply.vote)),
+            granted: reply.vote_granted,
+            last: reply.last_log_id.as_ref().map(codec::log_id_to),
+        };
+        Ok(reply.encode_to_vec().into())
+    }
+
+    /// Answers a peer's stream of AppendEntries, in order, until one side ends it.
+    #[boxed]
+    pub async fn stream(
+        &self,
+        method: u32,
+        partition: PartitionId,
+        inbound: StreamReceiver,
+        outbound: StreamSender,
+    ) {
+        let Some(group) = self
+            .group(partition)
+            .filter(|_| method == method::APPEND_STREAM)
+        else {
+            return;
+        };
+        let limit = self.receive_limit.clone();
+        let requests =
+            limit.append_requests(self.node, partition, group.status().last_log_index, inbound);
+        let guard = group.guard.clone();
+        let requests = requests.take_while(move |request| ready(guard.admits(request)));
+        let mut replies = std::pin::pin!(group.raft().stream_append(requests));
+        while let Some(Ok(reply)) = replies.next().await {
+            if outbound
+                .send(network::append_reply_to(reply))
+                .await
+                .is_err()
+            {
+                return;
+            }
+            group.release_settled();
+        }
+    }
+}
+
+async fn transfer(group: &Group, body: Bytes) -> Result<Bytes, RemoteError> {
+    let request: proto::TransferRequest =
+        codec::decode(body, "transfer request").map_err(malformed)?;
+    let from = codec::required_vote(request.from).map_err(malformed)?;
+    let rpc = TransferLeaderRequest::<TypeConfig>::new(
+        from,
+        request.to,
+        request.last.as_ref().map(codec::log_id_from),
+    );
+    let reply = match group
+        .raft()
+        .handle_transfer_leader(rpc)
+        .await
+        .map_err(stopped)?
+    {
+        Ok(()) => proto::TransferReply {
+            accepted: true,
+            reason: String::new(),
+        },
+        Err(refused) => proto::TransferReply {
+            accepted: false,
+            reason: refused.to_string(),
+        },
+    };
+    Ok(reply.encode_to_vec().into())
+}
+
+fn malformed(error: io::Error) -> RemoteError {
+    RemoteError::new(refusal::MALFORMED, error.to_string())
+}
+
+fn stopped(error: impl std::fmt::Display) -> RemoteError {
+    RemoteError::new(refusal::STOPPED, error.to_string())
+}

@@ -1,0 +1,92 @@
+//! The greetings that both ends exchange when a link is opened, and the admission of callers.
+
+use levada_types::NodeId;
+use prost::Message as _;
+use tonic::metadata::{MetadataMap, MetadataValue};
+use tonic::{Code, Status};
+
+use crate::peer::{Peer, Peers};
+use crate::proto::{Greeting, Verdict};
+use crate::roster::Remote;
+
+const GREETING_KEY: &str = "levada-greeting-bin";
+
+/// The greeting in a request, a response or an error. Older versions send none.
+pub(crate) fn read(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
+    let decode = |value: &MetadataValue<_>| {
+        let greeting = value.to_bytes().ok().and_then(|b| Greeting::decode(b).ok());
+        greeting.ok_or_else(|| Status::invalid_argument("the peer's greeting is invalid"))
+    };
+    metadata.get_bin(GREETING_KEY).map(decode).transpose()
+}
+
+/// The metadata that carries this node's greeting, with its verdict on the receiver.
+pub(crate) fn greet(peers: &Peers, verdict: Option<(Remote, Verdict)>) -> MetadataMap {
+    let mut metadata = MetadataMap::new();
+    if let Some(mut greeting) = peers.roster().greeting() {
+        greeting.accepted_by = peers.accepted_by();
+        if let Some((remote, verdict)) = verdict {
+            greeting.judged_run = remote.run;
+            greeting.set_verdict(verdict);
+        }
+        let value = MetadataValue::from_bytes(&greeting.encode_to_vec());
+        metadata.insert_bin(GREETING_KEY, value);
+    }
+    metadata
+}
+
+/// Admits or rejects the caller with the ID `node`. Returns its run, and the metadata of the response.
+///
+/// It never waits for this node's own dial, which may in turn be waiting for the caller's. A rejection carries this node's
+/// greeting, so the caller can confirm this node, and one of the next attempts succeeds.
+pub(crate) fn admit(
+    peers: &Peers,
+    node: NodeId,
+    request: &MetadataMap,
+) -> Result<(Option<Remote>, MetadataMap), Status> {
+    let roster = peers.roster();
+    if let Some(reason) = roster.fence_reason() {
+        return Err(Status::unavailable(reason.to_string()));
+    }
+    let greeting = read(request)?.filter(|greeting| roster.applies_to(greeting));
+    let remote = greeting.as_ref().map(Greeting::sender);
+    let member = roster.address_of(node).filter(|_| roster.is_checked());
+    let member = member.map(|address| peers.get(&address));
+    let at_address = member.as_ref().and_then(Peer::connected_to);
+    let rejected = member.as_ref().and_then(Peer::rejection);
+    let verdict = match (&greeting, rejected) {
+        _ if at_address.is_some_and(|live| live.node == node && Some(live) != remote) => {
+            peers.warn_of_duplicate(node);
+            Verdict::Duplicate
+        }
+        (_, Some((run, verdict))) if Some(run) == remote => verdict,
+        (Some(greeting), _) => roster.judge_caller(greeting, at_address == remote),
+        (None, _) => Verdict::Accepted,
+    };
+    let response = greet(peers, remote.map(|remote| (remote, verdict)));
+    if verdict != Verdict::Accepted {
+        member.inspect(Peer::redial);
+        let (code, message) = (Code::FailedPrecondition, explain(verdict));
+        return Err(Status::with_metadata(code, message, response));
+    }
+    if let Some(greeting) = &greeting {
+        roster.receive_verdict(greeting);
+    }
+    Ok((remote, response))
+}
+
+/// A verdict, for the log of the node that it concerns.
+fn explain(verdict: Verdict) -> &'static str {
+    match verdict {
+        Verdict::Accepted => "the peer accepted this node",
+        Verdict::Unconfirmed => {
+            "the peer has not reached this process at its member address; check peers.address, DNS and firewalls"
+        }
+        Verdict::Duplicate => {
+            "another process with this node's ID is running at its member address; stop this copy"
+        }
+        Verdict::Reverted | Verdict::Diverged => {
+            "this node's data directory has lost writes that it had confirmed to the peer"
+        }
+    }
+}

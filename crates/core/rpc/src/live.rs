@@ -1,0 +1,252 @@
+//! An open connection to a peer: reads what arrives, pings, and publishes whether the peer is silent.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+use tonic::Streaming;
+
+use crate::identity::Class;
+use crate::limits::{SILENCE_MAX, STALL};
+use crate::link::{Link, frame};
+use crate::proto::{FrameKind, Frames, Verdict};
+use crate::roster::{Remote, Roster};
+
+/// What is known of a peer from its connection alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerState {
+    /// Being dialled for the first time, or redialled at once after a break.
+    Connecting,
+    /// All links are open and the peer is not known to be silent.
+    Up,
+    /// The peer's port refuses: its process is gone. Dialled again and again.
+    Refused,
+    /// The links are open but no frame came for [`PeerOptions::silence`] though a ping is out: the
+    /// process is stopped, its machine has no time for it, or the network drops what it sends.
+    Silent,
+    /// Dialling failed in another way: no route, no answer in time, no peer behind the port.
+    Unreachable,
+}
+
+/// The connection that new calls use.
+#[derive(Clone, Debug)]
+pub(crate) struct Current {
+    pub(crate) links: [Arc<Link>; 3],
+    /// The peer's run, unless it is an older version.
+    pub(crate) remote: Option<Remote>,
+    pub(crate) relayed_since: Option<Instant>,
+}
+
+/// What the keeper of a peer publishes to its callers.
+#[derive(Debug)]
+pub(crate) struct Status {
+    pub(crate) address: String,
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) state: watch::Sender<PeerState>,
+    /// Whether a dial has ended, well or not. Until then callers wait for it.
+    pub(crate) dialled: AtomicBool,
+    /// The run that the last dial found and rejected.
+    pub(crate) rejection: watch::Sender<Option<(Remote, Verdict)>>,
+    current: RwLock<Option<Current>>,
+}
+
+impl Status {
+    pub(crate) fn new(address: &str, roster: Arc<Roster>) -> Self {
+        Self {
+            address: address.to_owned(),
+            roster,
+            state: watch::Sender::new(PeerState::Connecting),
+            dialled: AtomicBool::new(false),
+            rejection: watch::Sender::new(None),
+            current: RwLock::new(None),
+        }
+    }
+
+    /// Reads from the current connection, if there is one.
+    pub(crate) fn current<T>(&self, read: impl FnOnce(&Current) -> T) -> Option<T> {
+        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        current.as_ref().map(read)
+    }
+
+    pub(crate) fn set_current(&self, current: Option<Current>) {
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = current;
+    }
+
+    pub(crate) fn is(&self, state: PeerState) -> bool {
+        *self.state.borrow() == state
+    }
+
+    /// Publishes the result of a dial, or a later change.
+    pub(crate) fn publish(&self, state: PeerState) {
+        self.dialled.store(true, Ordering::Release);
+        let changed = self
+            .state
+            .send_if_modified(|now| std::mem::replace(now, state) != state);
+        if changed {
+            tracing::debug!(peer = %self.address, ?state, "peer");
+        }
+    }
+}
+
+/// When a frame last arrived, on any link of one connection.
+#[derive(Debug)]
+struct Heard {
+    since: Instant,
+    at_us: AtomicU64,
+    /// Whether the peer is published as silent, so that the next frame must take that back.
+    silent: AtomicBool,
+}
+
+impl Heard {
+    fn new() -> Self {
+        Self {
+            since: Instant::now(),
+            at_us: AtomicU64::new(0),
+            silent: AtomicBool::new(false),
+        }
+    }
+
+    fn now(&self) {
+        let at = u64::try_from(self.since.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.at_us.store(at, Ordering::Relaxed);
+    }
+
+    fn last(&self) -> Instant {
+        self.since + Duration::from_micros(self.at_us.load(Ordering::Relaxed))
+    }
+}
+
+/// A connection that is up. Dropping it ends its links.
+pub(crate) struct Live {
+    status: Arc<Status>,
+    links: [Arc<Link>; 3],
+    heard: Arc<Heard>,
+}
+
+/// The tasks that read the links of a connection. Each returns why its link ended.
+pub(crate) type Readers = JoinSet<String>;
+
+impl Live {
+    /// Makes the connection the current one, and starts to read from it.
+    pub(crate) fn start(
+        status: &Arc<Status>,
+        links: [(Arc<Link>, Streaming<Frames>); 3],
+        remote: Option<Remote>,
+        is_relayed: bool,
+    ) -> (Self, Readers) {
+        let (heard, mut readers) = (Arc::new(Heard::new()), JoinSet::new());
+        let links = links.map(|(link, inbound)| {
+            let (status, heard) = (Arc::clone(status), Arc::clone(&heard));
+            readers.spawn(read(status, heard, remote, Arc::clone(&link), inbound));
+            link
+        });
+        status.set_current(Some(Current {
+            links: links.clone(),
+            remote,
+            relayed_since: is_relayed.then(Instant::now),
+        }));
+        status.rejection.send_replace(None);
+        status.publish(PeerState::Up);
+        let live = Self {
+            status: Arc::clone(status),
+            links,
+            heard,
+        };
+        (live, readers)
+    }
+
+    /// Pings while nothing arrives. Returns when the peer was silent for too long.
+    pub(crate) async fn watch(&self, ping_interval: Duration, silence: Duration) {
+        let mut pinged: Option<Instant> = None;
+        // Silence before this instant doesn't count, because this process itself was stopped then.
+        let mut counted_from = self.heard.last();
+        loop {
+            let heard = self.heard.last().max(counted_from);
+            // A ping is unanswered only as long as nothing arrived after it.
+            pinged = pinged.filter(|&ping| ping > heard);
+            let silent = self.heard.silent.load(Ordering::Relaxed);
+            let started = Instant::now();
+            let due = match pinged {
+                None => heard + ping_interval,
+                Some(_) if !silent => heard + silence,
+                // Checks often whether something arrived, so that a second silence isn't missed.
+                Some(_) => started + ping_interval,
+            };
+            let due = due.max(started);
+            sleep_until(due).await;
+            let now = Instant::now();
+            if now.duration_since(due) > STALL {
+                counted_from = now;
+                pinged = None;
+                continue;
+            }
+            if self.heard.last().max(counted_from) != heard {
+                continue;
+            }
+            match pinged {
+                None => {
+                    let ping = frame(0, FrameKind::Ping);
+                    let _ = self.links[Class::Raft.index()].outbox.push_small(ping);
+                    pinged = Some(now);
+                }
+                Some(_) if !silent => self.publish_silent(heard),
+                Some(_) if now.duration_since(heard) < SILENCE_MAX => {}
+                Some(_) => return,
+            }
+        }
+    }
+
+    fn publish_silent(&self, heard: Instant) {
+        self.heard.silent.store(true, Ordering::SeqCst);
+        self.status.publish(PeerState::Silent);
+        // A frame may have arrived just before its reader could see the flag.
+        if self.heard.last() > heard {
+            end_silence(&self.status, &self.heard);
+        }
+    }
+}
+
+impl Drop for Live {
+    fn drop(&mut self) {
+        for link in &self.links {
+            link.end();
+        }
+    }
+}
+
+fn end_silence(status: &Status, heard: &Heard) {
+    if heard.silent.swap(false, Ordering::SeqCst) {
+        status.publish(PeerState::Up);
+    }
+}
+
+/// Reads one link until it ends. Returns why.
+async fn read(
+    status: Arc<Status>,
+    heard: Arc<Heard>,
+    remote: Option<Remote>,
+    link: Arc<Link>,
+    mut inbound: Streaming<Frames>,
+) -> String {
+    loop {
+        match inbound.message().await {
+            Ok(Some(frames)) if !status.roster.observe(remote, frames.writes) => {
+                return "the peer or this node is no longer accepted as a member".to_owned();
+            }
+            Ok(Some(frames)) => {
+                heard.now();
+                if heard.silent.load(Ordering::SeqCst) {
+                    end_silence(&status, &heard);
+                }
+                for frame in frames.frames {
+                    link.take(frame.kind(), frame);
+                }
+            }
+            Ok(None) => return "the peer closed the connection".to_owned(),
+            Err(error) => return error.to_string(),
+        }
+    }
+}

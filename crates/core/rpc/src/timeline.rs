@@ -1,0 +1,137 @@
+//! Compares two histories of a data directory, to detect that it has lost synced writes (ADR 83).
+
+use crate::limits::RUNS_MAX;
+use crate::proto::{Run, Timeline, Verdict};
+
+impl Timeline {
+    /// The ID of the last run; 0 if there is none.
+    pub(crate) fn run(&self) -> u64 {
+        self.runs.last().map_or(0, |run| run.id)
+    }
+
+    /// The write count at which a run ended, or has arrived.
+    fn end_of(&self, id: u64) -> Option<u64> {
+        let position = self.runs.iter().position(|run| run.id == id)?;
+        let next = self.runs.get(position + 1);
+        Some(next.map_or(self.writes, |run| run.first_write))
+    }
+
+    /// Whether this timeline contains every write of `known`, which its node reported earlier.
+    pub(crate) fn compare(&self, known: &Self) -> Verdict {
+        let mut known_runs = known.runs.iter().rev();
+        let Some(common) = known_runs.find(|run| self.end_of(run.id).is_some()) else {
+            return self.compare_unrelated(known);
+        };
+        let (end, known_end) = (self.end_of(common.id), known.end_of(common.id));
+        if common.id == known.run() && end >= known_end {
+            return Verdict::Accepted;
+        }
+        if known.run() == self.run() {
+            // A virtual machine was restored with its memory.
+            return Verdict::Reverted;
+        }
+        let mut later = self.runs.iter().rev().take_while(|run| run.id != common.id);
+        // If the common run is still going on, `known` may be the history of a copy.
+        if end > known_end || common.id == self.run() || later.any(|run| run.has_replicated) {
+            Verdict::Diverged
+        } else {
+            Verdict::Reverted
+        }
+    }
+
+    /// Without a common run, either the directory is very old, or the node has restarted very often.
+    fn compare_unrelated(&self, known: &Self) -> Verdict {
+        match &self.runs[..] {
+            [first, ..] if self.runs.len() >= RUNS_MAX && first.first_write >= known.writes => {
+                Verdict::Accepted
+            }
+            [.., last] if last.has_replicated => Verdict::Diverged,
+            _ => Verdict::Reverted,
+        }
+    }
+}
+
+/// Adds a run that starts at `writes`, and drops the oldest ones beyond the limit.
+pub(crate) fn start_run(runs: &mut Vec<Run>, id: u64, writes: u64) {
+    runs.push(Run {
+        id,
+        first_write: writes,
+        has_replicated: false,
+    });
+    runs.drain(..runs.len().saturating_sub(RUNS_MAX));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Continues a timeline with a run that replicates and ends at `writes`.
+    fn run(mut timeline: Timeline, id: u64, writes: u64) -> Timeline {
+        start_run(&mut timeline.runs, id, timeline.writes);
+        timeline.runs.last_mut().unwrap().has_replicated = true;
+        Timeline { writes, ..timeline }
+    }
+
+    /// Continues it with a run that has only stored itself.
+    fn start(mut timeline: Timeline, id: u64) -> Timeline {
+        start_run(&mut timeline.runs, id, timeline.writes);
+        timeline.writes += 1;
+        timeline
+    }
+
+    fn first(writes: u64) -> Timeline {
+        run(Timeline::default(), 1, writes)
+    }
+
+    #[test]
+    fn a_node_that_continues_or_restarts_is_accepted() {
+        let known = first(100);
+        let restarted_often = (2..50).fold(first(100), start);
+        for now in [
+            first(100),
+            first(101),
+            start(first(100), 2),
+            start(run(first(150), 2, 300), 3),
+            restarted_often,
+        ] {
+            assert_eq!(now.compare(&known), Verdict::Accepted, "{now:?}");
+        }
+    }
+
+    #[test]
+    fn one_lost_write_is_detected_however_often_the_node_restarts() {
+        let mut now = first(99);
+        for id in 2..=RUNS_MAX as u64 {
+            now = start(now, id);
+            assert_eq!(now.compare(&first(100)), Verdict::Reverted, "{now:?}");
+        }
+    }
+
+    #[test]
+    fn a_directory_from_an_earlier_run_is_reverted() {
+        let known = (2..50).fold(first(100), |known, id| run(known, id, id * 100));
+        let recent = Timeline {
+            runs: known.runs[..RUNS_MAX - 1].to_vec(),
+            writes: known.runs[RUNS_MAX - 1].first_write,
+        };
+        for snapshot in [recent, first(50), Timeline::default()] {
+            assert_eq!(start(snapshot, 99).compare(&known), Verdict::Reverted);
+        }
+    }
+
+    #[test]
+    fn a_reverted_directory_that_has_made_progress_has_diverged() {
+        let known = first(100);
+        let served = run(first(50), 2, 500);
+        assert_eq!(served.compare(&known), Verdict::Diverged);
+        assert_eq!(start(served.clone(), 3).compare(&known), Verdict::Diverged);
+        // The original, in the view of a node that knows the copy.
+        assert_eq!(start(first(100), 4).compare(&served), Verdict::Diverged);
+        assert_eq!(first(50).compare(&served), Verdict::Diverged);
+    }
+
+    #[test]
+    fn a_process_that_was_restored_with_its_memory_is_reverted() {
+        assert_eq!(first(60).compare(&first(100)), Verdict::Reverted);
+    }
+}

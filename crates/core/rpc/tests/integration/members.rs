@@ -1,0 +1,233 @@
+//! Admission by timelines, and relays.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use levada_rpc::{
+    Caller, Class, Connection, Fence, Identity, Incoming, Peer, PeerHandler, PeerOptions,
+    PeerServer, PeerState, Peers, RemoteError, Roster, StreamReceiver, StreamSender, Transport,
+};
+use levada_types::NodeId;
+use tokio::net::TcpStream;
+
+use crate::common::{ECHO, Handler, PATIENCE, until_state};
+
+type Members = BTreeMap<NodeId, String>;
+
+struct Member(Peers, Arc<Handler>);
+
+impl PeerHandler for Member {
+    fn peers(&self) -> Option<Peers> {
+        Some(self.0.clone())
+    }
+
+    fn call(
+        &self,
+        from: Caller,
+        method: u32,
+        partition: u32,
+        body: Bytes,
+    ) -> BoxFuture<'static, Result<Bytes, RemoteError>> {
+        self.1.call(from, method, partition, body)
+    }
+
+    fn stream(
+        &self,
+        _: Caller,
+        _: u32,
+        _: u32,
+        _: StreamReceiver,
+        _: StreamSender,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+}
+
+/// TCP, except that dials of one address get no response while `is_cut` is set.
+#[derive(Debug)]
+struct CutLink {
+    to: String,
+    is_cut: AtomicBool,
+}
+
+impl Transport for CutLink {
+    fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Connection>> {
+        if address == self.to && self.is_cut.load(Ordering::Relaxed) {
+            return Box::pin(std::future::pending());
+        }
+        let connecting = TcpStream::connect(address.to_owned());
+        Box::pin(async { Ok(Box::new(connecting.await?) as Connection) })
+    }
+
+    fn listen(&self, _: SocketAddr) -> io::Result<Incoming> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
+
+/// A process of a member.
+struct Process {
+    peers: Peers,
+    writes: Arc<AtomicU64>,
+}
+
+impl Process {
+    /// Starts the run `run` on a disk with the stored roster and write count.
+    fn start(
+        node: u64,
+        run: u64,
+        disk: (Bytes, u64),
+        members: &Members,
+        options: PeerOptions,
+    ) -> Self {
+        let me = Identity {
+            node: NodeId(node),
+            cluster: Arc::new(AtomicU64::new(9)),
+        };
+        let writes = Arc::new(AtomicU64::new(disk.1));
+        let roster = Roster::start(me, disk.0, run, writes.clone()).expect("a roster");
+        roster.set_members(members.clone());
+        let peers = Peers::with_roster(roster, options);
+        Self { peers, writes }
+    }
+
+    fn serve(&self, server: PeerServer) -> tokio::task::JoinHandle<()> {
+        let handler = Arc::new(Member(self.peers.clone(), Handler::new()));
+        tokio::spawn(server.serve(handler, std::future::pending()))
+    }
+
+    fn disk(&self) -> (Bytes, u64) {
+        (
+            self.peers.roster().encode(),
+            self.writes.load(Ordering::Acquire),
+        )
+    }
+
+    async fn connect(&self, address: &str) -> Peer {
+        let peer = self.peers.get(address);
+        until_state(&peer, PeerState::Up).await;
+        peer
+    }
+}
+
+async fn bind(count: u64) -> (Vec<PeerServer>, Members) {
+    let mut servers = Vec::new();
+    for _ in 0..count {
+        let server = PeerServer::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await;
+        servers.push(server.expect("a free port"));
+    }
+    let addresses = servers.iter().map(|server| server.local_addr().to_string());
+    let members = (1..).map(NodeId).zip(addresses).collect();
+    (servers, members)
+}
+
+async fn echo(peer: &Peer, body: Bytes) {
+    let reply = peer.call(Class::Request, ECHO, 0, body.clone(), PATIENCE);
+    assert!(reply.await.expect("a response") == body);
+}
+
+/// Two connected members, and the second one's disk before a write that it has reported to the first.
+async fn connected_pair() -> (Process, Process, (Bytes, u64), Members) {
+    let (servers, members) = bind(2).await;
+    let start = |node| {
+        Process::start(
+            node,
+            node,
+            Default::default(),
+            &members,
+            PeerOptions::default(),
+        )
+    };
+    let (first, second) = (start(1), start(2));
+    for (process, server) in [&first, &second].into_iter().zip(servers) {
+        process.serve(server);
+    }
+    let old_disk = second.disk();
+    let peer = second.connect(&members[&NodeId(1)]).await;
+    second.writes.fetch_add(1, Ordering::Release);
+    echo(&peer, Bytes::new()).await;
+    (first, second, old_disk, members)
+}
+
+#[tokio::test]
+async fn a_node_that_has_lost_one_reported_write_is_fenced() {
+    let (first, second, old_disk, members) = connected_pair().await;
+    // This ends its connections, as a crash would.
+    second.peers.roster().fence(Fence::Superseded(NodeId(1)));
+    let reverted = Process::start(2, 3, old_disk, &members, PeerOptions::default());
+    let _state = reverted.peers.get(&members[&NodeId(1)]).state();
+    let fenced = tokio::time::timeout(PATIENCE, reverted.peers.roster().fenced());
+    assert_eq!(fenced.await, Ok(Fence::Reverted(NodeId(1))));
+    assert_eq!(first.peers.roster().fence_reason(), None);
+}
+
+/// A paused peer can respond to a greeting from before the node has replicated.
+#[tokio::test]
+async fn one_rejection_does_not_fence_a_node_that_has_replicated_since_its_greeting() {
+    let (first, second, old_disk, mut members) = connected_pair().await;
+    second.peers.roster().fence(Fence::Superseded(NodeId(1)));
+    // A listener that is not served yet stands for the paused peer.
+    let (mut servers, paused) = bind(1).await;
+    members.insert(NodeId(3), paused[&NodeId(1)].clone());
+    until_state(
+        &first.peers.get(&members[&NodeId(2)]),
+        PeerState::Unreachable,
+    )
+    .await;
+    let reverted = Process::start(2, 3, old_disk, &members, PeerOptions::default());
+    let peer = reverted.peers.get(&members[&NodeId(3)]);
+    until_state(&peer, PeerState::Silent).await;
+    reverted.peers.roster().set_replicated();
+    first.serve(servers.remove(0));
+    until_state(&peer, PeerState::Unreachable).await;
+    assert_eq!(reverted.peers.roster().fence_reason(), None);
+}
+
+#[tokio::test]
+async fn a_current_copy_that_is_not_at_the_members_address_is_rejected() {
+    let (_first, second, _, members) = connected_pair().await;
+    let copy = Process::start(2, 3, second.disk(), &members, PeerOptions::default());
+    let address = &members[&NodeId(1)];
+    until_state(&copy.peers.get(address), PeerState::Unreachable).await;
+    echo(&second.peers.get(address), Bytes::new()).await;
+}
+
+#[tokio::test]
+async fn a_third_member_relays_until_the_direct_path_works() {
+    let (servers, members) = bind(3).await;
+    let link = Arc::new(CutLink {
+        to: members[&NodeId(3)].clone(),
+        is_cut: AtomicBool::new(true),
+    });
+    let mut processes = Vec::new();
+    for (node, server) in (1..).zip(servers) {
+        let options = PeerOptions {
+            transport: (node == 1).then(|| link.clone() as Arc<dyn Transport>),
+            ..PeerOptions::default()
+        };
+        let process = Process::start(node, node, Default::default(), &members, options);
+        process.serve(server);
+        processes.push(process);
+    }
+    processes[0].connect(&members[&NodeId(2)]).await;
+    processes[1].connect(&link.to).await;
+    let peer = processes[0].connect(&link.to).await;
+    assert!(peer.relayed_for().is_some());
+    // More than the tunnel's flow control window.
+    echo(&peer, vec![7; 6 << 20].into()).await;
+
+    link.is_cut.store(false, Ordering::Relaxed);
+    let switched = async {
+        while peer.relayed_for().is_some() {
+            echo(&peer, Bytes::new()).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    assert_eq!(tokio::time::timeout(PATIENCE, switched).await, Ok(()));
+    echo(&peer, Bytes::new()).await;
+}

@@ -3,6 +3,7 @@
 //! Each change is one request, which the cluster then carries out by itself: a command that is interrupted
 //! only stops watching. Progress goes to the standard error, what a command answers to the standard output.
 
+mod readdress;
 mod status;
 mod watch;
 
@@ -152,6 +153,14 @@ The number of partitions cannot be decreased. Existing data is not moved.")]
         #[command(flatten)]
         at: At,
     },
+    /// Change peer addresses in a stopped node's data directory.
+    ///
+    /// Stop all nodes, run the same command on each, update peers.members, and start the nodes.
+    #[command(after_help = "Example:
+  levada cluster readdress --data /data 10.0.0.1:7100=10.1.0.1:7100 10.0.0.2:7100=10.1.0.2:7100 10.0.0.3:7100=10.1.0.3:7100
+
+The cluster retains its identity. To run a copy beside the original, use `levada recover` instead.")]
+    Readdress(readdress::Options),
     /// Wait for the current membership change and all replica moves to finish.
     Wait {
         #[command(flatten)]
@@ -185,6 +194,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
             let said = format!("partition {partition} is led by {leader}");
             say(&at, &done, &said)
         }
+        Command::Readdress(options) => readdress::run(&options),
         Command::Rebalance { dry_run, at } => rebalance(dry_run, &at).await,
         Command::Drain { node, at } => {
             let done = operate(&at, "cluster/drain", &json!({ "node": node })).await?;

@@ -139,6 +139,28 @@ tests:
         eval_time: 3m
         exp_samples: []
 
+  - name: what a member reports about itself is one alert, whichever nodes export it
+    interval: 1m
+    input_series:
+      - {series: 'levada_member_diverged_directories{instance="a", address="c:7100"}', values: '0 1+0x15 0'}
+      - {series: 'levada_member_diverged_directories{instance="b", address="c:7100"}', values: '0 1+0x15 0'}
+      - {series: 'levada_member_stuck_replicas{instance="a", address="b:7100"}', values: '0 3+0x15 0'}
+      - {series: 'levada_member_relayed_peers{instance="a", address="a:7100"}', values: '0 1+0x15 0'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="LevadaAcknowledgedWritesLost", address="c:7100"}', value: 1}
+      - expr: *firing
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="LevadaAcknowledgedWritesLost", address="c:7100"}', value: 1}
+          - {labels: '{alertname="LevadaReplicasStuck", address="b:7100"}', value: 1}
+          - {labels: '{alertname="LevadaLinkIsRelayed", address="a:7100"}', value: 1}
+      - expr: *firing
+        eval_time: 17m
+        exp_samples: []
+
   - name: the continuous backup stops
     interval: 1m
     input_series:

@@ -98,6 +98,26 @@ groups:
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
           action: "Do not stop another node. Run `levada doctor` to see whether repair is blocked."
+      - alert: LevadaAcknowledgedWritesLost
+        expr: max by (job, namespace, address) (levada_member_diverged_directories) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.address }} has set aside acknowledged writes that the cluster lacks or may lack"
+          action: "Retain that node's volume. Run `levada doctor`, and follow docs/operations/disk-faults.md to recover the writes."
+      - alert: LevadaReplicasStuck
+        expr: max by (job, namespace, address) (levada_member_stuck_replicas) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.address }} are behind and make no progress"
+          action: "Do not stop another node. Check that node's log, disk and network."
+      - alert: LevadaLinkIsRelayed
+        expr: max by (job, namespace, address) (levada_member_relayed_peers) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.address }} reaches a member only through another member"
+          action: "Run `levada doctor` to see which, and check the network and the firewalls between them."
       - alert: LevadaDiskFull
         expr: max by (job, namespace, address) (levada_member_disk_full) == 1
         for: 1m

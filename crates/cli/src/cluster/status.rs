@@ -67,6 +67,9 @@ pub(super) fn table(document: &Status) -> String {
         row.extend(member.leaving.then(|| "leaving".to_owned()));
         row.extend(member.dead.then(|| "dead".to_owned()));
         row.extend(member.disk_full.then(|| "disk full".to_owned()));
+        row.extend(member.relayed.then(|| "relayed".to_owned()));
+        let reason = member.unready_reason.iter();
+        row.extend(reason.map(|reason| format!("not ready: {reason}")));
         row
     }));
     let mut partitions = vec![

@@ -184,7 +184,9 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
 fn wait_limit(status: &Status, report: &Report) -> Duration {
     let is_led = status.readiness.ready && report.partition_count == report.partitions.len();
     let is_replicated = !status.partitions.iter().any(|p| p.under_replicated);
-    if status.members.iter().all(Member::is_up) && !(is_led && is_replicated) {
+    let mut health = report.members.iter().filter_map(|m| m.health.as_ref());
+    let is_settled = is_led && is_replicated && health.all(|h| h.unready_reason.is_none());
+    if status.members.iter().all(Member::is_up) && !is_settled {
         UNSETTLED_ALL_UP_MAX
     } else if is_led {
         Duration::ZERO

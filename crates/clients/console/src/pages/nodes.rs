@@ -70,6 +70,8 @@ fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Markup {
                     td data-label="State" {
                         @if member.is_up() { "up" } @else { span.refused { (member.state) } }
                         @if member.draining { ", drained" } @if member.leaving { ", leaving" }
+                        @if member.relayed { ", relayed" }
+                        @if let Some(reason) = &member.unready_reason { ", " span.refused { "not ready: " (reason) } }
                     }
                     td.number data-label="Leader of" { (words::of(member.leads.into(), "partition", "partitions")) }
                     td data-label="Version" { @if let Some(health) = health { (health.version) } }

@@ -18,6 +18,11 @@ pub(crate) enum Event {
         /// The message.
         number: u64,
     },
+    /// A send failed with an error that promises that nothing was stored.
+    SendRejected {
+        /// The message.
+        number: u64,
+    },
     /// A send was acknowledged.
     SendAcknowledged {
         /// The queue's name.

@@ -3,6 +3,7 @@
 //! The disk writes what has gathered in the log when the simulator's time says so; until then a power cut takes it.
 
 mod files;
+mod stores;
 
 use std::io;
 use std::path::PathBuf;
@@ -10,16 +11,15 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use levada_identity::Identity;
-use levada_node::{Environment, Node, NodeOptions, StartError, StorePaths, Stores};
+use levada_node::{Environment, Node, NodeOptions, StartError, StartPhase, StorePaths};
 use levada_replica::{Blocking, Host};
 use levada_rpc::{PeerTls, Transport};
 use levada_storage::fault::{Fault, FaultDisk};
-use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, FatalHook, LocalKey, LogOptions, LogStore,
-    MasterKeys, Space, Work,
-};
+use levada_storage::{BlockStore, CheckpointStore, LocalKey, LogStore, MasterKeys, Space};
 use levada_types::{AccountId, Timestamp};
 
+pub(crate) use self::files::LogDamage;
+use self::stores::open_stores;
 use crate::creation::REACHABLE;
 use crate::net::tls::TlsTransport;
 use crate::net::{MachineId, MachineTransport, Network, address};
@@ -35,12 +35,6 @@ const WALL_BEGIN_MS: u64 = 1_767_225_600_000;
 const LOG_FILE_BYTES: u64 = 256 << 10;
 /// Large enough for several linked blocks.
 const BULK_LOG_FILE_BYTES: u64 = 1 << 20;
-const LOG_PURGE_BYTES: u64 = 1 << 20;
-const LOG_CACHE_BYTES: usize = 64 << 10;
-const BLOCK_UNWRITTEN_BYTES: usize = 256 << 10;
-const BACKLOG_BLOCKS: usize = 1;
-const BLOCK_CACHE_BYTES: usize = 256 << 10;
-const SEGMENT_BYTES: u64 = 1 << 20;
 const DISK_BYTES: u64 = 64 << 30;
 /// Of disks that are encrypted.
 const MASTER_KEY: [u8; 32] = [7; 32];
@@ -141,6 +135,14 @@ pub(crate) struct Machine {
     boots: u64,
     /// Its connections are encrypted by this, and its disk as well.
     pub(crate) tls: Option<PeerTls>,
+    /// Its next process uses the peer protocol of version 0.3.0.
+    pub(crate) is_old_version: bool,
+    /// The machine whose peer address it claims.
+    pub(crate) claims: MachineId,
+    /// A fault has removed synced writes from its disk at some time.
+    has_lost_writes: bool,
+    /// Why its node was last fenced.
+    fenced: Arc<Mutex<Option<String>>>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -181,6 +183,10 @@ impl Machine {
             stopped: false,
             boots: 0,
             tls: None,
+            is_old_version: false,
+            claims: id,
+            has_lost_writes: false,
+            fenced: Arc::default(),
         }
     }
 
@@ -209,10 +215,11 @@ impl Machine {
             options.initial_values = REACHABLE.initial_values();
         }
         let (slot, trace, id) = (process.slot.clone(), self.trace.clone(), self.id);
+        let ended = process.ended.clone();
         process.runtime.spawn(async move {
             match Node::start_in(environment, options).await {
                 Ok(node) => {
-                    let removed = node.removed();
+                    let (removed, fenced) = (node.removed(), node.fenced());
                     if let Some(destinations) = destinations {
                         slot.services
                             .get_or_init(|| Services::start(node.broker(), destinations));
@@ -227,8 +234,11 @@ impl Machine {
                     }
                     let set = slot.node.set(node).is_ok();
                     debug_assert!(set, "a process starts one node");
-                    removed.await;
-                    slot.removed.store(true, Ordering::Relaxed);
+                    tokio::select! {
+                        biased;
+                        _ = removed => slot.removed.store(true, Ordering::Relaxed),
+                        _ = fenced => ended.store(true, Ordering::Relaxed),
+                    }
                 }
                 Err(error) => {
                     event!(trace, "machine {id} does not start: {error}");
@@ -248,7 +258,7 @@ impl Machine {
             data_dir: self.dir.clone(),
             peers_listen: Some(address(self.id)),
             members: (0..self.members).map(|m| address(m).to_string()).collect(),
-            peers_address: address(self.id).to_string(),
+            peers_address: address(self.claims).to_string(),
             http_address: String::new(),
             zone: String::new(),
             partitions: self.partitions,
@@ -289,6 +299,12 @@ impl Machine {
             current: Arc::new(LocalKey::new(&MASTER_KEY)),
             old: None,
         };
+        let fenced = self.fenced.clone();
+        let on_start_phase = move |phase| {
+            if let StartPhase::Fenced(reason) = phase {
+                *lock(&fenced) = Some(reason);
+            }
+        };
         Environment {
             host: Host {
                 wall: Arc::new(wall),
@@ -300,8 +316,8 @@ impl Machine {
             space: Arc::new(space),
             master_keys: self.tls.is_some().then_some(master_keys),
             tier: self.tier.clone(),
-            on_start_phase: Arc::new(|_| {}),
-            checks_timelines: true,
+            on_start_phase: Arc::new(on_start_phase),
+            checks_timelines: !self.is_old_version,
         }
     }
 
@@ -432,6 +448,18 @@ impl Machine {
         }
     }
 
+    /// Fails if its node was fenced although its disk never lost a write.
+    pub(crate) fn check_fence(&self) -> Result<(), String> {
+        let Some(reason) = lock(&self.fenced).take() else {
+            return Ok(());
+        };
+        event!(self.trace, "machine {} is fenced", self.id);
+        if self.has_lost_writes {
+            return Ok(());
+        }
+        Err(format!("machine {}: {reason}", self.id))
+    }
+
     /// Whether its node has heard that it was taken out of the cluster.
     pub(crate) fn was_removed(&self) -> bool {
         self.slot()
@@ -507,66 +535,6 @@ impl Machine {
     pub(crate) fn slot(&self) -> Option<&Slot> {
         self.process.as_ref().map(|process| &*process.slot)
     }
-}
-
-fn open_stores(
-    paths: &StorePaths,
-    log_file_bytes: u64,
-    disk: &Arc<FaultDisk>,
-    checkpoints: &Mutex<Option<Arc<CheckpointStore>>>,
-    ended: &Arc<AtomicBool>,
-) -> Result<Stores, StartError> {
-    let damaged = |error: &dyn std::fmt::Display| StartError::Damaged(error.to_string());
-    // A directory that was set aside or emptied has no checkpoints yet.
-    let fresh = !paths.checkpoints.join("db").exists();
-    if fresh {
-        disk.let_go();
-    }
-    let ended = ended.clone();
-    let fatal: FatalHook = Arc::new(move |_reason| ended.store(true, Ordering::Relaxed));
-    let log = LogOptions {
-        file_bytes: log_file_bytes,
-        purge_threshold_bytes: LOG_PURGE_BYTES,
-        prefill_bytes: 0,
-        cache_bytes: LOG_CACHE_BYTES,
-        fatal: fatal.clone(),
-        disk: disk.clone(),
-        work: Work::OnCall,
-        seal: paths.seal.clone(),
-    };
-    let log = LogStore::open(&paths.log, log).map_err(|e| damaged(&e))?;
-    let blocks = BlockOptions {
-        unwritten_bytes: BLOCK_UNWRITTEN_BYTES,
-        backlog_blocks: BACKLOG_BLOCKS,
-        cache_bytes: BLOCK_CACHE_BYTES,
-        segment_bytes: SEGMENT_BYTES,
-        // It is measured by the machine's clock, which no seed replays.
-        copy_delay: if log_file_bytes == BULK_LOG_FILE_BYTES {
-            std::time::Duration::MAX
-        } else {
-            std::time::Duration::ZERO
-        },
-        fatal,
-        disk: disk.clone(),
-        work: Work::OnCall,
-        seal: paths.seal.clone(),
-    };
-    let blocks = BlockStore::open(&paths.blocks, blocks).map_err(|e| damaged(&e))?;
-    let mut kept = lock(checkpoints);
-    let checkpoints = match &*kept {
-        Some(open) if !fresh => open.clone(),
-        _ => {
-            *kept = None;
-            let opened = CheckpointStore::open(&paths.checkpoints).map_err(|e| damaged(&e))?;
-            let sealed = opened.sealed_with(paths.seal.clone());
-            kept.insert(Arc::new(sealed)).clone()
-        }
-    };
-    Ok(Stores {
-        log: Arc::new(log),
-        blocks: Arc::new(blocks),
-        checkpoints,
-    })
 }
 
 /// What a correct wall clock shows now.

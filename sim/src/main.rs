@@ -13,6 +13,7 @@ mod backups;
 mod changes;
 mod creation;
 mod event;
+mod incident;
 mod invariants;
 mod key_event;
 mod lease_event;

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use levada_types::PartitionId;
 
-use crate::machine::{Crash, DiskPace};
+use crate::incident::Incident;
+use crate::machine::{Crash, DiskPace, LogDamage};
 use crate::net::{Link, MachineId};
 use crate::random::Random;
 use crate::trace::event;
-use crate::world::World;
+use crate::world::{Failure, World};
 
 /// Between two faults, in milliseconds.
 const PAUSE_MS: RangeInclusive<u64> = 300..=4_000;
@@ -53,6 +54,19 @@ pub(crate) enum Kind {
     Clock,
     StartWithWrongClock,
     Checkpoint,
+    /// A node returns from a snapshot of its directory.
+    Revert,
+    /// The same while a second node lags and the third is down.
+    RevertBesideLag,
+    /// The end of a log is cut off, or its last write is corrupt.
+    LostTail,
+    MisdirectedWrite,
+    /// A copy of a node runs on another machine.
+    Duplicate,
+    /// One link is cut until the nodes must have bypassed it.
+    CutLink,
+    /// A node is rolled back to the peer protocol of version 0.3.0, and upgraded again.
+    OldVersion,
     /// All nodes restart from an old checkpoint, and the catalog elects its leader first. Workers then start while their
     /// node's other replicas lag.
     CatalogFirst,
@@ -79,9 +93,11 @@ pub(crate) enum Canary {
     IgnoredDelete,
     /// A backup captures each partition at a different time.
     SeparateCaptures,
+    /// Nodes do not compare timelines, so a reverted node votes.
+    NoTimelines,
 }
 
-const KINDS: [Kind; 17] = [
+const KINDS: [Kind; 24] = [
     Kind::Kill,
     Kind::PowerLoss,
     Kind::PowerLossOfAll,
@@ -99,6 +115,13 @@ const KINDS: [Kind; 17] = [
     Kind::Clock,
     Kind::StartWithWrongClock,
     Kind::Checkpoint,
+    Kind::Revert,
+    Kind::RevertBesideLag,
+    Kind::LostTail,
+    Kind::MisdirectedWrite,
+    Kind::Duplicate,
+    Kind::CutLink,
+    Kind::OldVersion,
 ];
 
 /// How a fault ends.
@@ -110,6 +133,7 @@ enum Remedy {
     Pace(MachineId),
     Room(MachineId),
     SetClock(MachineId),
+    Upgrade(MachineId),
     /// Takes the power from all.
     Reckon,
     /// The same, and then this machine starts an election in the catalog.
@@ -124,6 +148,7 @@ pub(crate) struct Nemesis {
     kinds: Vec<Kind>,
     /// What destroys copies waits until every node says that another can be spared, and comes at that very moment.
     waiting: Option<(Kind, MachineId)>,
+    incident: Option<Incident>,
     /// The one machine whose clock jumps, so that wrong clocks stay a minority.
     bad_clock: Option<MachineId>,
     pub(crate) faults: u64,
@@ -150,6 +175,7 @@ impl Nemesis {
             remedies: Vec::new(),
             kinds,
             waiting: None,
+            incident: None,
             bad_clock: None,
             faults: 0,
         }
@@ -166,6 +192,7 @@ impl Nemesis {
         let kinds: &[Kind] = match canary {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
             Canary::EarlyAnswers => &[Kind::EarlyAnswers],
+            Canary::NoTimelines => &[Kind::RevertBesideLag],
             Canary::StaleRead => &[Kind::CatalogFirst],
             Canary::SeparateCaptures
             | Canary::NoRepair
@@ -202,11 +229,16 @@ impl Nemesis {
     }
 
     /// Mends what is due, and does what is due.
-    pub(crate) fn act(&mut self, world: &mut World) -> io::Result<()> {
+    pub(crate) fn act(&mut self, world: &mut World) -> Result<(), Failure> {
         self.mend(world)?;
+        if let Some(incident) = &mut self.incident
+            && !incident.advance(world, &mut self.random)?
+        {
+            self.incident = None;
+        }
         self.destroy(world)?;
         let now_ms = world.now_ms;
-        if now_ms < self.next_ms {
+        if now_ms < self.next_ms || self.has_incident() {
             return Ok(());
         }
         self.next_ms = now_ms + self.random.within(PAUSE_MS);
@@ -214,6 +246,11 @@ impl Nemesis {
             self.strike(world)?;
         }
         Ok(())
+    }
+
+    /// Whether an incident is under way. The operator waits for its end.
+    pub(crate) fn has_incident(&self) -> bool {
+        self.incident.is_some()
     }
 
     /// A node that did not start is tried again, as whoever runs it would.
@@ -287,7 +324,22 @@ impl Nemesis {
                 world.machines[machine].set_free(Some(0));
                 ends_by(Remedy::Room(machine));
             }
-            Kind::Wipe | Kind::FlippedBit => {
+            // That version would not notice a revert that has just happened.
+            Kind::OldVersion if world.ready().is_err() => return Ok(()),
+            Kind::OldVersion => {
+                world.crash(machine, Crash::Kill)?;
+                world.machines[machine].is_old_version = true;
+                world.start(machine)?;
+                ends_by(Remedy::Upgrade(machine));
+            }
+            Kind::Wipe
+            | Kind::FlippedBit
+            | Kind::Revert
+            | Kind::RevertBesideLag
+            | Kind::LostTail
+            | Kind::MisdirectedWrite
+            | Kind::Duplicate
+            | Kind::CutLink => {
                 self.waiting = Some((kind, machine));
                 return self.destroy(world);
             }
@@ -320,11 +372,19 @@ impl Nemesis {
 
     /// Destroys a copy if one is to be, and each node says that it can be spared.
     fn destroy(&mut self, world: &mut World) -> io::Result<()> {
-        let is_time = self.waiting.is_some() && self.remedies.is_empty() && world.ready().is_ok();
+        let is_time = self.waiting.is_some()
+            && self.remedies.is_empty()
+            && !self.has_incident()
+            && world.ready().is_ok();
         let Some((kind, machine)) = self.waiting.take_if(|_| is_time) else {
             return Ok(());
         };
         if !world.members.contains(&machine) {
+            return Ok(());
+        }
+        if !matches!(kind, Kind::Wipe | Kind::FlippedBit) {
+            self.incident = self.plan_incident(world, kind, machine);
+            self.faults += u64::from(self.has_incident());
             return Ok(());
         }
         world.crash(machine, Crash::Kill)?;
@@ -337,6 +397,33 @@ impl Nemesis {
         self.remedies.push((until, Remedy::Start(machine)));
         self.faults += 1;
         Ok(())
+    }
+
+    fn plan_incident(&mut self, world: &World, kind: Kind, node: MachineId) -> Option<Incident> {
+        if world.is_changing() {
+            return None;
+        }
+        world.machines.iter().for_each(|m| m.disarm());
+        let random = &mut self.random;
+        let mut others: Vec<MachineId> = world.members.iter().copied().collect();
+        others.retain(|other| *other != node);
+        let second = others.swap_remove(random.index(others.len()));
+        Some(match kind {
+            Kind::Revert => Incident::revert(node, random),
+            Kind::RevertBesideLag => {
+                Incident::revert_beside_lag([node, second, *others.first()?], random)
+            }
+            Kind::LostTail if random.per_mille(500) => {
+                Incident::damage(node, LogDamage::Truncated, random)
+            }
+            Kind::LostTail => Incident::damage(node, LogDamage::LastWriteFlipped, random),
+            Kind::MisdirectedWrite => Incident::damage(node, LogDamage::Misdirected, random),
+            Kind::Duplicate => {
+                let spare = (0..world.machines.len()).find(|m| !world.members.contains(m))?;
+                Incident::duplicate(node, spare, random)
+            }
+            _ => Incident::cut(node, second, random),
+        })
     }
 
     fn harm_links(&mut self, world: &World, kind: Kind, machine: MachineId) {
@@ -378,6 +465,9 @@ impl Nemesis {
     /// Ends every fault.
     pub(crate) fn relent(&mut self, world: &mut World) -> io::Result<()> {
         event!(world.trace, "no more faults");
+        if let Some(incident) = self.incident.take() {
+            incident.abort(world)?;
+        }
         for (_, remedy) in std::mem::take(&mut self.remedies) {
             apply(world, remedy)?;
         }
@@ -407,6 +497,11 @@ fn apply(world: &mut World, remedy: Remedy) -> io::Result<()> {
         Remedy::Pace(machine) => world.machines[machine].set_pace(DiskPace::default()),
         Remedy::Room(machine) => world.machines[machine].set_free(None),
         Remedy::SetClock(machine) => world.machines[machine].set_skew(0),
+        Remedy::Upgrade(machine) => {
+            world.machines[machine].is_old_version = false;
+            world.crash(machine, Crash::Kill)?;
+            apply(world, Remedy::Start(machine))?;
+        }
         Remedy::RestartAndElect(machine) => {
             apply(world, Remedy::Reckon)?;
             if let Some((runtime, slot)) = world.machines[machine].door() {

@@ -124,6 +124,15 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         _ => Nemesis::new(options.seed, options.faults),
     };
     world.gathers = options.canary.is_some();
+    // Timelines would stop the nodes before the other invariants see the loss.
+    let loses_writes = [
+        Canary::LyingDisks,
+        Canary::EarlyAnswers,
+        Canary::NoTimelines,
+    ];
+    for machine in &mut world.machines {
+        machine.is_old_version = options.canary.is_some_and(|c| loses_writes.contains(&c));
+    }
     match options.canary {
         Some(Canary::LyingDisks) => world.machines.iter().for_each(|m| m.ignore_syncs()),
         Some(Canary::EarlyAnswers) => {
@@ -132,7 +141,12 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         }
         Some(Canary::StaleRead) => levada_worker::STALE_READ_CANARY.store(true, Ordering::Relaxed),
         Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
-        Some(Canary::UnverifiedUpload | Canary::SeparateCaptures | Canary::IgnoredDelete)
+        Some(
+            Canary::UnverifiedUpload
+            | Canary::SeparateCaptures
+            | Canary::IgnoredDelete
+            | Canary::NoTimelines,
+        )
         | None => {}
     }
     if options.tiering {
@@ -200,7 +214,9 @@ fn live(
         while world.now_ms < end {
             tick(world, nemesis)?;
             nemesis.act(world)?;
-            changes.act(world)?;
+            if !nemesis.has_incident() {
+                changes.act(world)?;
+            }
         }
     }
     nemesis.relent(world)?;

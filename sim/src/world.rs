@@ -276,6 +276,8 @@ impl World {
         if self.now_ms.is_multiple_of(interval_ms) {
             self.look(HASH_EVERY)?;
             self.step_tiering()?;
+            let fences = self.machines.iter().try_for_each(Machine::check_fence);
+            self.require("only a node that has lost writes is fenced", fences)?;
         }
         Ok(ended)
     }
@@ -286,8 +288,17 @@ impl World {
             return Ok(());
         };
         tiering.store.advance();
-        let promise = references::INVARIANT;
-        match tiering.check(&self.machines) {
+        let verdict = tiering.check(&self.machines);
+        self.require(references::INVARIANT, verdict)
+    }
+
+    /// Fails if an invariant is violated, or records that for a canary.
+    fn require(
+        &mut self,
+        promise: &'static str,
+        verdict: invariants::Verdict,
+    ) -> Result<(), Failure> {
+        match verdict {
             Err(what) if !self.gathers => return Err(Failure::Broken { promise, what }),
             Err(what) if self.broken.iter().all(|(broken, _)| *broken != promise) => {
                 self.broken.push((promise, what))

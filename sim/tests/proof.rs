@@ -96,7 +96,7 @@ fn failure(said: &str) -> (&str, &str) {
 #[ignore = "slow"]
 fn nodes_that_answer_before_they_sync_are_found_by_what_was_acknowledged_and_is_lost() {
     // With most seeds the damaged cluster stalls before the checks at the end of a run.
-    let found = canary("early-answers", "6");
+    let found = canary("early-answers", "16");
     for promise in [
         "broken: an acknowledged send is never lost: ",
         "broken: an acknowledged record is read at its sequence number: ",
@@ -235,4 +235,28 @@ fn a_backup_without_a_cut_is_detected_as_lost_records() {
             .contains("broken: a backup contains every acknowledged record: messages")
     };
     assert!((1..=10).any(detects), "no seed lost a record");
+}
+
+#[test]
+#[ignore = "slow"]
+fn reverted_and_duplicated_nodes_and_cut_links_break_nothing() {
+    for faults in ["revert-beside-lag", "lost-tail", "duplicate", "cut-link"] {
+        let ran = simulate(&["--only", faults, "--seed", "1", "--fault-secs", "10"]);
+        assert!(
+            ran.succeeded && !ran.said.contains(" 0 faults"),
+            "{}",
+            ran.said
+        );
+    }
+}
+
+#[test]
+fn a_reverted_node_that_votes_is_detected_as_lost_sends() {
+    let detects = |seed: u64| {
+        let args = format!("--canary no-timelines --seed {seed} --fault-secs 12");
+        let ran = simulate(&args.split(' ').collect::<Vec<_>>());
+        ran.said
+            .contains("broken: an acknowledged send is never lost")
+    };
+    assert!((1..=10).any(detects), "no seed lost a send");
 }

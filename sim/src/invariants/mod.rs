@@ -12,6 +12,7 @@ mod leaders;
 mod leases;
 mod phantoms;
 mod progress;
+mod rejected_sends;
 mod replicas;
 mod stream;
 mod topics;
@@ -50,6 +51,7 @@ pub(crate) fn all(has_core_clients: bool) -> Vec<Box<dyn Invariant>> {
         Box::new(leaders::Leaders::default()),
         Box::new(phantoms::Phantoms::default()),
         Box::new(progress::Progress::default()),
+        Box::new(rejected_sends::RejectedSends::default()),
         Box::new(replicas::Replicas::default()),
         Box::new(transfers::Transfers::default()),
         Box::new(true_time::TrueTime),

@@ -4,11 +4,72 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use levada_storage::disk::remove_dir;
+use levada_storage::log::newest_file;
+
 use super::Machine;
 use crate::random::Random;
 use crate::trace::event;
 
+/// The size of a misdirected write.
+const SECTOR_BYTES: usize = 512;
+
+/// Damage to the valid part of the newest log file.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LogDamage {
+    /// The file ends early.
+    Truncated,
+    /// A bit of the last write has flipped.
+    LastWriteFlipped,
+    /// A sector was written over another one.
+    Misdirected,
+}
+
 impl Machine {
+    fn snapshot_dir(&self) -> PathBuf {
+        self.dir.with_extension("snapshot")
+    }
+
+    /// Copies the directory as it is at this instant, and returns the copy.
+    pub(crate) fn take_snapshot(&self) -> io::Result<PathBuf> {
+        event!(self.trace, "machine {} is copied", self.id);
+        remove_dir(&self.snapshot_dir())?;
+        copy_dir(&self.dir, &self.snapshot_dir())?;
+        Ok(self.snapshot_dir())
+    }
+
+    /// Replaces the directory of a machine whose process has ended.
+    pub(crate) fn restore(&mut self, snapshot: &Path) -> io::Result<()> {
+        self.wipe()?;
+        event!(self.trace, "machine {} gets a snapshot", self.id);
+        self.has_lost_writes = true;
+        copy_dir(snapshot, &self.dir)
+    }
+
+    /// Damages the log of a machine whose process has ended.
+    pub(crate) fn damage_log(&mut self, damage: LogDamage, random: &mut Random) -> io::Result<()> {
+        let newest = newest_file(&self.dir.join("log"))?;
+        let Some((path, end)) = newest.filter(|(_, end)| *end >= 2 * SECTOR_BYTES) else {
+            return Ok(());
+        };
+        event!(self.trace, "machine {}: {damage:?}", self.id);
+        self.has_lost_writes = true;
+        let mut bytes = std::fs::read(&path)?;
+        match damage {
+            LogDamage::Truncated => bytes.truncate(random.index(end)),
+            LogDamage::LastWriteFlipped => bytes[end - 1] ^= 1,
+            LogDamage::Misdirected => {
+                let sectors = end / SECTOR_BYTES;
+                let from = 1 + random.index(sectors - 1);
+                let (from, to) = (from * SECTOR_BYTES, random.index(from) * SECTOR_BYTES);
+                bytes.copy_within(from..from + SECTOR_BYTES, to);
+                bytes[from..from + SECTOR_BYTES].fill(0);
+            }
+        }
+        self.disk.let_go();
+        std::fs::write(path, bytes)
+    }
+
     /// Whether the block store retains a file that the log has released.
     pub(crate) fn retains_log_file(&self) -> bool {
         let files = regular_files(&self.dir.join("blocks"), "payloads").unwrap_or_default();
@@ -17,8 +78,8 @@ impl Machine {
             .any(|(path, _)| path.metadata().is_ok_and(|file| file.nlink() == 1))
     }
 
-    /// Flips one bit of what a process that has ended left on the disk. Not in the log's last append file:
-    /// a flipped bit near its end can't be told from a torn one.
+    /// Flips one bit of what a process that has ended left on the disk. For the log's newest file, see
+    /// [`Self::damage_log`].
     pub(crate) fn flip_bit(&self, random: &mut Random) -> io::Result<()> {
         let mut files = regular_files(&self.dir.join("blocks"), "")?;
         let mut log = regular_files(&self.dir.join("log"), "raftlog")?;
@@ -41,6 +102,20 @@ impl Machine {
         event!(self.trace, "machine {}: bit {bit} of {name} flips", self.id);
         levada_storage::fault::flip_bit(path, bit)
     }
+}
+
+fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {
+    std::fs::create_dir(to)?;
+    for entry in std::fs::read_dir(from)? {
+        let entry = entry?;
+        let (name, target) = (entry.file_name(), to.join(entry.file_name()));
+        if !entry.file_type()?.is_dir() {
+            std::fs::copy(entry.path(), target)?;
+        } else if !name.to_string_lossy().starts_with("damaged-") {
+            copy_dir(&entry.path(), &target)?;
+        }
+    }
+    Ok(())
 }
 
 /// The files of a directory whose names end so, by name, and how long they are.

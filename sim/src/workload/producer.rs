@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::Queue;
+use levada_broker::{Queue, RouteError};
 use levada_engine::proto::NewMessage;
 
 use super::{Plan, Shared};
@@ -93,6 +93,9 @@ pub(super) async fn send(
             broker.send(&queue, vec![message]).await
         })
         .await;
+    if let Some(Err(RouteError::DiskFull | RouteError::Overloaded)) = sent {
+        shared.note(Event::SendRejected { number });
+    }
     let Some(Ok(sent)) = sent else {
         return false;
     };

@@ -1,0 +1,79 @@
+//! Opens a machine's stores on its simulated disk.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use levada_node::{StartError, StorePaths, Stores};
+use levada_storage::fault::FaultDisk;
+use levada_storage::{
+    BlockOptions, BlockStore, CheckpointStore, FatalHook, LogOptions, LogStore, Work,
+};
+
+use super::{BULK_LOG_FILE_BYTES, lock};
+
+const LOG_PURGE_BYTES: u64 = 1 << 20;
+const LOG_CACHE_BYTES: usize = 64 << 10;
+const BLOCK_UNWRITTEN_BYTES: usize = 256 << 10;
+const BACKLOG_BLOCKS: usize = 1;
+const BLOCK_CACHE_BYTES: usize = 256 << 10;
+const SEGMENT_BYTES: u64 = 1 << 20;
+
+pub(super) fn open_stores(
+    paths: &StorePaths,
+    log_file_bytes: u64,
+    disk: &Arc<FaultDisk>,
+    checkpoints: &Mutex<Option<Arc<CheckpointStore>>>,
+    ended: &Arc<AtomicBool>,
+) -> Result<Stores, StartError> {
+    let damaged = |error: &dyn std::fmt::Display| StartError::Damaged(error.to_string());
+    // A directory that was set aside or emptied has no checkpoints yet.
+    let fresh = !paths.checkpoints.join("db").exists();
+    if fresh {
+        disk.let_go();
+    }
+    let ended = ended.clone();
+    let fatal: FatalHook = Arc::new(move |_reason| ended.store(true, Ordering::Relaxed));
+    let log = LogOptions {
+        file_bytes: log_file_bytes,
+        purge_threshold_bytes: LOG_PURGE_BYTES,
+        prefill_bytes: 0,
+        cache_bytes: LOG_CACHE_BYTES,
+        fatal: fatal.clone(),
+        disk: disk.clone(),
+        work: Work::OnCall,
+        seal: paths.seal.clone(),
+    };
+    let log = LogStore::open(&paths.log, log).map_err(|e| damaged(&e))?;
+    let blocks = BlockOptions {
+        unwritten_bytes: BLOCK_UNWRITTEN_BYTES,
+        backlog_blocks: BACKLOG_BLOCKS,
+        cache_bytes: BLOCK_CACHE_BYTES,
+        segment_bytes: SEGMENT_BYTES,
+        // It is measured by the machine's clock, which no seed replays.
+        copy_delay: if log_file_bytes == BULK_LOG_FILE_BYTES {
+            std::time::Duration::MAX
+        } else {
+            std::time::Duration::ZERO
+        },
+        fatal,
+        disk: disk.clone(),
+        work: Work::OnCall,
+        seal: paths.seal.clone(),
+    };
+    let blocks = BlockStore::open(&paths.blocks, blocks).map_err(|e| damaged(&e))?;
+    let mut kept = lock(checkpoints);
+    let checkpoints = match &*kept {
+        Some(open) if !fresh => open.clone(),
+        _ => {
+            *kept = None;
+            let opened = CheckpointStore::open(&paths.checkpoints).map_err(|e| damaged(&e))?;
+            let sealed = opened.sealed_with(paths.seal.clone());
+            kept.insert(Arc::new(sealed)).clone()
+        }
+    };
+    Ok(Stores {
+        log: Arc::new(log),
+        blocks: Arc::new(blocks),
+        checkpoints,
+    })
+}

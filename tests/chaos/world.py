@@ -41,6 +41,7 @@ class World(Cluster):
         self.has_buckets, self.has_host = buckets, hosted
         self.settings |= {"LEVADA_S3_BUILT_IN": "true"} if buckets else {}
         self.lacking = {}
+        self.old_binary = os.environ.get("LEVADA_BIN_OLD")
         self.disk_bytes = disk_bytes
         self.keep = False  # whether the disks stay, for someone to look at
         self.fifo_partition = self.tiered_stream = self.hosted_function = self.backups = None  # known once there is load
@@ -145,7 +146,7 @@ class World(Cluster):
 
     def has(self, needs):
         """Whether faults that need these can be done."""
-        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None, "function host": self.has_host, "buckets": self.has_buckets}
+        options = {"five nodes": self.count >= 5, "tiering": self.s3 is not None, "function host": self.has_host, "buckets": self.has_buckets, "old binary": self.old_binary}
         return all(need not in self.lacking and options.get(need, True) for need in needs)
 
     def missing(self):

@@ -7,6 +7,7 @@ from chaos.verdict import Verdict
 
 BEGIN = {"op": "fault", "t": 0.0, "phase": "begin", "kind": "kill", "what": "n1"}
 DRAINED = {"op": "drained", "t": 9.0, "wrong": []}
+REJECTED = {"op": "rejected", "q": "standard", "b": 1.0, "e": 2.5, "key": "k1"}
 
 
 def sent(number, queue="standard", at=1.0):
@@ -97,6 +98,8 @@ GOOD = {
     "stream, a search by time": [{"op": "since", "q": "stream", "e": 1, "shard": 0, "asked": [5, 70], "found": [4, 70]}],
 }
 BAD = {
+    "a rejected send appears": [REJECTED, received(1) | {"keys": ["k1"]}],
+    "a send is rejected after it has appeared": [received(1) | {"keys": ["k1"]}, REJECTED],
     "lost": [sent(0)],
     "after its delete": [sent(0), received(0), *deleted(0), received(0, at=4.0)],
     "FIFO lost": [sent(0, "fifo")],

@@ -5,7 +5,8 @@ and ended, in seconds of one monotonic clock; a call without an answer has `erro
 record is made after what it tells and before what follows from it, so their order is one in which things can have happened.
 
     send      id, and for FIFO group, index
-    receive   got: [[id, handle]] or, for FIFO, [[id, handle, group, index]]
+    rejected  key: the first word of a standard message whose send had no effect
+    receive   keys, for standard; got: [[id, handle]] or, for FIFO, [[id, handle, group, index]]
     deleting  FIFO, before the call: group, indexes
     delete    done: [[id, handle]] or, for FIFO, [[group, index]]
     put       kept: [[key, index, sequence number]]
@@ -47,8 +48,13 @@ class Judge:
         else:
             self.standard.acknowledged(record["id"], record["e"])
 
+    def _rejected(self, record):
+        self.standard.outcome(record["key"], "rejected")
+
     def _receive(self, record):
         if record["q"] == "standard":
+            for key in record.get("keys", ()):
+                self.standard.outcome(key, "received")
             for message_id, handle in record["got"]:
                 self.standard.delivered(message_id, handle, record["b"], record["e"])
             return

@@ -4,7 +4,7 @@ Time is this process's monotonic clock. A call is known by the moments between w
 broken only where no order of events inside those bounds could explain what was seen.
 
 Standard: every acknowledged message id is received at least once, and none is handed out by a receive that
-began after its delete was acknowledged.
+began after its delete was acknowledged. A message whose send was rejected is never received.
 FIFO: besides that, the messages of a group come in order, one deduplication id is one message, and a message
 comes only when every earlier one of its group was deleted or came in the same answer.
 """
@@ -61,8 +61,17 @@ class Standard:
         self.owed = {}  # message id -> when its send was acknowledged
         self.early = set()  # received before (or without) an acknowledgement
         self.gone = OrderedDict()  # message id -> when its delete was acknowledged, and by which handle
+        self.outcomes = OrderedDict()  # message key -> "rejected" or "received"
         self.violations = []
         self.sent = self.received = self.repeated = self.deleted = 0
+
+    def outcome(self, key, what):
+        """The message with this key was "rejected" or "received"."""
+        with self.lock:
+            if self.outcomes.setdefault(key, what) != what:
+                self._violation(f"{key} was received although its send was rejected")
+            while len(self.outcomes) > self.deleted_max:
+                self.outcomes.popitem(last=False)
 
     def acknowledged(self, message_id, now):
         """A send of ours was answered with this id."""

@@ -6,12 +6,13 @@ deduplication id on a FIFO queue.
 
 import threading
 import time
+import uuid
 from collections import Counter
 
 from support.judge import Judge
 from support.ledger import partition_of
 from support.nodes import Patience
-from support.sqs import Client, ServiceError, Unknown
+from support.sqs import Client, NotSent, ServiceError, Unknown
 from support.streams import StreamLoad
 from support.topics import TopicLoad
 from support.worker import CALL_TIMEOUT_S, Worker, ask_around
@@ -20,11 +21,16 @@ from support.worker import CALL_TIMEOUT_S, Worker, ask_around
 VISIBILITY_TIMEOUT_S = 6
 
 
+def is_rejection(error):
+    """Whether the error promises that the request had no effect."""
+    return isinstance(error, NotSent) or isinstance(error, ServiceError) and (error.status < 500 or "nearly full" in error.message)
+
+
 class StandardProducer(Worker):
     """Sends one message after the other."""
 
     def work(self):
-        count = 0
+        count, producer = 0, uuid.uuid4().hex[:8]
         body = f"{self.name} " + "x" * self.load.body_bytes
         while not self.load.stopping.is_set():
             self.load.producing.wait(0.1)
@@ -33,8 +39,10 @@ class StandardProducer(Worker):
             count += 1
             began = time.monotonic()
             try:
-                answer = self.call("SendMessage", QueueUrl=self.load.standard_url, MessageBody=f"{count} {body}")
+                answer = self.call("SendMessage", QueueUrl=self.load.standard_url, MessageBody=f"{producer}-{count} {body}")
             except (ServiceError, Unknown) as error:
+                if is_rejection(error):
+                    self.load.note(op="rejected", q="standard", b=began, e=time.monotonic(), key=f"{producer}-{count}")
                 self.failed("send", "standard", began, error)
                 continue
             now = time.monotonic()
@@ -60,7 +68,7 @@ class StandardConsumer(Worker):
             ended = time.monotonic()
             batch = answer.get("Messages") or []
             got = [[m["MessageId"], m["ReceiptHandle"]] for m in batch]
-            load.note(op="receive", q="standard", b=began, e=ended, got=got)
+            load.note(op="receive", q="standard", b=began, e=ended, got=got, keys=[m["Body"].split(" ", 1)[0] for m in batch])
             if batch:
                 self.delete(batch)
 

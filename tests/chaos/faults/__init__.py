@@ -6,11 +6,11 @@ same order.
 
 import random
 
-from chaos.faults import backups, clocks, damage, disk, hosting, members, outage, packets, partition, process, repair, reshard, restarts, tiering
+from chaos.faults import backups, clocks, damage, disk, hosting, members, outage, packets, partition, process, repair, reshard, restarts, snapshots, tiering
 from chaos.faults.base import carry_through
 
 # None bears the name of a kind, so that a name given on the command line means one thing.
-FAMILIES = (process, restarts, partition, packets, clocks, disk, damage, outage, members, reshard, repair, tiering, hosting, backups)
+FAMILIES = (process, restarts, partition, packets, clocks, disk, damage, snapshots, outage, members, reshard, repair, tiering, hosting, backups)
 KINDS = {kind.name: kind for family in FAMILIES for kind in family.KINDS}
 
 

@@ -2,7 +2,11 @@
 
 import os
 
+from support import log_files
+
 from chaos.faults.base import Fault
+
+SECTOR_BYTES = 512
 
 
 class Damage(Fault):
@@ -41,7 +45,9 @@ class Damage(Fault):
 
 
 def written_bytes(path):
-    """The size of a file without the zeros at its end, in which a flipped bit would prove nothing."""
+    """The size of a file without its unused end, in which a flipped bit would prove nothing."""
+    if path.suffix in (".raftlog", ".rewrite"):
+        return min(log_files.valid_bytes(path), path.stat().st_size)
     content = path.read_bytes().rstrip(b"\0")
     return max(1, len(content))
 
@@ -77,4 +83,33 @@ class DamagedCheckpoints(Damage):
     name, weight, folder = "flip-checkpoint", 1, "checkpoints"
 
 
-KINDS = (DamagedLog, DamagedRewrite, DamagedBlocks, DamagedCheckpoints)
+class TruncatedLog(Damage):
+    """The newest log file loses up to half of its batches."""
+
+    name = "truncate-log"
+
+    def describe(self):
+        return f"the newest log file of n{self.number}"
+
+    def inject(self):
+        self.node.kill()
+        self.damage(*log_files.newest(self.node))
+
+    def damage(self, path, size):
+        os.truncate(path, int(size * (1 + self.which) / 2))
+
+
+class MisdirectedWrite(TruncatedLog):
+    """A sector from the end of the newest log file is written over an earlier one."""
+
+    name = "misdirect-log"
+
+    def damage(self, path, size):
+        source = max(size - SECTOR_BYTES, 0)
+        with open(path, "r+b") as file:
+            sector = os.pread(file.fileno(), SECTOR_BYTES, source)
+            os.pwrite(file.fileno(), bytes(SECTOR_BYTES), source)
+            os.pwrite(file.fileno(), sector, int(self.which * source))
+
+
+KINDS = (DamagedLog, DamagedRewrite, DamagedBlocks, DamagedCheckpoints, TruncatedLog, MisdirectedWrite)

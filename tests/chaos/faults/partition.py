@@ -82,6 +82,15 @@ class Bridge(Partition):
         return self.both_ways(self.others()[:1])
 
 
+class HalfBridge(Bridge):
+    """One direction of one link is cut."""
+
+    name = "half-bridge"
+
+    def cuts(self):
+        return super().cuts()[:1]
+
+
 class Shatter(Partition):
     """No node sees another: there is no majority anywhere."""
 
@@ -95,4 +104,4 @@ class Shatter(Partition):
         return [(a, b) for a in numbers for b in numbers if a != b]
 
 
-KINDS = (Minority, LeaderAlone, OneWay, Bridge, Shatter)
+KINDS = (Minority, LeaderAlone, OneWay, Bridge, HalfBridge, Shatter)

@@ -45,4 +45,29 @@ class Rolling(Fault):
             time.sleep(self.between_s)
 
 
-KINDS = (Restart, Rolling)
+class MixedVersions(Fault):
+    """Some nodes are rolled back to the last release. One node is killed, and then they are upgraded again."""
+
+    name, needs = "upgrade", ("old binary",)
+
+    def draw(self, source):
+        self.old = source.sample(self.world.nodes, source.randrange(1, len(self.world.nodes)))
+
+    def describe(self):
+        return f"nodes {[node.number for node in self.old]} run the last release, n{self.number} is killed"
+
+    def switch(self, binary):
+        for node in self.old:
+            self.world.wait_whole(RECOVERY_TIMEOUT_S)
+            node.upgrade(binary)
+
+    def inject(self):
+        self.switch(self.world.old_binary)
+        self.node.kill()
+
+    def heal(self):
+        self.node.start(RECOVERY_TIMEOUT_S)
+        self.switch(None)
+
+
+KINDS = (Restart, Rolling, MixedVersions)

@@ -142,6 +142,33 @@ def test_a_pod_that_lost_its_network_rejoins_with_its_volume(release, machine):
 
 
 @pytest.mark.slow
+def test_a_pod_that_returns_with_an_older_volume_rejoins_unattended(release, tmp_path):
+    def replace_pod_after(change):
+        """The new pod cannot be scheduled while the machine is cordoned."""
+        kubectl("cordon", machines.NAME)
+        try:
+            kubectl("delete", "pod/levada-1")
+            change()
+        finally:
+            kubectl("uncordon", machines.NAME)
+        release.wait_healthy()
+
+    def restore():
+        run("find", volume, "-mindepth", "1", "-delete")
+        run("cp", "-a", f"{tmp_path}/snapshot/.", volume)
+
+    volume = get("pv", get("pvc/data-levada-1")["spec"]["volumeName"])["spec"]["local"]["path"]
+    members = release.members()
+    with release.under_load():
+        replace_pod_after(lambda: run("cp", "-a", volume, tmp_path / "snapshot"))
+        assert release.members() == members
+        replace_pod_after(restore)
+    assert "has lost writes that it had confirmed" in kubectl("logs", "levada-1", "--container=levada").stdout
+    assert [name for name, node in release.members().items() if node != members[name]] == ["levada-1"]
+    release.wait(lambda: release.levada("doctor", check=False).returncode == 0)
+
+
+@pytest.mark.slow
 def test_a_replaced_volume_is_refilled_and_a_hung_disk_leaves_the_service(release, machine):
     def routed_pods():
         [endpoints] = get("endpointslices", "--selector=kubernetes.io/service-name=levada")["items"]

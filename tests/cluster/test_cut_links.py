@@ -1,0 +1,111 @@
+"""Links between nodes fail while every node still reaches its clients. The tests need root for network namespaces."""
+
+import os
+import subprocess
+
+import pytest
+from chaos import network
+from support.incidents import SECURED, Queues, metric, secure, wait_for_doctor, wait_for_log
+from support.nodes import Cluster, Node
+from support.operate import eventually
+
+PEER_PORT = 7100
+NO_RETRIES = {"total_max_attempts": 1}
+
+
+class SeparateHosts(Cluster):
+    """Three nodes, each in its own network namespace."""
+
+    def __init__(self, hosts):
+        self.hosts = hosts
+        super().__init__(3, extra_config='[admin]\ncallers = "all"\n')
+        for node in self.nodes:
+            node.environment["LEVADA_AUTH"] = "open"
+
+    def _nodes(self, count, extra_config):
+        host, numbers = self.hosts.host, range(1, count + 1)
+        members = [f"{host(n)}:{PEER_PORT}" for n in numbers]
+        return [Node(self.directory / f"n{n}", 4566, PEER_PORT, members, n, extra_config, host(n), wrap=self.hosts.wrap(n)) for n in numbers]
+
+    def block_port(self, sender, receiver, verb="add"):
+        """Drops what `sender` sends to the peer port of `receiver`. Connections in the other direction still work."""
+        rule = ["to", receiver.host, "ipproto", "tcp", "dport", str(PEER_PORT), "blackhole"]
+        subprocess.run([*sender.wrap, "ip", "rule", verb, *rule], check=True)
+
+    def wait_until_balanced(self):
+        def is_balanced():
+            partitions = self.nodes[2].document("/_levada/status")["partitions"]
+            return all(partition["leader"] == partition["preferred"] for partition in partitions)
+
+        eventually(is_balanced, said=self.logs)
+
+
+@pytest.fixture(scope="module", params=SECURED, ids=lambda secured: "secured" if secured else "plain")
+def running(request, tmp_path_factory):
+    if why := network.why_not() if os.geteuid() == 0 else "not root":
+        pytest.skip(f"cannot create network namespaces: {why}")
+    with network.Network([1, 2, 3]) as hosts:
+        cluster = SeparateHosts(hosts)
+        if request.param:
+            secure(cluster.nodes, tmp_path_factory.mktemp("certs"))
+        with cluster:
+            yield cluster, Queues(cluster.nodes[0], 24)
+
+
+def relayed(node):
+    return metric(node, "levada_member_relayed_peers")
+
+
+@pytest.mark.parametrize("cuts", [[(1, 2), (2, 1)], [(1, 2)]], ids=["both ways", "one way"])
+def test_every_node_serves_every_partition_while_a_link_is_cut(running, cuts):
+    cluster, queues = running
+    cluster.wait_until_balanced()
+    for cut in cuts:
+        cluster.hosts.cut(*cut)
+    try:
+        for node in cluster.nodes:
+            queues.send(node, retries=NO_RETRIES)
+        eventually(lambda: relayed(cluster.nodes[2]) == 2, said=cluster.logs)
+        wait_for_doctor(cluster.nodes[2], 3, "only through another member")
+        assert [node.status("/health/ready") for node in cluster.nodes] == [200] * 3
+        # A node can even start behind the cut.
+        cluster.nodes[0].kill()
+        cluster.nodes[0].start()
+        cluster.wait_until_balanced()
+        queues.send(cluster.nodes[0], retries=NO_RETRIES)
+    finally:
+        cluster.hosts.mend()
+    eventually(lambda: relayed(cluster.nodes[2]) == 0, said=cluster.logs)
+    queues.assert_complete(cluster.nodes[1])
+
+
+@pytest.mark.parametrize("direction", ["incoming", "outgoing"])
+def test_a_node_whose_connections_work_in_one_direction_leaves_the_load_balancer(running, direction):
+    cluster, queues = running
+    node, *others = cluster.nodes
+    cluster.wait_until_balanced()
+    pairs = [(other, node) if direction == "incoming" else (node, other) for other in others]
+    for pair in pairs:
+        cluster.block_port(*pair)
+    try:
+        for other in others:
+            queues.send(other, retries=NO_RETRIES)
+        eventually(lambda: node.status("/health/serving") == 503, said=cluster.logs)
+        if direction == "incoming":
+            wait_for_log(node, "no member can connect to this node's peer port")
+            eventually(lambda: metric(node, "levada_member_stuck_replicas") > 0, said=cluster.logs)
+            wait_for_doctor(others[0], 1, "is not responding")
+        else:
+            wait_for_doctor(others[0], 1, "is not ready")
+            eventually(lambda: metric(others[0], "levada_member_unready") == 1)
+            assert "not ready: " in others[0].text("/console/nodes")
+        assert [other.status("/health/serving") for other in others] == [200] * 2
+        member = node.document("/_levada/status")["node"]
+        assert all(partition["leader"] != member for partition in others[0].document("/_levada/status")["partitions"])
+    finally:
+        for pair in pairs:
+            cluster.block_port(*pair, verb="del")
+    node.wait_ready()
+    queues.assert_complete(node)
+    # The only warning is that requests are not authenticated.
+    wait_for_doctor(others[0], 3)

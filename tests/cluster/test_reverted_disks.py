@@ -1,0 +1,203 @@
+"""A node returns with a data directory that has lost writes."""
+
+import os
+import shutil
+
+import pytest
+from support import log_files
+from support.incidents import (
+    KEY,
+    SECURED,
+    Queues,
+    metric,
+    secure,
+    wait_for_doctor,
+    wait_for_log,
+    wait_until_remembered,
+)
+from support.nodes import Cluster
+from support.operate import eventually, levada, name
+from support.volumes import revert, snapshot
+
+LOST_WRITES = "has lost writes that it had confirmed"
+
+
+@pytest.fixture(params=SECURED, ids=lambda secured: "secured" if secured else "plain")
+def cluster(request, tmp_path):
+    cluster = Cluster(3)
+    if request.param:
+        secure(cluster.nodes, tmp_path / "certs")
+    with cluster:
+        yield cluster
+
+
+def kill(*nodes):
+    for node in nodes:
+        node.pause()
+    for node in nodes:
+        node.kill()
+
+
+def recovered(cluster, *directories):
+    """A one-node cluster from these directories, with its workers paused."""
+    key, new = {k: v for k, v in cluster.nodes[0].environment.items() if k in KEY}, Cluster(1)
+    new.nodes[0].environment |= key | {"LEVADA_PAUSE_WORKERS": "true"}
+    levada("recover", *directories, "--data", new.nodes[0].data_dir, environment=key)
+    return new
+
+
+def assert_rejoins(cluster, node, queues):
+    """The node replaces its data and says why. Afterwards, another node can fail."""
+    warnings = node.log_text().count(LOST_WRITES)
+    node.start()
+    cluster.wait_whole()
+    assert node.log_text().count(LOST_WRITES) > warnings
+    other = next(each for each in cluster.nodes if each is not node)
+    wait_for_doctor(other, 0)
+    other.kill()
+    queues.send(node)
+    queues.assert_complete(node)
+    other.start()
+
+
+def test_a_node_rejoins_each_time_that_it_returns_from_a_snapshot(cluster, tmp_path):
+    node, second, _ = cluster.nodes
+    queues = Queues(second)
+    old = snapshot(node, tmp_path / "snapshot")
+    # The second time, the snapshot belongs to a member that has been replaced.
+    for _ in range(2):
+        queues.send(second, 2)
+        node.kill()
+        revert(node, old)
+        assert_rejoins(cluster, node, queues)
+
+
+@pytest.mark.parametrize("damage", ["flipped bit", "truncation"])
+def test_a_node_rejoins_after_it_has_lost_the_end_of_its_log(cluster, damage):
+    node, second, third = cluster.nodes
+    queues = Queues(second)
+    queues.send(second, 2)
+    # With one peer down, every acknowledged write is on this node.
+    third.kill()
+    queues.send(second)
+    node.kill()
+    third.launch()
+    second.wait_ready()
+    path, end = log_files.newest(node)
+    if damage == "truncation":
+        os.truncate(path, end * 2 // 3)
+    else:
+        with open(path, "r+b") as file:
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, end - 1)[0] ^ 1]), end - 1)
+    node.start()
+    cluster.wait_whole()
+    # If no peer has heard of the last write, losing it is an ordinary crash.
+    assert damage == "flipped bit" or LOST_WRITES in node.log_text()
+    wait_for_doctor(second, 0)
+    third.kill()
+    queues.send(node)
+    queues.assert_complete(node)
+
+
+def test_a_reverted_node_does_not_form_a_majority_with_a_lagging_one(cluster, tmp_path):
+    node, current, lagging = cluster.nodes
+    queues = Queues(current)
+    old = snapshot(node, tmp_path / "snapshot")
+    wait_until_remembered(node, [lagging])
+    lagging.kill()
+    queues.send(current, 5)
+    kill(node, current)
+    revert(node, old)
+    lagging.launch()
+    node.launch()
+    eventually(lambda: LOST_WRITES in (node.text("/health/ready") or ""), said=node.log_tail)
+    assert lagging.status("/health/serving") != 200
+    # The node stays out even if the peer that knew is down.
+    kill(node, lagging)
+    node.launch()
+    eventually(lambda: "levada recover" in (node.text("/health/ready") or ""), said=node.log_tail)
+    cluster.start()
+    queues.assert_complete(node)
+    wait_for_doctor(lagging, 0)
+
+
+def test_a_loss_that_no_running_node_could_know_is_reported_and_recoverable(cluster, tmp_path):
+    node, current, lagging = cluster.nodes
+    queues = Queues(current)
+    lagging.kill()
+    queues.send(current)
+    old = snapshot(node, tmp_path / "snapshot")
+    queues.send(current, 5)
+    kill(node, current)
+    revert(node, old)
+    lagging.launch()
+    node.start()
+    assert queues.counts(node) == [1] * len(queues.urls)
+
+    current.start()
+    cluster.wait_whole()
+    aside = current.data_dir / "damaged-1"
+    wait_for_doctor(lagging, 1, f"Run `levada recover {aside} --data")
+    eventually(lambda: metric(lagging, "levada_member_diverged_directories") == 1)
+    with recovered(cluster, aside) as new:
+        queues.assert_complete(new.nodes[0])
+    shutil.move(aside, tmp_path)
+    wait_for_doctor(lagging, 0)
+
+
+def test_a_node_that_was_paused_during_the_loss_reports_it_too(cluster, tmp_path):
+    node, current, lagging = cluster.nodes
+    queues = Queues(current)
+    lagging.kill()
+    queues.send(current)
+    old = snapshot(node, tmp_path / "snapshot")
+    queues.send(current, 5)
+    current.pause()
+    node.kill()
+    revert(node, old)
+    lagging.launch()
+    node.start()
+    current.resume()
+    wait_for_log(current, "restarting to replace this node's data")
+    current.wait_ready()
+    wait_for_doctor(lagging, 1, "has lost acknowledged writes")
+
+
+def test_snapshots_of_all_nodes_from_different_times_stop_with_the_command(cluster, tmp_path):
+    queues, snapshots = Queues(cluster.nodes[0]), []
+    for node in cluster.nodes:
+        queues.send(node)
+        wait_until_remembered(node, [each for each in cluster.nodes if each is not node])
+        snapshots.append(snapshot(node, tmp_path / f"snapshot-{node.number}"))
+    kill(*cluster.nodes)
+    for node, old in zip(cluster.nodes, snapshots, strict=True):
+        revert(node, old)
+    for node in reversed(cluster.nodes):
+        node.launch()
+    for node in cluster.nodes[:2]:
+        eventually(lambda node=node: "run `levada recover`" in (node.text("/health/ready") or ""), said=cluster.logs)
+    assert all(node.stop() for node in cluster.nodes)
+    with recovered(cluster, *(node.data_dir for node in cluster.nodes)) as new:
+        queues.assert_complete(new.nodes[0])
+
+
+def test_a_volume_from_a_copy_that_has_run_elsewhere_does_not_displace_the_cluster(cluster, tmp_path):
+    node, second, third = cluster.nodes
+    queues = Queues(second)
+    kill(*cluster.nodes)
+    originals = [snapshot(each, tmp_path / f"original-{each.number}") for each in cluster.nodes]
+    cluster.start()
+    Queues(second, 14).send(second, 3)
+    kill(*cluster.nodes)
+    staging = snapshot(node, tmp_path / "staging")
+    for each, original in zip(cluster.nodes, originals, strict=True):
+        revert(each, original)
+    cluster.start()
+    queues.send(second)
+    ids = name(second), name(third)
+    node.kill()
+    revert(node, staging)
+    node.start()
+    cluster.wait_whole()
+    assert (name(second), name(third)) == ids
+    queues.assert_complete(node)

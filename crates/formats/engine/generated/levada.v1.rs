@@ -1494,6 +1494,76 @@ pub struct StaleToken {
     #[prost(uint64, tag = "1")]
     pub fence: u64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReceiptRef {
+    #[prost(uint64, tag = "1")]
+    pub position: u64,
+    #[prost(uint32, tag = "2")]
+    pub generation: u32,
+    /// of a queue on a stream: the shard's
+    #[prost(uint64, tag = "3")]
+    pub log: u64,
+}
+/// Extends a short claim whose expiry would create a dead letter, so that a release can arrive first.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Hold {
+    /// the end of the requested visibility timeout
+    #[prost(uint64, tag = "1")]
+    pub visible_at: u64,
+    #[prost(uint64, tag = "2")]
+    pub until: u64,
+}
+/// Format 7. Reports whether claims reached a consumer. A generation is reused after a release, so a claim must be
+/// resolved at most once. Returns Done, also for an unknown queue.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResolveClaims {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub claims: ::prost::alloc::vec::Vec<ClaimResolution>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClaimResolution {
+    #[prost(message, optional, tag = "1")]
+    pub receipt: ::core::option::Option<ReceiptRef>,
+    #[prost(enumeration = "Resolution", tag = "2")]
+    pub resolution: i32,
+    /// as the receive returned it
+    #[prost(message, optional, tag = "3")]
+    pub hold: ::core::option::Option<Hold>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Resolution {
+    /// delivered: the hold ends
+    Confirm = 0,
+    /// not delivered: the receive does not count, and the message is visible at once
+    Release = 1,
+    /// not delivered: the receive does not count, and the visibility timeout still applies
+    Uncount = 2,
+}
+impl Resolution {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Confirm => "RESOLUTION_CONFIRM",
+            Self::Release => "RESOLUTION_RELEASE",
+            Self::Uncount => "RESOLUTION_UNCOUNT",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "RESOLUTION_CONFIRM" => Some(Self::Confirm),
+            "RESOLUTION_RELEASE" => Some(Self::Release),
+            "RESOLUTION_UNCOUNT" => Some(Self::Uncount),
+            _ => None,
+        }
+    }
+}
 /// One Raft entry: what one node's lane to this partition gathered, as one unit that is applied once.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Proposal {
@@ -1513,7 +1583,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 103, 110, 120, 121, 122, 123, 124, 130, 131"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 103, 110, 120, 121, 122, 123, 124, 130, 131, 140"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1582,6 +1652,8 @@ pub mod command {
         Fence(super::Fence),
         #[prost(message, tag = "131")]
         FencedSend(super::FencedSend),
+        #[prost(message, tag = "140")]
+        ResolveClaims(super::ResolveClaims),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1738,6 +1810,9 @@ pub struct Claimed {
     pub generation: u32,
     #[prost(uint64, tag = "6")]
     pub log: u64,
+    /// Format 7. If set, the claim lasts until `hold.until` unless it is resolved.
+    #[prost(message, optional, tag = "7")]
+    pub hold: ::core::option::Option<Hold>,
 }
 /// One message as the log holds it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1768,16 +1843,6 @@ pub struct Record {
     /// a SpanContext. A shard stores it in message_id, so that the payload comes last.
     #[prost(bytes = "bytes", tag = "11")]
     pub trace: ::prost::bytes::Bytes,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReceiptRef {
-    #[prost(uint64, tag = "1")]
-    pub position: u64,
-    #[prost(uint32, tag = "2")]
-    pub generation: u32,
-    /// of a queue on a stream: the shard's
-    #[prost(uint64, tag = "3")]
-    pub log: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Delete {

@@ -8,7 +8,7 @@ use levada_types::{QueueId, Timestamp, limits};
 use crate::effects::Effects;
 use crate::format::Format;
 use crate::log::Log;
-use crate::proto::QueueConfig;
+use crate::proto::{Hold, QueueConfig};
 
 /// What the index reads and changes while it applies one command.
 pub(crate) struct CommandContext<'a> {
@@ -30,14 +30,22 @@ impl CommandContext<'_> {
     /// others: by the rules of the first format, and for a message that has used up its receives, so that the next
     /// receive makes it a dead letter, whatever else waits.
     pub(crate) fn requeue_behind(&self, receive_count: u32) -> u64 {
-        let is_used_up = self
-            .receive_count_max()
-            .is_some_and(|max| receive_count >= max);
-        if self.format.has_turns() && !is_used_up {
+        if self.format.has_turns() && !self.is_used_up(receive_count) {
             self.log.next_position() - 1
         } else {
             0
         }
+    }
+
+    /// The hold that a new claim needs, if any.
+    pub(crate) fn hold(&self, receive_count: u32, visible_at: Timestamp) -> Option<Hold> {
+        Hold::of_last_claim(self.format, self.at, visible_at)
+            .filter(|_| self.is_used_up(receive_count))
+    }
+
+    fn is_used_up(&self, receive_count: u32) -> bool {
+        self.receive_count_max()
+            .is_some_and(|max| receive_count >= max)
     }
 
     /// The message at `position` is gone for good.
@@ -72,6 +80,7 @@ pub(crate) struct Claim {
     /// Receives including this one; also the receipt's generation.
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: Timestamp,
+    pub(crate) hold: Option<Hold>,
 }
 
 /// A message that a receive found to have been received too often. The index has forgotten it; its record stays live in

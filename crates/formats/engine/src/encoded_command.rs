@@ -23,6 +23,7 @@ pub struct EncodedCommand {
 #[derive(Clone, Copy, Debug)]
 enum Summary {
     Send { queue: QueueId, messages: usize },
+    Receive { has_attempt: bool },
     Delete,
     Other,
 }
@@ -36,6 +37,9 @@ impl From<command::Kind> for EncodedCommand {
             }) => Summary::Send {
                 queue: QueueId(send.queue),
                 messages: send.messages.len(),
+            },
+            command::Kind::Receive(receive) => Summary::Receive {
+                has_attempt: !receive.attempt.is_empty(),
             },
             command::Kind::Delete(_) => Summary::Delete,
             _ => Summary::Other,
@@ -59,8 +63,18 @@ impl EncodedCommand {
     pub const fn sends(&self) -> Option<(QueueId, usize)> {
         match self.summary {
             Summary::Send { queue, messages } => Some((queue, messages)),
-            Summary::Delete | Summary::Other => None,
+            Summary::Receive { .. } | Summary::Delete | Summary::Other => None,
         }
+    }
+
+    /// Whether the command is a receive.
+    pub const fn is_receive(&self) -> bool {
+        matches!(self.summary, Summary::Receive { .. })
+    }
+
+    /// Whether the command is a receive with an attempt id.
+    pub const fn has_attempt(&self) -> bool {
+        matches!(self.summary, Summary::Receive { has_attempt: true })
     }
 
     /// Whether the command deletes received messages.

@@ -6,8 +6,8 @@
 //!   returns to its position in its group.
 //! - A claim is identified by position and generation (the receive count it was made with). Only the current claim of a
 //!   message can delete or change it: otherwise two consumers could work on one group.
-//! - A message that was ever received has an entry in `flights` or in `returned`; one that has neither
-//!   was never received or is gone.
+//! - A message that was ever claimed has an entry in `flights` or in `returned`; one that has neither
+//!   was never claimed or is gone.
 //! - The delay is the queue's and applies from each message's send (`delay.rs`), so it keeps order.
 //!
 //! Payloads are in the log. Called by the partition, which also puts the dead letters into outboxes.
@@ -19,6 +19,7 @@ mod fences;
 mod groups;
 mod hidden;
 mod removal;
+mod resolve;
 mod rows;
 mod send;
 #[cfg(test)]
@@ -33,13 +34,14 @@ use self::dedup::Deduplication;
 use self::delay::Delay;
 use self::fences::Fences;
 use self::groups::{GroupNumber, Groups};
+use self::resolve::Repeats;
 use crate::command_context::{
     CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, Received,
     beyond_twelve_hours,
 };
 use crate::log::Log;
 use crate::proto::{
-    DeleteResult, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, VisibilityResult,
+    DeleteResult, Hold, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, VisibilityResult,
 };
 use crate::transfer::spread_of_group;
 use crate::view::{Counts, Waiting};
@@ -58,6 +60,7 @@ struct Flight {
     attempt: Option<attempts::Key>,
     /// Its visibility was changed explicitly, so renewals leave it alone.
     is_explicit: bool,
+    repeats: Repeats,
 }
 
 /// A message that was received and waits again.
@@ -65,6 +68,7 @@ struct Flight {
 struct Returned {
     receive_count: u32,
     first_received_at: Timestamp,
+    repeats: Repeats,
 }
 
 /// What could be claimed before a message leaves the in-flight state, to see what that makes claimable.
@@ -120,7 +124,7 @@ impl FifoQueue {
         let visibility_ms = receive.visibility_timeout_ms.unwrap_or(default_ms);
         let visible_at = context.at.plus_millis(visibility_ms.min(CLAIM_MS_MAX));
         let attempt: Option<attempts::Key> = receive.attempt[..].try_into().ok();
-        let received = match attempt.and_then(|key| self.repeat(context.at, visible_at, &key)) {
+        let received = match attempt.and_then(|key| self.repeat(context, visible_at, &key)) {
             Some(claimed) => Received {
                 claimed,
                 ..Received::default()
@@ -129,7 +133,7 @@ impl FifoQueue {
         };
         if visible_at <= context.at {
             // A timeout of 0: the messages are visible again, but not to this same receive.
-            for claim in &received.claimed {
+            for claim in received.claimed.iter().filter(|c| c.hold.is_none()) {
                 self.give_back(context, claim.position);
             }
         }
@@ -205,17 +209,22 @@ impl FifoQueue {
                 }
                 continue;
             }
+            let receive_count = received_before.saturating_add(1);
+            let hold = context.hold(receive_count, visible_at);
+            let visible_at = Hold::claim_end(hold, visible_at);
+            let counted = before.filter(|r| r.receive_count > 0);
             let flight = Flight {
                 group,
-                receive_count: received_before.saturating_add(1),
-                first_received_at: before.map_or(context.at, |r| r.first_received_at),
+                receive_count,
+                first_received_at: counted.map_or(context.at, |r| r.first_received_at),
+                repeats: before.map(|r| r.repeats).unwrap_or_default(),
                 received_at: context.at,
                 visible_at,
                 attempt,
                 is_explicit: false,
             };
             self.groups.claim_first(group);
-            received.claimed.push(claim_of(position, &flight));
+            received.claimed.push(claim_of(position, &flight, hold));
             self.timers.insert((visible_at, position));
             self.flights.insert(position, flight);
         }
@@ -224,7 +233,7 @@ impl FifoQueue {
     /// Renews the claims of a receive attempt that can be repeated, for another full visibility timeout.
     fn repeat(
         &mut self,
-        at: Timestamp,
+        context: &CommandContext<'_>,
         visible_at: Timestamp,
         key: &attempts::Key,
     ) -> Option<Vec<Claim>> {
@@ -234,11 +243,16 @@ impl FifoQueue {
             let Some(flight) = self.flights.get_mut(&position) else {
                 continue;
             };
+            let hold = context.hold(flight.receive_count, visible_at);
+            let visible_at = Hold::claim_end(hold, visible_at);
+            if context.format.has_releases() {
+                flight.repeats.add(flight.receive_count);
+            }
             self.timers.remove(&(flight.visible_at, position));
             self.timers.insert((visible_at, position));
             flight.visible_at = visible_at;
-            flight.received_at = at;
-            claims.push(claim_of(position, flight));
+            flight.received_at = context.at;
+            claims.push(claim_of(position, flight, hold));
         }
         Some(claims)
     }
@@ -301,27 +315,27 @@ impl FifoQueue {
 
     /// Ends the claim on `position` without a delete: the message waits again.
     fn give_back(&mut self, context: &mut CommandContext<'_>, position: u64) {
+        if let Some(flight) = self.flights.get(&position) {
+            let behind = context.requeue_behind(flight.receive_count);
+            self.requeue(context, position, behind);
+        }
+    }
+
+    /// Returns a message in flight to its group. For `behind` see [`Groups::give_back`].
+    fn requeue(&mut self, context: &mut CommandContext<'_>, position: u64, behind: u64) {
         let before = self.claimable_before(context, position);
         let Some(flight) = self.end_flight(position) else {
             return;
         };
-        let Flight {
-            group,
-            receive_count,
-            first_received_at,
-            ..
-        } = flight;
-        self.returned.insert(
-            position,
-            Returned {
-                receive_count,
-                first_received_at,
-            },
-        );
-        self.groups
-            .give_back(group, position, context.requeue_behind(receive_count));
+        let returned = Returned {
+            receive_count: flight.receive_count,
+            first_received_at: flight.first_received_at,
+            repeats: flight.repeats,
+        };
+        self.returned.insert(position, returned);
+        self.groups.give_back(flight.group, position, behind);
         self.delay.add_waiting(position);
-        self.wake_after(context, Some(group), before);
+        self.wake_after(context, Some(flight.group), before);
     }
 
     /// Removes the message at `position`, which is in flight. That may free its group.
@@ -553,7 +567,7 @@ impl FifoQueue {
     }
 }
 
-fn claim_of(position: u64, flight: &Flight) -> Claim {
+fn claim_of(position: u64, flight: &Flight, hold: Option<Hold>) -> Claim {
     let Flight {
         receive_count,
         first_received_at,
@@ -563,5 +577,6 @@ fn claim_of(position: u64, flight: &Flight) -> Claim {
         position,
         receive_count,
         first_received_at,
+        hold,
     }
 }

@@ -5,7 +5,7 @@
 //! and refuses the rows of a later one.
 
 /// The newest format that this version knows.
-pub const FORMAT: u32 = 6;
+pub const FORMAT: u32 = 7;
 /// The first format whose catalog stores values.
 pub const VALUES_FORMAT: u32 = 3;
 
@@ -26,6 +26,9 @@ pub const TRACE_FORMAT: u32 = 6;
 
 /// The first format whose blobs can have timers, and whose tables can have change feeds.
 pub const TIMER_FORMAT: u32 = 6;
+
+/// The first format in which a claim can be released without counting as a receive.
+pub const RELEASE_FORMAT: u32 = 7;
 
 /// The format of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +64,11 @@ impl Format {
     /// Whether claims record that their visibility was changed explicitly.
     pub(crate) fn has_renewals(self) -> bool {
         self.0 >= RENEWAL_FORMAT
+    }
+
+    /// Whether short last claims are held, and repeated receive attempts are counted (`hold.rs`, `fifo/resolve.rs`).
+    pub(crate) fn has_releases(self) -> bool {
+        self.0 >= RELEASE_FORMAT
     }
 
     /// Whether a full catalog still accepts shrinking values and changes to IAM.

@@ -17,6 +17,7 @@ mod effects;
 mod encoded_command;
 mod fifo;
 mod format;
+mod hold;
 mod log;
 mod partition;
 mod place;
@@ -44,8 +45,8 @@ pub use config::{
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
 pub use format::{
-    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RENEWAL_FORMAT, TIMER_FORMAT,
-    TRACE_FORMAT, VALUES_FORMAT,
+    FAN_OUT_FORMAT, FORMAT, GROWTH_FORMAT, LINKED_BLOCKS_FORMAT, RELEASE_FORMAT, RENEWAL_FORMAT,
+    TIMER_FORMAT, TRACE_FORMAT, VALUES_FORMAT,
 };
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};

@@ -193,6 +193,11 @@ impl Shard {
         if let Some(through) = self.log.expired_through(at, self.config.retention_ms) {
             self.expire_through(through, effects);
         }
+        self.advance_queues(at, effects);
+    }
+
+    /// Ends the claims that are due.
+    pub(crate) fn advance_queues(&mut self, at: Timestamp, effects: &mut Effects) {
         for queue in self.queues.values_mut() {
             queue.advance(at, self.horizon, effects);
         }

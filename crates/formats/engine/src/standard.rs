@@ -14,6 +14,7 @@ mod hidden;
 mod invariants;
 mod kept;
 mod ready;
+mod resolve;
 mod returned;
 #[cfg(test)]
 mod rig;
@@ -32,7 +33,7 @@ use crate::command_context::{
 };
 use crate::log::{Log, quantum_of};
 use crate::proto::{
-    DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
+    DeleteResult, Hold, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
     VisibilityResult,
 };
 use crate::transfer::spread_of_position;
@@ -166,7 +167,10 @@ impl StandardQueue {
                 continue;
             }
             let history = history.received(context.at);
+            let hold = context.hold(history.receive_count, visible_at);
+            let visible_at = Hold::claim_end(hold, visible_at);
             received.claimed.push(Claim {
+                hold,
                 position,
                 receive_count: history.receive_count,
                 first_received_at: history.first_received_at,

@@ -15,6 +15,7 @@
 //! 0x8a  one row: the floor of the fences, if any (format 5)
 //! 0x8b  fences, by deduplication id (format 5)
 //! 0x8c  the positions of claims that were changed explicitly (format 6)
+//! 0x8d  repeats of claims: position, generation, count (format 7)
 //! ```
 //!
 //! What is derived (heads of groups, timers, counts) is built while rows are read, in this order.
@@ -24,7 +25,7 @@ use std::collections::VecDeque;
 use super::dedup::Deduplication;
 use super::delay::Run;
 use super::fences::{PART_FENCE_FLOOR, PART_FENCES};
-use super::{Attempts, FifoQueue, Flight, Returned};
+use super::{Attempts, FifoQueue, Flight, Repeats, Returned};
 use crate::place::Place;
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 
@@ -39,6 +40,7 @@ const PART_PLACES: u8 = 0x87;
 const PART_LAST_TURN: u8 = 0x88;
 const PART_TAGGED_DEDUPLICATION: u8 = 0x89;
 const PART_EXPLICIT: u8 = 0x8c;
+const PART_REPEATS: u8 = 0x8d;
 
 /// Positions in one entry of a group: an entry is never split over rows, and rows are bounded.
 const POSITIONS_PER_ENTRY: usize = 1_000;
@@ -94,6 +96,22 @@ impl FifoQueue {
         self.fences.encode(rows);
         let explicit = self.flights.iter().filter(|(_, flight)| flight.is_explicit);
         rows.put_all(PART_EXPLICIT, explicit, |w, (position, _)| w.u64(*position));
+        let in_flight = self
+            .flights
+            .iter()
+            .map(|(position, f)| (position, f.repeats));
+        let returned = self
+            .returned
+            .iter()
+            .map(|(position, r)| (position, r.repeats));
+        let repeats = in_flight
+            .chain(returned)
+            .filter(|(_, repeats)| repeats.count > 0);
+        rows.put_all(PART_REPEATS, repeats, |w, (position, repeats)| {
+            w.u64(*position);
+            w.u64(u64::from(repeats.generation));
+            w.u64(u64::from(repeats.count));
+        });
     }
 
     /// Reads one row that `encode` wrote; rows come in order of part and suffix.
@@ -117,6 +135,7 @@ impl FifoQueue {
                         Returned {
                             receive_count,
                             first_received_at,
+                            repeats: Repeats::default(),
                         },
                     );
                 }
@@ -125,6 +144,12 @@ impl FifoQueue {
                 PART_EXPLICIT => {
                     let flight = self.flights.get_mut(&r.u64()?);
                     flight.ok_or(RestoreError::Row("claim"))?.is_explicit = true;
+                }
+                PART_REPEATS => {
+                    let repeats = self
+                        .repeats_mut(r.u64()?)
+                        .ok_or(RestoreError::Row("claim"))?;
+                    (repeats.generation, repeats.count) = (r.u32()?, r.u32()?);
                 }
                 PART_PLACES => self.load_place(&mut r)?,
                 PART_LAST_TURN => self.groups.restore_last_turn(r.u64()?),
@@ -184,6 +209,7 @@ impl FifoQueue {
             visible_at,
             attempt,
             is_explicit: false,
+            repeats: Repeats::default(),
         };
         self.timers.insert((visible_at, position));
         self.flights.insert(position, flight);

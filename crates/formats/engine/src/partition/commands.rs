@@ -58,6 +58,7 @@ impl Partition {
                 Ok(done())
             }
             command::Kind::UncountReceives(c) => self.uncount_receives(&c, fx),
+            command::Kind::ResolveClaims(c) => Ok(self.resolve_claims(&c, fx)),
         }
         .unwrap_or_else(outcome::Kind::Misconfigured)
     }
@@ -164,6 +165,7 @@ impl Partition {
                 receive_count: claim.receive_count,
                 first_received_at: claim.first_received_at.as_millis(),
                 record: queue.log.record(claim.position),
+                hold: claim.hold,
                 ..Claimed::default()
             });
             let claimed = claimed.collect();
@@ -242,6 +244,17 @@ impl Partition {
         Ok(outcome::Kind::ChangeVisibility(ChangeVisibilityOutcome {
             results,
         }))
+    }
+
+    fn resolve_claims(&mut self, c: &proto::ResolveClaims, fx: &mut Effects) -> outcome::Kind {
+        let id = QueueId(c.queue);
+        if let Some(queue) = self.stream_queue(c.queue) {
+            self.resolve_in_stream(queue, c, fx);
+        } else if let Some(queue) = self.queues.get_mut(&id) {
+            queue.resolve(self.at, fx, &c.claims);
+            self.reschedule(id);
+        }
+        done()
     }
 
     fn configure_queue(

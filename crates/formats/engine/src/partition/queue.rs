@@ -8,8 +8,8 @@ use crate::fifo::FifoQueue;
 use crate::format::Format;
 use crate::log::Log;
 use crate::proto::{
-    DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
-    VisibilityResult,
+    ClaimResolution, DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive,
+    Record, Sent, VisibilityResult,
 };
 use crate::standard::StandardQueue;
 use crate::trace::ArrivalCause;
@@ -141,6 +141,13 @@ impl Queue {
         change: &NewVisibility,
     ) -> VisibilityResult {
         with_context!(self, at, fx, change_visibility(change))
+    }
+
+    pub(super) fn resolve(&mut self, at: Timestamp, fx: &mut Effects, changes: &[ClaimResolution]) {
+        for change in changes {
+            with_context!(self, at, fx, resolve(change));
+        }
+        self.advance(at, fx);
     }
 
     pub(super) fn advance(&mut self, at: Timestamp, fx: &mut Effects) {

@@ -95,7 +95,7 @@ impl Partition {
                 messages_max,
                 ..c.clone()
             };
-            match part.receive(at, queue.side, &receive, fx) {
+            match part.receive((at, self.format), queue.side, &receive, fx) {
                 Some(claims) => received.claimed.extend(claims.iter().map(|claim| Claimed {
                     position: claim.position,
                     receive_count: claim.receive_count,
@@ -103,6 +103,7 @@ impl Partition {
                     record: shard.log.record(claim.position),
                     generation: claim.generation,
                     log: log.0,
+                    hold: claim.hold,
                 })),
                 None => received.over_limit = true,
             }
@@ -181,6 +182,26 @@ impl Partition {
             });
         }
         Ok(outcome::Kind::Done(proto::Done {}))
+    }
+
+    pub(super) fn resolve_in_stream(
+        &mut self,
+        queue: StreamQueue,
+        c: &proto::ResolveClaims,
+        fx: &mut Effects,
+    ) {
+        let (at, number) = (self.at, queue.number);
+        for change in &c.claims {
+            let log = change.receipt.map_or(0, |receipt| receipt.log);
+            self.on_part(queue, log, |shard| {
+                shard
+                    .queues
+                    .get_mut(&number)?
+                    .resolve(at, queue.side, change, fx);
+                shard.advance_queues(at, fx);
+                Some(())
+            });
+        }
     }
 
     fn on_part<T>(

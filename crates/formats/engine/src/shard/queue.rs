@@ -15,8 +15,10 @@ use levada_types::{QueueId, Timestamp};
 
 use crate::command_context::CLAIM_MS_MAX;
 use crate::effects::Effects;
+use crate::format::Format;
 use crate::proto::{
-    DeleteResult, NewVisibility, ReceiptRef, Receive, ShardQueueConfig, VisibilityResult,
+    ClaimResolution, DeleteResult, Hold, NewVisibility, ReceiptRef, Receive, Resolution,
+    ShardQueueConfig, VisibilityResult,
 };
 use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
 use crate::standard::Ranges;
@@ -164,6 +166,7 @@ pub(crate) struct QueueClaim {
     pub(crate) generation: u32,
     pub(crate) receive_count: u32,
     pub(crate) first_received_at: Timestamp,
+    pub(crate) hold: Option<Hold>,
 }
 
 /// A queue's part in one shard.
@@ -252,7 +255,7 @@ impl ShardQueue {
     /// too many are in flight.
     pub(crate) fn receive(
         &mut self,
-        at: Timestamp,
+        (at, format): (Timestamp, Format),
         side: Side,
         receive: &Receive,
         effects: &mut Effects,
@@ -261,6 +264,9 @@ impl ShardQueue {
         let timeout_ms = timeout_ms.unwrap_or(self.config.visibility_timeout_ms);
         let visible_at = at.plus_millis(timeout_ms.min(CLAIM_MS_MAX));
         let wanted = receive.messages_max.min(RECEIVE_MESSAGES_MAX) as usize;
+        let count_max = self.config.receive_count_max;
+        let last_hold = Hold::of_last_claim(format, at, visible_at)
+            .filter(|_| side == Side::Live && count_max > 0);
         let records = self.side(side);
         let room = STREAM_QUEUE_IN_FLIGHT_MAX.saturating_sub(records.claims.len());
         if room == 0 && wanted > 0 {
@@ -273,7 +279,10 @@ impl ShardQueue {
                 break;
             };
             let history = history.received(at);
+            let hold = last_hold.filter(|_| history.receive_count() >= count_max);
+            let visible_at = Hold::claim_end(hold, visible_at);
             claimed.push(QueueClaim {
+                hold,
                 position,
                 generation: history.generation,
                 receive_count: history.receive_count(),
@@ -389,6 +398,36 @@ impl ShardQueue {
                 returned.remove(&position);
                 return self.return_record(side, position, history, effects);
             }
+        }
+    }
+
+    /// Confirms or releases a claim, unless the record was received again. The caller must `advance` afterwards.
+    pub(crate) fn resolve(
+        &mut self,
+        at: Timestamp,
+        side: Side,
+        change: &ClaimResolution,
+        effects: &mut Effects,
+    ) {
+        let Some(receipt) = &change.receipt else {
+            return;
+        };
+        let (records, position) = (self.side(side), receipt.position);
+        if let Some(claim) = records.claims.get(&position).copied()
+            && claim.history.generation == receipt.generation
+            && claim.history.accepts(receipt)
+        {
+            let end = match change.resolution() {
+                Resolution::Release => at,
+                Resolution::Confirm | Resolution::Uncount => {
+                    Hold::lift(change.hold, claim.visible_at)
+                }
+            };
+            records.timers.remove(&(claim.visible_at, position));
+            records.claim(position, end, claim.history);
+        }
+        if change.resolution() != Resolution::Confirm {
+            self.uncount(side, receipt, effects);
         }
     }
 

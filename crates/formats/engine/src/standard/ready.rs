@@ -31,6 +31,17 @@ impl ReceiveHistory {
             first_received_at: first,
         }
     }
+
+    /// Without the latest receive.
+    pub(super) fn uncounted(self) -> Self {
+        match self.receive_count {
+            0 | 1 => Self::default(),
+            count => Self {
+                receive_count: count - 1,
+                ..self
+            },
+        }
+    }
 }
 
 /// A message that `TenantQueues::pick` took out.

@@ -36,6 +36,10 @@ impl Returned {
         self.order.first().copied()
     }
 
+    pub(super) fn history(&self, position: u64) -> Option<ReceiveHistory> {
+        self.by_position.get(&position).map(|(history, _)| *history)
+    }
+
     pub(super) fn contains(&self, position: u64) -> bool {
         self.by_position.contains_key(&position)
     }

@@ -292,6 +292,18 @@ impl TenantQueues {
         removed.unwrap_or(false)
     }
 
+    /// Subtracts the latest receive of a ready message, if it has this generation. The message is then served first.
+    pub(super) fn uncount_returned(&mut self, position: u64, generation: u32) {
+        self.change(self.tenant_of_returned(position), |ready, _, _| {
+            let history = ready.returned.history(position);
+            if let Some(history) = history.filter(|history| history.receive_count == generation) {
+                ready
+                    .returned
+                    .insert(position, history.uncounted(), Place::default());
+            }
+        });
+    }
+
     /// Removes a ready message of a tenant.
     pub(super) fn remove(&mut self, tenant: TenantId, position: u64) -> bool {
         let removed = self.change(tenant, |ready, _, _| ready.remove(position));

@@ -296,6 +296,8 @@ impl World {
             panic!("{outcome:?}")
         };
         let side = &mut self.sides[index];
+        side.node
+            .confirm(Timestamp::from_millis(self.at), &received);
         let got: Got = model!(&mut side.model, receive(self.at, ask));
         let claims = |claimed: &proto::Claimed| {
             (

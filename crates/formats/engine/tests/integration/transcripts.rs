@@ -76,6 +76,7 @@ transcripts! {
     leases
     move_task
     purge
+    releases
     retention
     shards
     stream_queues

@@ -228,8 +228,19 @@ fn on_queue() -> BoxedStrategy<command::Kind> {
         (number(), prop::collection::vec(visibility, 0..4)).prop_map(|(queue, changes)| {
             command::Kind::ChangeVisibility(proto::ChangeVisibility { queue, changes })
         });
+    let claim = (receipt(), 0..4, number(), number()).prop_map(|(r, kind, visible_at, until)| {
+        proto::ClaimResolution {
+            receipt: Some(r),
+            resolution: kind,
+            hold: Some(proto::Hold { visible_at, until }),
+        }
+    });
+    let resolve = (number(), prop::collection::vec(claim, 0..4)).prop_map(|(queue, claims)| {
+        command::Kind::ResolveClaims(proto::ResolveClaims { queue, claims })
+    });
     prop_oneof![
         4 => receive,
+        3 => resolve,
         3 => delete,
         3 => change,
         1 => number().prop_map(|queue| command::Kind::Purge(proto::Purge { queue })),

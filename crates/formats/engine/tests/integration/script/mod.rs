@@ -9,6 +9,7 @@
 //! p1 receive 7 [max=10] [visibility=30s] [attempt=A]
 //! p1 delete 7 POSITION#GENERATION ...
 //! p1 change 7 POSITION#GENERATION 20s
+//! p1 release|uncount|confirm 7 POSITION#GENERATION ... [visible=TIME held=TIME]
 //! p1 purge 7 | p1 drop 7 | p1 counts 7
 //! p1 format 2                            raises the partition's format
 //! p1 shard 9 [retention=1d] [closed] [limits=RECORDS,BYTES] [version=N] [queues=NUMBER:FROM:VISIBILITY:COUNT,...]
@@ -194,6 +195,9 @@ impl Script {
                 let receipts = words.plain[3..].iter().map(|word| receipt(word)).collect();
                 command::Kind::RestoreRecords(proto::RestoreRecords { queue, receipts })
             }
+            "release" => resolving(queue, proto::Resolution::Release, words),
+            "uncount" => resolving(queue, proto::Resolution::Uncount, words),
+            "confirm" => resolving(queue, proto::Resolution::Confirm, words),
             "format" => command::Kind::RaiseFormat(proto::RaiseFormat {
                 format: queue as u32,
             }),
@@ -409,7 +413,27 @@ fn show_received(received: &proto::ReceiveOutcome) -> Vec<String> {
         }
         line
     });
-    claims.collect()
+    let holds = received.claimed.iter().map(|claimed| claimed.hold);
+    let lines = claims.zip(holds).map(|(line, hold)| match hold {
+        Some(hold) => format!(
+            "{line}; visible={} held={}",
+            show_ms(hold.visible_at),
+            show_ms(hold.until)
+        ),
+        None => line,
+    });
+    lines.collect()
+}
+
+fn resolving(queue: u64, resolution: proto::Resolution, words: &Words<'_>) -> command::Kind {
+    let hold = words.ms("visible").zip(words.ms("held"));
+    let claims = words.plain[3..].iter().map(|word| proto::ClaimResolution {
+        receipt: Some(receipt(word)),
+        resolution: resolution.into(),
+        hold: hold.map(|(visible_at, until)| proto::Hold { visible_at, until }),
+    });
+    let claims = claims.collect();
+    command::Kind::ResolveClaims(proto::ResolveClaims { queue, claims })
 }
 
 fn receipt(word: &str) -> proto::ReceiptRef {

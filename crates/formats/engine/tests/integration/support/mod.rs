@@ -46,6 +46,29 @@ impl Node {
         self.apply(at, vec![kind]).remove(0)
     }
 
+    /// Confirms the held claims of the last receive, as a node does that delivers them. Retains the receive's wake-ups.
+    pub(crate) fn confirm(&mut self, at: Timestamp, received: &proto::ReceiveOutcome) {
+        let held = received.claimed.iter().filter(|c| c.hold.is_some());
+        let claims = held.map(|claimed| proto::ClaimResolution {
+            receipt: Some(proto::ReceiptRef {
+                position: claimed.position,
+                generation: claimed.receive_count,
+                log: 0,
+            }),
+            resolution: proto::Resolution::Confirm.into(),
+            hold: claimed.hold,
+        });
+        let (queue, claims): (_, Vec<_>) = (received.queue, claims.collect());
+        if !claims.is_empty() {
+            let wake = std::mem::take(&mut self.effects.wake);
+            self.one(
+                at,
+                command::Kind::ResolveClaims(proto::ResolveClaims { queue, claims }),
+            );
+            self.effects.wake.extend(wake);
+        }
+    }
+
     /// Applies commands as one proposal, on the partition and on its shadow.
     pub(crate) fn apply(&mut self, at: Timestamp, kinds: Vec<command::Kind>) -> Vec<outcome::Kind> {
         self.sequence += 1;

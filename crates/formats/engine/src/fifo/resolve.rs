@@ -1,0 +1,98 @@
+//! Confirms and releases the claims of a FIFO queue (ADR 84).
+//!
+//! A repeated receive attempt returns the same claims to another request. Such a claim is released only when every one
+//! of those requests has released it.
+
+use levada_types::Timestamp;
+
+use super::FifoQueue;
+use crate::command_context::CommandContext;
+use crate::proto::{ClaimResolution, Hold, Resolution};
+
+/// The additional requests that got the claim of one generation, minus the releases of that claim.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Repeats {
+    pub(super) generation: u32,
+    pub(super) count: u32,
+}
+
+impl Repeats {
+    pub(super) fn add(&mut self, generation: u32) {
+        let before = if self.generation == generation {
+            self.count
+        } else {
+            0
+        };
+        *self = Self {
+            generation,
+            count: before.saturating_add(1),
+        };
+    }
+
+    /// Subtracts one request. Returns `false` if that was the claim's last.
+    fn remove(&mut self, generation: u32) -> bool {
+        let is_shared = self.generation == generation && self.count > 0;
+        self.count -= u32::from(is_shared);
+        is_shared
+    }
+}
+
+impl FifoQueue {
+    /// Does nothing if the message was received again. The caller must `advance` afterwards, because the claim may be due.
+    pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
+        let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {
+            return;
+        };
+        let (position, generation) = (receipt.position, receipt.generation);
+        let is_undelivered = change.resolution() != Resolution::Confirm;
+        // A shared claim retains its hold, because the other requests may be released too.
+        if is_undelivered
+            && self
+                .repeats_mut(position)
+                .is_some_and(|r| r.remove(generation))
+        {
+            return;
+        }
+        let Some(flight) = self.flights.get_mut(&position) else {
+            if let Some(returned) = self.returned.get_mut(&position)
+                && is_undelivered
+                && returned.receive_count == generation
+            {
+                uncount(&mut returned.receive_count, &mut returned.first_received_at);
+            }
+            return;
+        };
+        if flight.receive_count != generation {
+            return;
+        }
+        if is_undelivered {
+            uncount(&mut flight.receive_count, &mut flight.first_received_at);
+            if let Some(key) = flight.attempt.take() {
+                self.attempts.invalidate(&key, position);
+            }
+            if change.resolution() == Resolution::Release {
+                return self.requeue(context, position, 0);
+            }
+        }
+        self.timers.remove(&(flight.visible_at, position));
+        flight.visible_at = Hold::lift(
+            change.hold.filter(|_| !flight.is_explicit),
+            flight.visible_at,
+        );
+        self.timers.insert((flight.visible_at, position));
+    }
+
+    pub(super) fn repeats_mut(&mut self, position: u64) -> Option<&mut Repeats> {
+        match self.flights.get_mut(&position) {
+            Some(flight) => Some(&mut flight.repeats),
+            None => Some(&mut self.returned.get_mut(&position)?.repeats),
+        }
+    }
+}
+
+fn uncount(receive_count: &mut u32, first_received_at: &mut Timestamp) {
+    *receive_count = receive_count.saturating_sub(1);
+    if *receive_count == 0 {
+        *first_received_at = Timestamp::ZERO;
+    }
+}

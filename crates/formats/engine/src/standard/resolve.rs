@@ -1,0 +1,38 @@
+//! Confirms and releases the claims of a standard queue (ADR 84).
+
+use super::StandardQueue;
+use crate::command_context::CommandContext;
+use crate::proto::{ClaimResolution, Hold, Resolution};
+
+impl StandardQueue {
+    /// Does nothing if the message was received again. The caller must `advance` afterwards, because the claim may be due.
+    pub(crate) fn resolve(&mut self, context: &mut CommandContext<'_>, change: &ClaimResolution) {
+        let Some(receipt) = change.receipt.filter(|receipt| receipt.generation != 0) else {
+            return;
+        };
+        let (position, resolution) = (receipt.position, change.resolution());
+        let Some(claim) = self.claims.get_mut(&position) else {
+            if resolution != Resolution::Confirm {
+                self.tenants.uncount_returned(position, receipt.generation);
+            }
+            return;
+        };
+        if claim.history.receive_count != receipt.generation {
+            return;
+        }
+        if resolution != Resolution::Confirm {
+            claim.history = claim.history.uncounted();
+        }
+        self.timers.remove(&(claim.visible_at, position));
+        if resolution == Resolution::Release {
+            self.tenants
+                .give_back(claim.tenant, position, claim.history, 0);
+            self.claims.remove(&position);
+            context.wake(1);
+        } else {
+            claim.visible_at =
+                Hold::lift(change.hold.filter(|_| !claim.is_explicit), claim.visible_at);
+            self.timers.insert((claim.visible_at, position));
+        }
+    }
+}

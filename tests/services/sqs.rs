@@ -192,3 +192,38 @@ fn a_thousand_messages_stay_in_order_within_their_groups() {
         Ok(())
     });
 }
+
+#[test]
+fn a_receive_whose_client_disconnects_does_not_count() {
+    run(async |node| {
+        let dead_letters = Queue::create(node, "dead-letters").await?;
+        let attributes = json!({"RedrivePolicy": dead_letters.redrive_policy()});
+        let queue = Queue::with_attributes(node, "orders", attributes).await?;
+        for timeout in [300, 0] {
+            queue.send("unseen").await?;
+            // The disk completes a write only when all tasks wait, so the claim is proposed but not committed.
+            let yields = async || {
+                for _ in 0..500 {
+                    tokio::task::yield_now().await;
+                }
+            };
+            tokio::select! {
+                response = queue.call("ReceiveMessage", json!({"VisibilityTimeout": timeout})) => panic!("{response:?}"),
+                () = yields() => {}
+            }
+            yields().await;
+            sleep_secs(1.0).await;
+            let now_ms = node.now_ms();
+            let messages = queue.take_batch().await?;
+            assert_eq!(messages.len(), 1, "with a visibility timeout of {timeout}");
+            let attribute = |name| {
+                text(&messages[0]["Attributes"][name])
+                    .parse::<u64>()
+                    .unwrap()
+            };
+            assert_eq!(attribute("ApproximateReceiveCount"), 1);
+            assert!(attribute("ApproximateFirstReceiveTimestamp") >= now_ms);
+        }
+        Ok(())
+    });
+}

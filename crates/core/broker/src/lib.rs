@@ -40,13 +40,16 @@ pub use dropped::{
 };
 pub use homes::{HomeAnswer, HomeKind};
 pub use levada_engine::Selection;
-pub use levada_router::{Change, DropReason, Dropped, RouteError, tier, with_write_expiry};
+pub use levada_router::{
+    Change, ClaimGuard, DropReason, Dropped, NO_RELEASE_CANARY, RouteError, tier, with_write_expiry,
+};
 pub use metadata::MetadataStatus;
 pub use metadata::state::Admission;
 pub use outbox::{OutboxEntry, OutboxLine, outbox_id, outbox_place};
 pub use queues::{
-    DeadLetters, DeliveryFailure, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage, Queue,
-    QueueCounts, QueuePart, QueueSettings, ReceiveOptions, Received, ReceivedMessage,
+    DeadLetters, DeliveryFailure, GuardedReceive, MessageState, PEEKED_MAX, PartHolds, Peek,
+    PeekedMessage, Queue, QueueCounts, QueuePart, QueueSettings, ReceiveOptions, Received,
+    ReceivedMessage,
 };
 pub use resource_policies::PolicyEdit;
 pub use shutdown::{Shutdown, WorkGuard};

@@ -146,6 +146,7 @@ impl Node {
     pub async fn shutdown(self) {
         self.router.leave();
         self.router.waiters().wake_all();
+        self.router.finish_releases().await;
         hand_all_over(&self.router).await;
         self.router.replicas().shutdown().await;
         self.stop.cancel();

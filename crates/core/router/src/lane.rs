@@ -2,14 +2,12 @@
 //! are batched into the next proposal, which is sent until it is applied, across changes of leader.
 //!
 //! Each proposal carries the lane's origin and a sequence number, so a partition applies it once however often it is
-//! sent. The partition forgets an outcome when the lane has acknowledged it.
-
-mod inbox;
+//! sent. The partition forgets an outcome when the lane has acknowledged it. If a proposal with claims fails, the lane
+//! acknowledges it only after the resolver has probed its result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
@@ -19,10 +17,11 @@ use levada_engine::proto::{self, Outcome};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use self::inbox::Inbox;
-use crate::RouteError;
+use crate::inbox::{self, Inbox};
 use crate::pace::{Backoff, OVERLAPPING_MAX, Pace, Wait};
-use crate::proposer::{EncodedProposal, Proposer};
+use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
+use crate::resolver::{Resolver, Unresolved};
+use crate::{ClaimGuard, RouteError};
 
 /// Limit of commands that wait in a lane; beyond it a caller is refused at once.
 const LANE_COMMANDS_MAX: usize = 16_384;
@@ -40,6 +39,15 @@ const BULK_IN_FLIGHT_MAX: usize = 3;
 /// The number of deletes in a proposal without claims that indicates a backlog.
 const BACKLOG_DELETES_MIN: usize = 3;
 
+/// The result of a command.
+pub(crate) struct Applied {
+    pub(crate) outcome: Outcome,
+    /// The entry that a replica must have applied to see the command's effect.
+    pub(crate) index: u64,
+    /// Empty unless the command has claimed messages.
+    pub(crate) claims: ClaimGuard,
+}
+
 /// A command and where its outcome goes.
 struct Job {
     command: EncodedCommand,
@@ -47,7 +55,7 @@ struct Job {
     claims_from: u64,
     deadline: Instant,
     expires_at_ms: Option<u64>,
-    reply: oneshot::Sender<Result<(Outcome, u64), RouteError>>,
+    reply: oneshot::Sender<Result<Applied, RouteError>>,
 }
 
 impl Job {
@@ -65,21 +73,25 @@ pub(crate) struct Lane {
 impl Lane {
     /// Starts the lane's task; it ends when every handle is dropped. With `gathers` a proposal waits for more
     /// commands, as [`Pace`] says.
-    pub(crate) fn start(proposer: Arc<Proposer>, gathers: bool, commands_max: usize) -> Self {
+    pub(crate) fn start(
+        proposer: Arc<Proposer>,
+        resolver: Resolver,
+        gathers: bool,
+        commands_max: usize,
+    ) -> Self {
         let (jobs, queue) = inbox::bounded(LANE_COMMANDS_MAX);
-        tokio::spawn(run(proposer, queue, gathers, commands_max));
+        tokio::spawn(run(proposer, resolver, queue, gathers, commands_max));
         let jobs = Arc::new(jobs);
         Self { jobs }
     }
 
-    /// Has the command applied, once; answers its outcome, and the entry that a replica must have applied
-    /// to see its effect.
+    /// Has the command applied, once.
     pub(crate) async fn submit(
         &self,
         command: EncodedCommand,
         claims_from: u64,
         timeout: Duration,
-    ) -> Result<(Outcome, u64), RouteError> {
+    ) -> Result<Applied, RouteError> {
         let (reply, answer) = oneshot::channel();
         let job = Job {
             command,
@@ -126,6 +138,7 @@ struct Numbers {
     origin: u64,
     next: u64,
     in_flight: BTreeMap<u64, Flight>,
+    unresolved: Unresolved,
 }
 
 impl Numbers {
@@ -134,6 +147,7 @@ impl Numbers {
             origin,
             next: 1,
             in_flight: BTreeMap::new(),
+            unresolved: Unresolved::default(),
         }
     }
 
@@ -142,6 +156,10 @@ impl Numbers {
         self.next += 1;
         self.in_flight.insert(sequence, flight);
         let oldest = self.in_flight.keys().next().copied().unwrap_or(sequence);
+        let oldest = self
+            .unresolved
+            .oldest()
+            .map_or(oldest, |failed| failed.min(oldest));
         (sequence, oldest - 1)
     }
 
@@ -159,7 +177,13 @@ impl Numbers {
     }
 }
 
-async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, commands_max: usize) {
+async fn run(
+    proposer: Arc<Proposer>,
+    resolver: Resolver,
+    mut queue: Inbox<Job>,
+    gathers: bool,
+    commands_max: usize,
+) {
     let mut numbers = Numbers::new(fresh_origin());
     let mut in_flight = FuturesUnordered::new();
     let mut pace = Pace::default();
@@ -205,7 +229,7 @@ async fn run(proposer: Arc<Proposer>, mut queue: Inbox<Job>, gathers: bool, comm
                     if !jobs.first().is_some_and(Job::can_expire) {
                         append_standing_claims(&proposer, &mut jobs);
                     }
-                    in_flight.push(propose(proposer.clone(), jobs, &mut numbers));
+                    in_flight.push(propose(proposer.clone(), resolver.clone(), jobs, &mut numbers));
                 }
             }
         }
@@ -287,6 +311,7 @@ fn claims_in(jobs: &[Job]) -> usize {
 
 fn propose(
     proposer: Arc<Proposer>,
+    resolver: Resolver,
     jobs: Vec<Job>,
     numbers: &mut Numbers,
 ) -> impl Future<Output = u64> + use<> {
@@ -298,6 +323,10 @@ fn propose(
         .unwrap_or_else(Instant::now);
     let expires_at_ms = jobs.iter().filter_map(|job| job.expires_at_ms).min();
     let count = jobs.len();
+    let has_receives = jobs.iter().any(|job| job.command.is_receive());
+    let attempts: Vec<_> = jobs.iter().map(|job| job.command.has_attempt()).collect();
+    let receives = has_receives.then(|| (numbers.unresolved.clone(), resolver.track()));
+    let origin = numbers.origin;
     let mut commands = Vec::with_capacity(count);
     let mut replies = Vec::with_capacity(count);
     let mut claims_from = BTreeSet::new();
@@ -309,7 +338,7 @@ fn propose(
         replies.push(job.reply);
     }
     let proposal = proto::Proposal {
-        origin: numbers.origin,
+        origin,
         sequence,
         answered_through,
         commands: Vec::new(),
@@ -330,9 +359,15 @@ fn propose(
         let answer = proposer.propose(&encoded, deadline, &abandoned).await;
         match answer {
             Ok(answered) if answered.outcomes.len() == replies.len() => {
-                for (reply, outcome) in replies.into_iter().zip(answered.outcomes) {
-                    // A caller that has gone away does not need it.
-                    let _ = reply.send(Ok((outcome, answered.applied_index)));
+                let results = answered.outcomes.into_iter().zip(attempts);
+                for (reply, (outcome, has_attempt)) in replies.into_iter().zip(results) {
+                    let applied = Applied {
+                        claims: ClaimGuard::new(&resolver, &outcome, has_attempt),
+                        outcome,
+                        index: answered.applied_index,
+                    };
+                    // If the caller has gone away, this releases its claims.
+                    let _ = reply.send(Ok(applied));
                 }
             }
             Ok(answered) => {
@@ -346,6 +381,9 @@ fn propose(
                 }
             }
             Err(error) => {
+                if let Some((unresolved, _pending)) = &receives {
+                    resolver.probe(unresolved.probe(origin, sequence, attempts));
+                }
                 for reply in replies {
                     let _ = reply.send(Err(error.clone()));
                 }
@@ -353,14 +391,6 @@ fn propose(
         }
         sequence
     }
-}
-
-/// An origin that was never used before: random by process, and counted within it.
-fn fresh_origin() -> u64 {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    static BASE: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
-    let base = *BASE.get_or_init(|| rand::random::<u64>() & !0xffff);
-    (base.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))).max(1)
 }
 
 #[cfg(test)]
@@ -504,5 +534,10 @@ mod tests {
         assert_eq!(numbers.take(flight()), (3, 1));
         numbers.in_flight.clear();
         assert_eq!(numbers.take(flight()), (4, 3));
+        let probe = numbers.unresolved.probe(1, 4, Vec::new());
+        numbers.in_flight.clear();
+        assert_eq!(numbers.take(flight()), (5, 3), "the probe needs the result");
+        drop(probe);
+        assert_eq!(numbers.take(flight()), (6, 4));
     }
 }

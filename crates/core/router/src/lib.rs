@@ -7,11 +7,14 @@
 //! `proposer` sends each proposal to the partition's leader. Read-only requests go through `leader_query`. Two tasks
 //! run for each local copy: [`drive`] (wakes polls, ticks the partition's time, announces catalog changes) and [`ship`]
 //! (transfers to other partitions).
+//!
+//! A receive returns a [`ClaimGuard`], which has the `resolver` release the messages that reach no consumer.
 
 mod answers;
 mod assignment;
 mod catalog;
 mod catalog_rounds;
+mod claim_guard;
 mod compaction;
 mod configuration;
 mod dropped;
@@ -20,6 +23,7 @@ mod error;
 mod expiry;
 mod full_disk;
 mod health;
+mod inbox;
 mod lane;
 mod leader_gossip;
 mod leader_query;
@@ -32,6 +36,7 @@ mod partition;
 mod partition_events;
 mod proposer;
 mod records;
+mod resolver;
 mod room;
 mod router;
 mod spread;
@@ -49,6 +54,7 @@ pub mod proto {
 
 pub use catalog::CatalogCopy;
 pub use catalog_rounds::CatalogRounds;
+pub use claim_guard::ClaimGuard;
 pub use compaction::compact_blocks;
 pub use dropped::{DropCounters, DropReason, Dropped};
 pub use duties::{Answer, CatalogChange, CopyTask, Duties, Question, Watcher};
@@ -62,6 +68,7 @@ pub use members::{DiskHealth, Members};
 pub use partition::{Pending, Route};
 pub use partition_events::drive;
 pub use records::{BlockRead, Records};
+pub use resolver::NO_RELEASE_CANARY;
 pub use room::{AskSpace, FREE_SPACE_RESERVE_BYTES, watch_space};
 pub use router::{Change, REQUEST_TIMEOUT, Router, RouterParts, unexpected};
 pub use standing::{StandingClaim, StandingClaims, Ticket};

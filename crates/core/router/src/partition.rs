@@ -6,7 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use levada_engine::EncodedCommand;
-use levada_engine::proto::{Command, Outcome, Proposal, Tick, command};
+use levada_engine::proto::{
+    ClaimResolution, Command, Outcome, Proposal, ReceiptRef, Resolution, Tick, command,
+};
 use levada_replica::Group;
 use levada_types::{NodeId, PartitionId, QueueId, boxed};
 use prost::Message as _;
@@ -14,10 +16,11 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::RouteError;
 use crate::lane::{Lane, PROPOSAL_CLAIMS_MAX, PROPOSAL_COMMANDS_MAX};
 use crate::location::Location;
 use crate::proposer::{EncodedProposal, Proposer};
+use crate::resolver::{Report, Resolver};
+use crate::{ClaimGuard, RouteError};
 
 /// How long a tick may take.
 const TICK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -42,6 +45,7 @@ pub struct Route {
     shared_claims: Semaphore,
     /// For other claims, which skip Raft when there is nothing to claim.
     claims: Lane,
+    resolver: Resolver,
     /// Whether this node can reach the leader and a majority of the voters. Only [`crate::health`] writes it.
     pub(crate) healthy: watch::Sender<bool>,
     /// Has [`crate::health`] check again, as some member's state has changed.
@@ -97,21 +101,31 @@ impl Changed {
 }
 
 impl Route {
-    pub(crate) fn new(proposer: Proposer) -> Self {
+    pub(crate) fn new(proposer: Arc<Proposer>, resolver: Resolver) -> Self {
         let location = proposer.location.clone();
-        let proposer = Arc::new(proposer);
         Self {
             location,
             copy: Mutex::default(),
             catching_up: AtomicBool::new(false),
             stalled: AtomicBool::new(false),
             paused: AtomicBool::new(false),
-            writes: Lane::start(proposer.clone(), true, PROPOSAL_COMMANDS_MAX),
+            writes: Lane::start(
+                proposer.clone(),
+                resolver.clone(),
+                true,
+                PROPOSAL_COMMANDS_MAX,
+            ),
             shared_claims: Semaphore::new(PROPOSAL_CLAIMS_MAX),
             // Claims are not gathered: few arrive at one time, each for up to ten messages, and every message would be
             // delayed.
-            claims: Lane::start(proposer.clone(), false, PROPOSAL_CLAIMS_MAX),
+            claims: Lane::start(
+                proposer.clone(),
+                resolver.clone(),
+                false,
+                PROPOSAL_CLAIMS_MAX,
+            ),
             proposer,
+            resolver,
             healthy: watch::Sender::new(false),
             recheck: Notify::new(),
             changed: Changed::default(),
@@ -178,20 +192,38 @@ impl Route {
     }
 
     /// Has a claim applied. `queue` is the queue that it claims from: while that has nothing to claim, nothing is
-    /// proposed. With 0 the claim is always proposed.
+    /// proposed. With 0 the claim is always proposed. Dropping the future releases any claimed messages.
     #[boxed]
     pub async fn claim(
         &self,
         command: EncodedCommand,
         queue: u64,
         timeout: Duration,
-    ) -> Result<(Outcome, u64), RouteError> {
-        if self.shares_entry(QueueId(queue))
-            && let Ok(_permit) = self.shared_claims.try_acquire()
-        {
-            return self.writes.submit(command, queue, timeout).await;
-        }
-        self.claims.submit(command, queue, timeout).await
+    ) -> Result<(Outcome, ClaimGuard), RouteError> {
+        let permit = self
+            .shares_entry(QueueId(queue))
+            .then(|| self.shared_claims.try_acquire());
+        let lane = match &permit {
+            Some(Ok(_)) => &self.writes,
+            _ => &self.claims,
+        };
+        let applied = lane.submit(command, queue, timeout).await?;
+        Ok((applied.outcome, applied.claims))
+    }
+
+    /// Resolves claims that were handed over to a worker but not delivered. Each claim may be resolved only once.
+    pub fn resolve(&self, queue: QueueId, receipts: Vec<ReceiptRef>, resolution: Resolution) {
+        let claims = receipts.into_iter().map(|receipt| ClaimResolution {
+            receipt: Some(receipt),
+            resolution: resolution.into(),
+            hold: None,
+        });
+        let report = Report {
+            queue: queue.0,
+            has_attempt: false,
+            claims: claims.collect(),
+        };
+        self.resolver.report(report, None);
     }
 
     /// Whether a claim should share an entry with sends and deletes. A claim from a backlog would delay them by its disk

@@ -1,6 +1,7 @@
 //! Sends a proposal to its partition's leader, on whichever node, until it is applied.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -188,6 +189,14 @@ impl Proposer {
             Err(_) => Err(NoAnswer),
         }
     }
+}
+
+/// An origin that was never used before: random by process, and counted within it.
+pub(crate) fn fresh_origin() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    static BASE: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
+    let base = *BASE.get_or_init(|| rand::random::<u64>() & !0xffff);
+    (base.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed))).max(1)
 }
 
 /// At the leader: proposes, and puts the payloads of claimed messages into the outcomes. Answers also

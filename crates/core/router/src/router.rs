@@ -27,6 +27,7 @@ use crate::members::Members;
 use crate::partition::Route;
 use crate::proposer::Proposer;
 use crate::records::Records;
+use crate::resolver::Resolver;
 use crate::standing::StandingClaims;
 use crate::waiters::Waiters;
 use crate::{CopyTask, RouteError, Supervisor};
@@ -40,6 +41,9 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause before a leader that did not answer is asked again, unless another leader is known earlier.
 const LEADER_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long a stopping node waits for the release of undelivered messages: long enough for an election.
+const RELEASE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// A node's routes to every partition; cheap to clone.
 #[derive(Clone)]
@@ -84,6 +88,8 @@ pub(crate) struct Shared {
     leaving: AtomicBool,
     stop: CancellationToken,
     tasks: TaskTracker,
+    /// Counts the receives in flight and the releases of their claims.
+    releases: TaskTracker,
     supervisor: Supervisor,
     /// The catalog's generation, for tasks that act on its changes.
     pub(crate) catalog_generation: watch::Sender<u64>,
@@ -113,6 +119,7 @@ impl Router {
             leaving: AtomicBool::new(false),
             stop: parts.stop,
             tasks: TaskTracker::new(),
+            releases: TaskTracker::new(),
             supervisor: Supervisor::default(),
             catalog_generation: watch::Sender::new(0),
             // Random, as a peer may remember a number from before a restart of this node; not 0, which stands for a
@@ -222,7 +229,13 @@ impl Router {
         let mut routes = partitions.write().unwrap_or_else(|e| e.into_inner());
         routes
             .entry(partition)
-            .or_insert_with(|| Arc::new(Route::new(proposer)))
+            .or_insert_with(|| {
+                let (proposer, catalog) = (Arc::new(proposer), self.catalog().group().clone());
+                let (resolver, task) =
+                    Resolver::new(proposer.clone(), catalog, self.shared.releases.clone());
+                self.spawn(task);
+                Arc::new(Route::new(proposer, resolver))
+            })
             .clone()
     }
 
@@ -307,6 +320,18 @@ impl Router {
         self.shared.leaving.store(true, Ordering::Relaxed);
     }
 
+    /// Waits briefly until the messages of cancelled receives are released.
+    #[boxed]
+    pub async fn finish_releases(&self) {
+        self.shared.releases.close();
+        let finished = tokio::time::timeout(RELEASE_WAIT_MAX, self.shared.releases.wait());
+        if finished.await.is_err() {
+            tracing::warn!(
+                "stopping before all receives have finished; undelivered messages may count as received"
+            );
+        }
+    }
+
     /// Whether the node is shutting down: it takes no leadership back.
     pub fn is_leaving(&self) -> bool {
         self.shared.leaving.load(Ordering::Relaxed)
@@ -387,7 +412,8 @@ impl Router {
         command: EncodedCommand,
     ) -> Result<(Outcome, u64), RouteError> {
         let route = self.route(partition).ok_or(RouteError::Unavailable)?;
-        route.writes.submit(command, 0, REQUEST_TIMEOUT).await
+        let applied = route.writes.submit(command, 0, REQUEST_TIMEOUT).await?;
+        Ok((applied.outcome, applied.index))
     }
 
     /// Changes the catalog. When it returns, this node's copy has applied the change.

@@ -8,13 +8,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use levada_engine::EncodedCommand;
-use levada_engine::proto::{Outcome, ReceiveOutcome, outcome};
+use levada_engine::proto::{ReceiveOutcome, outcome};
 use levada_types::{PartitionId, QueueId};
 use tokio::sync::oneshot;
 
-use crate::RouteError;
+use crate::lane::Applied;
+use crate::{ClaimGuard, RouteError};
 
-type Response = Result<(Outcome, u64), RouteError>;
+type Response = Result<Applied, RouteError>;
 
 /// A poll's position among those of its queue. Older polls are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +37,7 @@ pub(crate) struct Offer {
     taken_by: Arc<OnceLock<PartitionId>>,
 }
 
-/// The poll's side of a standing claim. Dropping it withdraws the claim, unless a lane has taken it.
+/// The poll's side of a standing claim. Dropping it withdraws the claim, or releases its messages if a lane has taken it.
 pub struct StandingClaim<'a> {
     claims: &'a StandingClaims,
     ticket: Ticket,
@@ -117,20 +118,20 @@ impl StandingClaim<'_> {
         }
     }
 
-    /// Withdraws the claim. If a lane has already taken it, returns that lane's partition: the caller must then await
-    /// [`Self::outcome`], or the claimed messages stay hidden until their visibility timeout expires.
+    /// Withdraws the claim. If a lane has already taken it, returns that lane's partition: the caller should then
+    /// await [`Self::outcome`].
     pub fn withdraw(&self) -> Option<PartitionId> {
         self.claims.lock().remove(&self.ticket);
         self.taken_by.get().copied()
     }
 
     /// Waits for the outcome of a taken claim. The outcome is empty if the proposal failed.
-    pub async fn outcome(mut self) -> ReceiveOutcome {
+    pub async fn outcome(mut self) -> (ReceiveOutcome, ClaimGuard) {
         self.completed().await;
         let response = self.response.take().and_then(Result::ok);
-        match response.and_then(|(outcome, _)| outcome.kind) {
-            Some(outcome::Kind::Receive(received)) => received,
-            _ => ReceiveOutcome::default(),
+        match response.map(|applied| (applied.outcome.kind, applied.claims)) {
+            Some((Some(outcome::Kind::Receive(received)), claims)) => (received, claims),
+            _ => Default::default(),
         }
     }
 }
@@ -144,7 +145,7 @@ impl Drop for StandingClaim<'_> {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
-    use levada_engine::proto::{Receive, command};
+    use levada_engine::proto::{Outcome, Receive, command};
 
     use super::*;
 
@@ -189,7 +190,12 @@ mod tests {
             ..ReceiveOutcome::default()
         };
         let kind = Some(outcome::Kind::Receive(received.clone()));
-        taken.reply.send(Ok((Outcome { kind }, 1))).unwrap();
-        assert_eq!(poll.outcome().await, received);
+        let applied = Applied {
+            outcome: Outcome { kind },
+            index: 1,
+            claims: ClaimGuard::default(),
+        };
+        assert!(taken.reply.send(Ok(applied)).is_ok());
+        assert_eq!(poll.outcome().await.0, received);
     }
 }

@@ -48,10 +48,12 @@ impl Service for Kinesis {
                     frames,
                     levada_wire::protocol::event_stream::CONTENT_TYPE,
                 )),
-                actions::Answered::Whole(response) => {
+                actions::Answered::Whole(response, claims) => {
                     let share = cx.room.wait_for(response.size_hint()).await;
                     let share = share.map_err(|_| actions::too_many_reads())?;
-                    Ok(Response::Reserved(response.encode(cx.protocol), share))
+                    let encoded = response.encode(cx.protocol);
+                    claims.hand_over().await;
+                    Ok(Response::Reserved(encoded, share))
                 }
             }
         }))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use levada_broker::{Queue, ReceiveOptions, RouteError};
+use levada_broker::{ClaimGuard, Queue, ReceiveOptions, RouteError};
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult};
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::ports::{self, Claimed, Ports};
@@ -48,7 +48,8 @@ impl Service for Sqs {
         let request = codec::decode(request)?;
         authorize_account_action(cx, &request)?;
         Ok(Box::pin(async move {
-            let response = actions::call(cx.host, cx.caller, request).await?;
+            let mut claims = ClaimGuard::default();
+            let response = actions::call(cx.host, cx.caller, request, &mut claims).await?;
             let bytes = response.size_hint();
             let mut share = cx
                 .room
@@ -57,6 +58,7 @@ impl Service for Sqs {
                 .map_err(|_| AwsError::throttling())?;
             let encoded = response.encode(cx.protocol, cx.request_id);
             cx.room.correct(&mut share, bytes, encoded.len());
+            claims.hand_over().await;
             Ok(Response::Reserved(encoded, share))
         }))
     }

@@ -60,7 +60,14 @@ impl Target for Sqs {
                     .filter(|_| name.ends_with(".fifo") && needs_id() != Some(false))),
                 ..SendMessageRequest::default()
             };
-            match actions::call(host, caller, Request::SendMessage(request)).await? {
+            match actions::call(
+                host,
+                caller,
+                Request::SendMessage(request),
+                &mut Default::default(),
+            )
+            .await?
+            {
                 Response::SendMessage(sent) => Ok(Some(sent.message_id)),
                 _ => Err(AwsError::internal_failure().into()),
             }

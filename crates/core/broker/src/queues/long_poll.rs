@@ -9,8 +9,8 @@ use futures::future::OptionFuture;
 use levada_router::{RouteError, StandingClaim};
 use tokio::time::{Instant, timeout_at};
 
-use super::messages::{claim_command, next_of, to_messages};
-use super::{ReceiveOptions, Received, ReceivedMessage, Source};
+use super::messages::{claim_command, next_of};
+use super::{GuardedReceive, ReceiveOptions, Source};
 use crate::Broker;
 
 /// A poll on several parts first relies on the local replicas. These may lag, so after this time it queries the leaders.
@@ -30,7 +30,7 @@ impl Broker {
         &self,
         source: &dyn Source,
         options: &ReceiveOptions,
-    ) -> Result<Received, RouteError> {
+    ) -> Result<GuardedReceive, RouteError> {
         let deadline = Instant::now() + Duration::from_millis(options.wait_ms);
         let may_defer = options.attempt.is_none() && source.parts().partitions.len() > 1;
         let mut query_at =
@@ -49,9 +49,9 @@ impl Broker {
             notified.as_mut().enable();
             parked.is_claiming = true;
             let round = self.claim(source, parts, options, skip_empty, &mut late);
-            let mut messages = round.await?.messages;
+            let mut messages = round.await?;
             if !messages.is_empty() {
-                return Ok(received(messages));
+                return Ok(messages);
             }
             parked.is_claiming = false;
 
@@ -67,7 +67,7 @@ impl Broker {
                 woken = woken => woken.map_or(Event::TimedOut, |()| Event::Woken),
                 (partition, outcome) = next_of(&mut late) => {
                     if let Ok(outcome) = outcome {
-                        messages = to_messages(partition, outcome)?;
+                        messages = GuardedReceive::new(partition, outcome);
                     }
                     self.router.waiters().wake_another(id);
                     Event::LateClaim
@@ -80,25 +80,18 @@ impl Broker {
                 if event == Event::Woken {
                     self.router.waiters().wake_another(id);
                 }
-                messages = to_messages(partition, claim.outcome().await)?;
+                messages = GuardedReceive::new(partition, claim.outcome().await);
             }
             if !messages.is_empty() {
-                return Ok(received(messages));
+                return Ok(messages);
             }
             let has_expired = event == Event::TimedOut && query_at.take().is_none();
             if has_expired || self.router.is_leaving() || self.router.catalog().is_gone(id) {
-                return Ok(Received::default());
+                // The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
+                return Ok(GuardedReceive::default());
             }
             // The poll has ignored the wake-ups of a part with a late claim.
             skip_empty = !matches!(event, Event::LateClaim | Event::TimedOut);
         }
-    }
-}
-
-/// The in-flight limit is not an error for a long poll, which is woken when there is capacity again.
-const fn received(messages: Vec<ReceivedMessage>) -> Received {
-    Received {
-        messages,
-        over_limit: false,
     }
 }

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    self, DeleteResult, NewMessage, ReceiptRef, Receive, ReceiveOutcome, Record, Send, Sent,
+    self, DeleteResult, NewMessage, ReceiptRef, Receive, ReceiveOutcome, Resolution, Send, Sent,
     VisibilityResult, command, outcome,
 };
-use levada_router::{REQUEST_TIMEOUT, Route, RouteError};
-use levada_types::{PartitionId, QueueId, Receipt, Timestamp, boxed};
+use levada_router::{ClaimGuard, REQUEST_TIMEOUT, Route, RouteError};
+use levada_types::{PartitionId, QueueId, Receipt, boxed};
 
-use super::{Parts, Queue, ReceiveOptions, Received, ReceivedMessage};
+use super::{GuardedReceive, Parts, Queue, ReceiveOptions, Received};
 use crate::Broker;
 
 /// When a partition has had no live leader for this long, a receive goes on to the queue's other parts.
@@ -72,12 +72,12 @@ impl Source for Current<'_> {
     }
 }
 
-/// A claim of a poll at a part whose leader was lost before it answered. It may be carried out all the same, and what it
-/// gets is then hidden from everybody else: so the poll goes on waiting for the answer.
-pub(super) type LateClaim<'a> = (
-    PartitionId,
-    BoxFuture<'a, Result<ReceiveOutcome, RouteError>>,
-);
+/// A claim of a poll at a part whose leader was lost before it answered. It may still be applied, so a long poll
+/// keeps waiting for its result. Dropping it releases its messages.
+pub(super) type LateClaim<'a> = (PartitionId, BoxFuture<'a, Result<PartClaims, RouteError>>);
+
+/// What a receive has claimed in one part.
+pub(super) type PartClaims = (ReceiveOutcome, ClaimGuard);
 
 impl Broker {
     /// Stores messages; answers when they are on the disks of a majority. For a FIFO queue, each returned position is a
@@ -116,31 +116,42 @@ impl Broker {
         route.leader() == Some(self.router.node())
     }
 
-    /// Claims messages, waiting for a first one if asked. Dropping the future ends the wait.
+    /// Receives messages, for a caller that delivers them without a further step that can fail or be cancelled.
     #[boxed]
     pub async fn receive(
         &self,
         queue: &Arc<Queue>,
         options: ReceiveOptions,
     ) -> Result<Received, RouteError> {
+        Ok(self
+            .receive_guarded(queue, options)
+            .await?
+            .hand_over()
+            .await)
+    }
+
+    /// Claims messages, waiting for a first one if asked. Dropping the future or its result releases them.
+    #[boxed]
+    pub async fn receive_guarded(
+        &self,
+        queue: &Arc<Queue>,
+        options: ReceiveOptions,
+    ) -> Result<GuardedReceive, RouteError> {
         if options.attempt.is_some()
             && queue.is_spread_fifo()
             && let Some((partition, part)) = self.repeat_attempt(queue, &options).await
         {
-            return Ok(Received {
-                messages: to_messages(partition, part)?,
-                over_limit: false,
-            });
+            return Ok(GuardedReceive::new(partition, part));
         }
         self.receive_from(&Current(self, queue), options).await
     }
 
-    /// As [`Self::receive`], from any source.
+    /// As [`Self::receive_guarded`], from any source.
     pub(crate) async fn receive_from(
         &self,
         source: &dyn Source,
         options: ReceiveOptions,
-    ) -> Result<Received, RouteError> {
+    ) -> Result<GuardedReceive, RouteError> {
         if options.wait_ms == 0 {
             let (parts, late) = (source.parts(), &mut Vec::new());
             return self.claim(source, &parts, &options, false, late).await;
@@ -157,8 +168,8 @@ impl Broker {
         options: &'a ReceiveOptions,
         skip_empty: bool,
         late: &mut Vec<LateClaim<'a>>,
-    ) -> Result<Received, RouteError> {
-        let mut received = Received::default();
+    ) -> Result<GuardedReceive, RouteError> {
+        let mut received = GuardedReceive::default();
         let mut failed = None;
         let mut answered = false;
         let several = parts.partitions.len() > 1;
@@ -186,13 +197,12 @@ impl Broker {
             match answer {
                 Ok(part) => {
                     answered = true;
-                    take(&mut received, partition, part)?;
+                    take(&mut received, partition, part);
                 }
                 Err(RouteError::Unavailable) => failed = Some(RouteError::Unavailable),
                 Err(error) => return Err(error),
             }
-            if !received.messages.is_empty() {
-                received.over_limit = false;
+            if !received.is_empty() {
                 return Ok(received);
             }
         }
@@ -202,7 +212,7 @@ impl Broker {
             match answer {
                 Ok(part) => {
                     answered = true;
-                    take(&mut received, partition, part)?;
+                    take(&mut received, partition, part);
                 }
                 Err(error) => failed = Some(error),
             }
@@ -219,7 +229,7 @@ impl Broker {
         (queue, version): (QueueId, u64),
         route: Arc<Route>,
         options: &ReceiveOptions,
-    ) -> Result<ReceiveOutcome, RouteError> {
+    ) -> Result<PartClaims, RouteError> {
         let command = claim_command(queue, version, options);
         // A repeated attempt is answered with messages in flight, so it is proposed even when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
@@ -229,9 +239,9 @@ impl Broker {
         };
         for _ in 0..3 {
             let claiming = route.claim(command.clone(), claims_from, REQUEST_TIMEOUT);
-            let (answer, _) = claiming.await?;
+            let (answer, claims) = claiming.await?;
             match answer.kind {
-                Some(outcome::Kind::Receive(received)) => return Ok(received),
+                Some(outcome::Kind::Receive(received)) => return Ok((received, claims)),
                 Some(outcome::Kind::Misconfigured(_)) => {
                     source.bring_up(self, route.partition()).await?
                 }
@@ -325,6 +335,26 @@ impl Broker {
         .await
     }
 
+    /// Returns messages that a worker received but never delivered, without counting the receive. Each receipt may be
+    /// released only once. The release is retried in the background.
+    pub fn release(&self, queue: QueueId, receipts: &[Receipt]) {
+        self.resolve(queue, receipts, Resolution::Release);
+    }
+
+    /// As [`Self::release`], but the messages stay hidden until their visibility timeout ends.
+    pub fn uncount(&self, queue: QueueId, receipts: &[Receipt]) {
+        self.resolve(queue, receipts, Resolution::Uncount);
+    }
+
+    fn resolve(&self, queue: QueueId, receipts: &[Receipt], resolution: Resolution) {
+        for (partition, receipts) in by_partition(receipts.iter().map(|r| (r.partition, r))) {
+            if let Some(route) = self.router.route(partition) {
+                let receipts = receipts.iter().map(|(_, r)| reference(r)).collect();
+                route.resolve(queue, receipts, resolution);
+            }
+        }
+    }
+
     async fn set_visibility(
         &self,
         queue: &Arc<Queue>,
@@ -384,7 +414,7 @@ pub(super) fn claim_command(
 /// The next of these claims that is answered; for ever without one.
 pub(super) async fn next_of(
     late: &mut Vec<LateClaim<'_>>,
-) -> (PartitionId, Result<ReceiveOutcome, RouteError>) {
+) -> (PartitionId, Result<PartClaims, RouteError>) {
     poll_fn(|context| {
         let answers = late
             .iter_mut()
@@ -451,50 +481,9 @@ pub(crate) fn in_order<'a, T: 'a, R: Copy>(
     ordered
 }
 
-/// Adds what one part has answered, while no other has given messages.
-fn take(
-    received: &mut Received,
-    partition: PartitionId,
-    part: ReceiveOutcome,
-) -> Result<(), RouteError> {
-    received.over_limit |= part.over_limit;
-    received.messages = to_messages(partition, part)?;
-    Ok(())
-}
-
-pub(super) fn to_messages(
-    partition: PartitionId,
-    part: ReceiveOutcome,
-) -> Result<Vec<ReceivedMessage>, RouteError> {
-    let queue = QueueId(part.queue);
-    let messages = part.claimed.into_iter().filter_map(|claimed| {
-        // The record is unreadable here: the claim will time out and the message be received again, perhaps from
-        // another replica. A record of a stream is read by the caller.
-        let is_of_stream = claimed.log != 0;
-        let record = match claimed.record {
-            None if is_of_stream => Record::default(),
-            record => record?,
-        };
-        let (queue, generation) = if is_of_stream {
-            (QueueId(claimed.log), claimed.generation)
-        } else {
-            (queue, claimed.receive_count)
-        };
-        Some(ReceivedMessage {
-            receipt: Receipt {
-                partition,
-                queue,
-                position: claimed.position,
-                generation,
-            },
-            receive_count: claimed.receive_count.saturating_add(record.received_before),
-            // Of a dead letter: when it was first received from its source queue.
-            first_received_at: Timestamp::from_millis(match record.first_received_at {
-                0 => claimed.first_received_at,
-                before => before,
-            }),
-            record,
-        })
-    });
-    Ok(messages.collect())
+/// Adds the response of one part, while no other has returned messages.
+fn take(result: &mut GuardedReceive, partition: PartitionId, part: PartClaims) {
+    let was_over_limit = result.received.over_limit;
+    *result = GuardedReceive::new(partition, part);
+    result.received.over_limit |= was_over_limit && result.is_empty();
 }

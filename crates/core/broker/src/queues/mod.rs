@@ -8,6 +8,7 @@ mod arrivals;
 mod changes;
 mod counts;
 mod failures;
+mod guarded;
 mod long_poll;
 mod messages;
 mod move_tasks;
@@ -32,6 +33,7 @@ pub(crate) use messages::{Source, by_partition, in_order};
 pub(crate) use queue::Parts;
 
 pub use failures::DeliveryFailure;
+pub use guarded::GuardedReceive;
 pub use peek::{DeadLetters, MessageState, PEEKED_MAX, PartHolds, Peek, PeekedMessage, QueuePart};
 pub use queue::{Queue, QueueCounts, QueueSettings, ReceiveOptions, Received, ReceivedMessage};
 

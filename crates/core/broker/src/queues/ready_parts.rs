@@ -105,7 +105,7 @@ impl Broker {
         })
     }
 
-    /// Claims messages of one part of a queue.
+    /// As [`Self::receive`], from one part of a queue.
     #[boxed]
     pub async fn receive_from_part(
         &self,
@@ -113,7 +113,10 @@ impl Broker {
         partition: PartitionId,
         options: ReceiveOptions,
     ) -> Result<Received, RouteError> {
-        self.receive_from(&Part { queue, partition }, options).await
+        let guarded = self
+            .receive_from(&Part { queue, partition }, options)
+            .await?;
+        Ok(guarded.hand_over().await)
     }
 
     /// Ends a claim and moves its message to another queue, under a new id. Returns false if the message was claimed

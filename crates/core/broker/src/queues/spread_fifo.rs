@@ -10,12 +10,13 @@ use futures::StreamExt as _;
 use futures::future::{join_all, try_join_all};
 use futures::stream::FuturesUnordered;
 use levada_engine::proto::{
-    self, CreateQueue, Fence, FencedSend, NewMessage, ReceiveOutcome, Sent, command, outcome,
+    self, CreateQueue, Fence, FencedSend, NewMessage, Sent, command, outcome,
 };
 use levada_router::{REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::messages::PartClaims;
 use super::{Queue, ReceiveOptions, by_partition};
 use crate::Broker;
 
@@ -201,7 +202,7 @@ impl Broker {
         &self,
         queue: &Queue,
         options: &ReceiveOptions,
-    ) -> Option<(PartitionId, ReceiveOutcome)> {
+    ) -> Option<(PartitionId, PartClaims)> {
         // A receive of zero messages repeats a known attempt, and otherwise claims nothing.
         let options = &ReceiveOptions {
             messages_max: 0,
@@ -213,7 +214,7 @@ impl Broker {
                 let route = self.router.route(partition)?;
                 let lookup = self.claim_from(queue, (queue.id, queue.version), route, options);
                 let part = timeout(ATTEMPT_LOOKUP_TIMEOUT, lookup).await.ok()?.ok()?;
-                (!part.claimed.is_empty()).then_some((partition, part))
+                (!part.0.claimed.is_empty()).then_some((partition, part))
             });
         }
         while let Some(repeated) = lookups.next().await {

@@ -5,16 +5,16 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use levada_engine::proto::{
-    self, DeleteResult, ReceiptRef, StreamQueueRow, StreamStatus, VisibilityResult, command,
-    outcome,
+    self, DeleteResult, ReceiptRef, Resolution, StreamQueueRow, StreamStatus, VisibilityResult,
+    command, outcome,
 };
 use levada_router::RouteError;
 use levada_types::limits::RECORDS_BYTES_MAX;
-use levada_types::{AccountId, PartitionId, QueueId, Receipt, Region, boxed};
+use levada_types::{AccountId, PartitionId, QueueId, Region, boxed};
 
 use super::Stream;
 use crate::queues::{Parts, Source, by_partition, in_order};
-use crate::{Broker, ReceiveOptions, Received, ReceivedMessage};
+use crate::{Broker, GuardedReceive, ReceiveOptions, ReceivedMessage};
 
 /// A queue, and the stream that it is on.
 #[derive(Clone, Debug)]
@@ -146,43 +146,43 @@ impl Broker {
         queues.collect()
     }
 
-    /// Claims records, waiting for a first one if asked. Dropping the future ends the wait. In the receipts of the
-    /// messages `queue` is the shard's log.
+    /// Claims records, waiting for a first one if asked. Dropping the future or its result releases them. In the
+    /// receipts of the messages `queue` is the shard's log.
     #[boxed]
     pub async fn receive_from_stream(
         &self,
         queue: &StreamQueue,
         letters: Letters,
         options: ReceiveOptions,
-    ) -> Result<Received, RouteError> {
+    ) -> Result<GuardedReceive, RouteError> {
         let source = Receiving {
             broker: self,
             queue,
             id: queue.id(letters),
         };
-        let mut received = self.receive_from(&source, options).await?;
+        let mut guarded = self.receive_from(&source, options).await?;
+        let messages = &mut guarded.received.messages;
         // The leader's response omits tiered records, and those beyond its size limit.
-        let omitted = received
-            .messages
-            .iter_mut()
-            .filter(|message| message.record.position == 0);
+        let is_omitted = |message: &ReceivedMessage| message.record.position == 0;
+        let omitted = messages.iter_mut().filter(|message| is_omitted(message));
         let reads = omitted.map(|message| async move {
             let receipt = message.receipt;
             match self.read_one(receipt.queue, receipt.position).await {
-                Err(error @ RouteError::TierUnreadable(_)) => return Some((receipt, error)),
+                Err(error @ RouteError::TierUnreadable(_)) => return Some(error),
                 read => message.record = read.ok().flatten().unwrap_or_default(),
             }
             None
         });
-        let failures = futures::future::join_all(reads).await;
-        let (undelivered, mut errors): (Vec<_>, Vec<_>) = failures.into_iter().flatten().unzip();
-        self.uncount_receives(source.id, &undelivered).await;
-        // Unreadable records are left out: their claims time out, and they are received again.
-        let is_read = |message: &ReceivedMessage| message.record.position != 0;
-        received.messages.retain(is_read);
-        match errors.pop() {
-            Some(error) if received.messages.is_empty() => Err(error),
-            _ => Ok(received),
+        let errors = futures::future::join_all(reads).await;
+        // Unreadable records stay hidden until their visibility timeout, so that later records can be received.
+        for ReceivedMessage { receipt, .. } in messages.extract_if(.., |m| is_omitted(m)) {
+            guarded
+                .claims
+                .resolve(receipt.queue.0, receipt.position, Resolution::Uncount);
+        }
+        match errors.into_iter().flatten().last() {
+            Some(error) if messages.is_empty() => Err(error),
+            _ => Ok(guarded),
         }
     }
 
@@ -199,28 +199,6 @@ impl Broker {
         let read = self.read_shard(&shard, position, 1, RECORDS_BYTES_MAX);
         let record = read.await?.records.into_iter().next();
         Ok(record.filter(|record| record.position == position))
-    }
-
-    /// Prevents claims of unreadable tiered records from counting towards the queue's receive limit.
-    async fn uncount_receives(&self, queue: QueueId, receipts: &[Receipt]) {
-        for (partition, receipts) in by_partition(receipts.iter().map(|r| (r.partition, *r))) {
-            let receipts = receipts.iter().map(|(_, receipt)| ReceiptRef {
-                position: receipt.position,
-                generation: receipt.generation,
-                log: receipt.queue.0,
-            });
-            let uncount = proto::UncountReceives {
-                queue: queue.0,
-                receipts: receipts.collect(),
-            };
-            if let Err(error) = self
-                .router
-                .write(partition, command::Kind::UncountReceives(uncount))
-                .await
-            {
-                tracing::debug!(%error, "failed to reset the receive counts of undelivered records");
-            }
-        }
     }
 
     /// Acknowledges records, which are not received again; results are in the order of the receipts.

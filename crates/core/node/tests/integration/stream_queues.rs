@@ -83,7 +83,8 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
             wait_ms: 20_000,
         };
         let received = broker.receive_from_stream(queue, Letters::Live, options);
-        let messages = received.await.expect("an answer").messages;
+        let guarded = received.await.expect("an answer");
+        let messages = guarded.hand_over().await.messages;
         assert!(!messages.is_empty(), "{} of {count} came", found.len());
         let stream = current(broker).await;
         let number = queue.row().queue;

@@ -35,7 +35,7 @@ mod subscribe_to_shard;
 mod tags;
 mod trace;
 
-use levada_broker::RouteError;
+use levada_broker::{ClaimGuard, RouteError};
 use levada_wire::{AwsError, Protocol};
 
 use crate::codec::{KinesisError, KinesisErrorKind, Request, Response};
@@ -49,10 +49,9 @@ use levada_host::Host;
 use levada_host::web::response::Frames;
 
 /// An answer.
-#[derive(Debug)]
 pub(crate) enum Answered {
-    /// A response that is complete before it is sent.
-    Whole(Response),
+    /// A response that is complete before it is sent, and the claims of any records that it received from a queue.
+    Whole(Response, ClaimGuard),
     /// A stream of events.
     Stream(Frames),
 }
@@ -81,10 +80,19 @@ pub(crate) async fn call(
         action: request.action(),
         is_permitted: false,
     };
+    let mut claims = ClaimGuard::default();
     let answered = match request {
         Request::PutRecord(r) => put_record::call(&cx, r).await.map(Response::PutRecord),
         Request::PutRecords(r) => put_records::call(&cx, r).await.map(Response::PutRecords),
         Request::GetRecords(r) => get_records::call(&cx, r).await.map(Response::GetRecords),
+        Request::ReceiveQueueRecords(r) => Box::pin(queue_records::receive(&cx, r, &mut claims))
+            .await
+            .map(Response::ReceiveQueueRecords),
+        Request::ReceiveDeadLetterQueueRecords(r) => {
+            Box::pin(queue_records::receive_dead(&cx, r, &mut claims))
+                .await
+                .map(Response::ReceiveDeadLetterQueueRecords)
+        }
         Request::SubscribeToShard(r) => {
             return Box::pin(subscribe_to_shard::call(&cx, r, protocol))
                 .await
@@ -94,7 +102,7 @@ pub(crate) async fn call(
         // Boxed: otherwise every connection's future would be as large as that of the largest rare action.
         other => Box::pin(call_rare(&cx, other)).await,
     };
-    answered.map(Answered::Whole).map_err(map_overload)
+    Ok(Answered::Whole(answered.map_err(map_overload)?, claims))
 }
 
 /// Kinesis has no general error for an overloaded service; `LimitExceededException` comes closest.
@@ -153,8 +161,6 @@ async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failu
         ListTagsForStream => tags::list,
         MergeShards => reshard::merge,
         PutResourcePolicy => policies::put,
-        ReceiveDeadLetterQueueRecords => queue_records::receive_dead,
-        ReceiveQueueRecords => queue_records::receive,
         RegisterStreamConsumer => consumers::register,
         RemoveTagsFromStream => tags::remove,
         RestoreDeadLetterQueueRecords => queue_records::restore,

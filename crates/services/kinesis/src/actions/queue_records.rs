@@ -4,7 +4,8 @@
 //! A receipt handle is valid either for records or for dead letters, whichever was received with it.
 
 use levada_broker::{
-    Letters, ReceiveOptions, Received, ReceivedMessage, RouteError, StreamQueue, StreamReceipt,
+    ClaimGuard, GuardedReceive, Letters, ReceiveOptions, ReceivedMessage, RouteError, StreamQueue,
+    StreamReceipt,
 };
 use levada_engine::proto::{DeleteResult, VisibilityResult};
 use levada_host::{Caller, Failure};
@@ -28,34 +29,40 @@ use crate::codec::{
 type Receiving = Result<ReceiveQueueRecordsResponse, Failure>;
 type Batch = Result<QueueRecordsBatchResponse, Failure>;
 
-pub(super) async fn receive(cx: &Context<'_>, request: ReceiveQueueRecordsRequest) -> Receiving {
-    let arn = request.queue()?;
-    let times = (
-        request.wait_time_seconds,
-        request.visibility_timeout_seconds,
-    );
-    receive_from(cx, &arn, Letters::Live, request.limit, times).await
-}
-
-pub(super) async fn receive_dead(
+pub(super) async fn receive(
     cx: &Context<'_>,
-    request: ReceiveDeadLetterQueueRecordsRequest,
+    request: ReceiveQueueRecordsRequest,
+    guard: &mut ClaimGuard,
 ) -> Receiving {
     let arn = request.queue()?;
     let times = (
         request.wait_time_seconds,
         request.visibility_timeout_seconds,
     );
-    receive_from(cx, &arn, Letters::Dead, request.limit, times).await
+    receive_from(cx, &arn, Letters::Live, request.limit, times, guard).await
 }
 
-/// `times`: the wait time and the visibility timeout, in seconds.
+pub(super) async fn receive_dead(
+    cx: &Context<'_>,
+    request: ReceiveDeadLetterQueueRecordsRequest,
+    guard: &mut ClaimGuard,
+) -> Receiving {
+    let arn = request.queue()?;
+    let times = (
+        request.wait_time_seconds,
+        request.visibility_timeout_seconds,
+    );
+    receive_from(cx, &arn, Letters::Dead, request.limit, times, guard).await
+}
+
+/// `times`: the wait time and the visibility timeout, in seconds. The claims are stored in `guard`.
 async fn receive_from(
     cx: &Context<'_>,
     arn: &StreamQueueArn,
     letters: Letters,
     limit: Option<i64>,
     times: (Option<i64>, Option<i64>),
+    guard: &mut ClaimGuard,
 ) -> Receiving {
     let queue = queues::usable(cx, arn).await?;
     encryption::check_key(cx.host, cx.caller, &queue.stream, encryption::TO_READ)?;
@@ -81,7 +88,8 @@ async fn receive_from(
         received = wait(cx, &queue, letters, options) => received,
         failure = cx.host.until_poll_revoked(cx.caller, authorize) => return Err(failure),
     };
-    let received = received.map_err(|error| of_route(error, arn))?;
+    let GuardedReceive { received, claims } = received.map_err(|error| of_route(error, arn))?;
+    *guard = claims;
     if received.over_limit {
         return Err(KinesisError::new(
             KinesisErrorKind::Throttling,
@@ -115,14 +123,14 @@ async fn wait(
     queue: &StreamQueue,
     letters: Letters,
     mut options: ReceiveOptions,
-) -> Result<Received, RouteError> {
+) -> Result<GuardedReceive, RouteError> {
     if cx.host.process.is_draining() {
         options.wait_ms = 0;
     }
     tokio::select! {
         biased;
         received = cx.broker.receive_from_stream(queue, letters, options) => received,
-        () = cx.host.process.drained(), if !cx.host.process.is_draining() => Ok(Received::default()),
+        () = cx.host.process.drained(), if !cx.host.process.is_draining() => Ok(GuardedReceive::default()),
     }
 }
 

@@ -42,16 +42,18 @@ pub(crate) use encryption::{TO_RECEIVE, TO_SEND, check_key};
 pub(crate) use receive_message::receive_for_function;
 pub(crate) use shown::shown_message;
 
+use levada_broker::ClaimGuard;
 use levada_host::{Caller, Failure, Host};
 
 use crate::codec::{Request, Response};
 use context::Context;
 
-/// Answers a request.
+/// Answers a request. A receive stores its guard in `claims`, which the caller must hand over with the response.
 pub(crate) async fn call(
     host: &Host,
     caller: &Caller,
     request: Request,
+    claims: &mut ClaimGuard,
 ) -> Result<Response, Failure> {
     request.validate()?;
     let cx = Context {
@@ -65,7 +67,7 @@ pub(crate) async fn call(
         Request::SendMessageBatch(r) => send_message_batch::call(&cx, r)
             .await
             .map(Response::SendMessageBatch),
-        Request::ReceiveMessage(r) => receive_message::call(&cx, r)
+        Request::ReceiveMessage(r) => receive_message::call(&cx, r, claims)
             .await
             .map(Response::ReceiveMessage),
         Request::DeleteMessage(r) => delete_message::call(&cx, r)
@@ -75,11 +77,15 @@ pub(crate) async fn call(
             .await
             .map(Response::DeleteMessageBatch),
         // Boxed: otherwise every connection's future would be as large as that of the largest rare action.
-        other => Box::pin(call_rare(&cx, other)).await,
+        other => Box::pin(call_rare(&cx, other, claims)).await,
     }
 }
 
-async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failure> {
+async fn call_rare(
+    cx: &Context<'_>,
+    request: Request,
+    claims: &mut ClaimGuard,
+) -> Result<Response, Failure> {
     Ok(match request {
         Request::AddPermission(r) => Response::AddPermission(add_permission::call(cx, r).await?),
         Request::CancelMessageMoveTask(r) => {
@@ -110,7 +116,9 @@ async fn call_rare(cx: &Context<'_>, request: Request) -> Result<Response, Failu
         Request::ListQueueTags(r) => Response::ListQueueTags(list_queue_tags::call(cx, r).await?),
         Request::ListQueues(r) => Response::ListQueues(list_queues::call(cx, r).await?),
         Request::PurgeQueue(r) => Response::PurgeQueue(purge_queue::call(cx, r).await?),
-        Request::ReceiveMessage(r) => Response::ReceiveMessage(receive_message::call(cx, r).await?),
+        Request::ReceiveMessage(r) => {
+            Response::ReceiveMessage(receive_message::call(cx, r, claims).await?)
+        }
         Request::RemovePermission(r) => {
             Response::RemovePermission(remove_permission::call(cx, r).await?)
         }

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use futures::future::join_all;
 use levada_broker::{
-    Broker, Counted, Queue, ReceiveOptions, Received, ReceivedMessage as Claimed, RouteError,
+    Broker, ClaimGuard, Counted, GuardedReceive, Queue, ReceiveOptions, ReceivedMessage as Claimed,
+    RouteError,
 };
+use levada_engine::proto::Resolution;
 use levada_host::{Caller, Failure, Host};
 use levada_types::QueueId;
 use levada_wire::message::Uuid;
@@ -22,6 +24,7 @@ use crate::codec::{
 pub(super) async fn call(
     cx: &Context<'_>,
     request: ReceiveMessageRequest,
+    guard: &mut ClaimGuard,
 ) -> Result<ReceiveMessageResponse, Failure> {
     let queue = cx.queue(&request.queue_url).await?;
     encryption::check_key(cx.host, cx.caller, &queue, encryption::TO_RECEIVE)?;
@@ -43,7 +46,8 @@ pub(super) async fn call(
     let selection = request.selection();
     drop(request);
     let timeout_ms = options.visibility_timeout_ms;
-    let received = receive(cx, &queue, options).await?;
+    let GuardedReceive { received, claims } = receive(cx, &queue, options).await?;
+    *guard = claims;
     trace::received(cx, &queue, &received.messages, timeout_ms, || {
         cx.caller.arn()
     });
@@ -53,7 +57,7 @@ pub(super) async fn call(
         return Err(SqsError::over_limit_in_flight(queue.name.as_str()).into());
     }
     let handles = Handles::of(cx.host);
-    let stored = stored_messages(cx, &queue, &received.messages).await?;
+    let stored = stored_messages(cx, &queue, &received.messages, guard).await?;
     let messages = received.messages.into_iter().zip(stored);
     let messages = messages
         .map(|(claimed, stored)| message(cx, (&queue, &handles), (claimed, stored), &selection));
@@ -83,16 +87,19 @@ pub(crate) async fn receive_for_function(
         caller: &caller,
         action: Action::ReceiveMessage,
     };
-    let received = cx.broker.receive(queue, options).await?;
+    let GuardedReceive {
+        received,
+        mut claims,
+    } = cx.broker.receive_guarded(queue, options).await?;
     count(cx.broker, queue, received.messages.len());
     trace::received(&cx, queue, &received.messages, None, || {
         "an event source mapping or pipe".to_owned()
     });
     let handles = Handles::of(host);
-    let stored = stored_messages(&cx, queue, &received.messages).await?;
+    let stored = stored_messages(&cx, queue, &received.messages, &mut claims).await?;
     let selection = Selection::everything();
     let messages = received.messages.into_iter().zip(stored);
-    messages
+    let records = messages
         .map(|(claimed, stored)| {
             let (receipt, trace) = (
                 claimed.receipt,
@@ -116,7 +123,9 @@ pub(crate) async fn receive_for_function(
                 span,
             })
         })
-        .collect()
+        .collect::<Result<_, RouteError>>()?;
+    claims.hand_over().await;
+    Ok(records)
 }
 
 /// Waits until there are messages, the wait time is over, the node drains, or the caller loses its access.
@@ -124,10 +133,10 @@ async fn receive(
     cx: &Context<'_>,
     queue: &Arc<Queue>,
     mut options: ReceiveOptions,
-) -> Result<Received, Failure> {
+) -> Result<GuardedReceive, Failure> {
     if options.wait_ms == 0 || cx.host.process.is_draining() {
         options.wait_ms = 0;
-        return Ok(cx.broker.receive(queue, options).await?);
+        return Ok(cx.broker.receive_guarded(queue, options).await?);
     }
     let authorize = |caller: &Caller| {
         if let Some(queue) = cx.broker.queue(queue.id) {
@@ -138,8 +147,8 @@ async fn receive(
     };
     tokio::select! {
         biased;
-        received = cx.broker.receive(queue, options) => Ok(received?),
-        () = cx.host.process.drained() => Ok(Received::default()),
+        received = cx.broker.receive_guarded(queue, options) => Ok(received?),
+        () = cx.host.process.drained() => Ok(GuardedReceive::default()),
         failure = cx.host.until_poll_revoked(cx.caller, authorize) => Err(failure),
     }
 }
@@ -149,10 +158,13 @@ async fn stored_messages(
     cx: &Context<'_>,
     queue: &Queue,
     claimed: &[Claimed],
+    claims: &mut ClaimGuard,
 ) -> Result<Vec<StoredMessage>, RouteError> {
     let decoded = claimed.iter().map(|claimed| {
         StoredMessage::from_payload(claimed.record.payload.clone()).map_err(|e| {
             let position = claimed.receipt.position;
+            // Only this receive counts, so that a redrive policy can remove the message. The others are released.
+            claims.resolve(0, position, Resolution::Confirm);
             let what = format!("queue {}, position {position}: {e}", queue.id);
             RouteError::Unreadable(what)
         })

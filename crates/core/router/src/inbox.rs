@@ -23,7 +23,7 @@ fn lock<T>(state: &Mutex<State<T>>) -> MutexGuard<'_, State<T>> {
 }
 
 /// The two ends of a queue for so many items.
-pub(super) fn bounded<T>(capacity: usize) -> (Sender<T>, Inbox<T>) {
+pub(crate) fn bounded<T>(capacity: usize) -> (Sender<T>, Inbox<T>) {
     let state = Arc::new(Mutex::new(State {
         items: VecDeque::new(),
         capacity,
@@ -34,11 +34,11 @@ pub(super) fn bounded<T>(capacity: usize) -> (Sender<T>, Inbox<T>) {
 }
 
 /// The end that callers share.
-pub(super) struct Sender<T>(Arc<Mutex<State<T>>>);
+pub(crate) struct Sender<T>(Arc<Mutex<State<T>>>);
 
 impl<T> Sender<T> {
     /// Gives the item back if the queue is full, or its receiver gone.
-    pub(super) fn try_send(&self, item: T) -> Result<(), T> {
+    pub(crate) fn try_send(&self, item: T) -> Result<(), T> {
         let mut state = lock(&self.0);
         if state.is_closed || state.items.len() >= state.capacity {
             return Err(item);
@@ -67,15 +67,15 @@ impl<T> Drop for Sender<T> {
 }
 
 /// The receiver's end.
-pub(super) struct Inbox<T>(Arc<Mutex<State<T>>>);
+pub(crate) struct Inbox<T>(Arc<Mutex<State<T>>>);
 
 impl<T> Inbox<T> {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         lock(&self.0).items.len()
     }
 
     /// Waits until it holds `count` items. False if the sender is gone and has left fewer.
-    pub(super) async fn holds(&mut self, count: usize) -> bool {
+    pub(crate) async fn holds(&mut self, count: usize) -> bool {
         // As with a channel, a receiver that always finds items must give way to other tasks.
         cooperative(poll_fn(|cx| {
             let mut state = lock(&self.0);
@@ -90,7 +90,7 @@ impl<T> Inbox<T> {
     }
 
     /// Takes the oldest items.
-    pub(super) fn take(&mut self, count_max: usize) -> Vec<T> {
+    pub(crate) fn take(&mut self, count_max: usize) -> Vec<T> {
         let mut state = lock(&self.0);
         state.waiting = None;
         let count = state.items.len().min(count_max);

@@ -1,0 +1,92 @@
+//! The guard that releases claimed messages unless they are handed over to a consumer (ADR 84).
+//!
+//! A lane creates the guard as soon as it knows the result of a receive, and passes it on with that result. Dropping a
+//! future, a channel or a response anywhere on the way to the consumer therefore releases the messages.
+
+use std::time::Duration;
+
+use levada_engine::proto::{ClaimResolution, Outcome, ReceiptRef, Resolution, outcome};
+use tokio::sync::oneshot;
+
+use crate::resolver::{Report, Resolver};
+
+/// How long a response with a visibility timeout of 0 waits for its confirmation.
+const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The claims of one receive. Dropping the guard releases them: the receive then does not count.
+#[derive(Default)]
+#[must_use = "dropping the guard releases its messages"]
+pub struct ClaimGuard(Option<(Resolver, Report)>);
+
+impl ClaimGuard {
+    /// Guards the claims in an outcome, if it has any.
+    pub(crate) fn new(resolver: &Resolver, outcome: &Outcome, has_attempt: bool) -> Self {
+        let received = match &outcome.kind {
+            Some(outcome::Kind::Receive(received)) if !received.claimed.is_empty() => received,
+            _ => return Self::default(),
+        };
+        let claims = received.claimed.iter().map(|claimed| ClaimResolution {
+            receipt: Some(ReceiptRef {
+                position: claimed.position,
+                generation: match claimed.log {
+                    0 => claimed.receive_count,
+                    _ => claimed.generation,
+                },
+                log: claimed.log,
+            }),
+            hold: claimed.hold,
+            resolution: Resolution::Release.into(),
+        });
+        let report = Report {
+            queue: received.queue,
+            has_attempt,
+            claims: claims.collect(),
+        };
+        Self(Some((resolver.clone(), report)))
+    }
+
+    /// Counts the messages as received. Call it after the last step that can fail or be cancelled before the consumer has them.
+    ///
+    /// It waits only for a held claim with a visibility timeout of 0, which must have ended when the consumer receives again.
+    pub async fn hand_over(mut self) {
+        let Some((resolver, mut report)) = self.0.take() else {
+            return;
+        };
+        report.set(Resolution::Confirm);
+        let mut holds = report.claims.iter().filter_map(|claim| claim.hold);
+        if !holds.any(|hold| hold.has_zero_timeout()) {
+            return resolver.report(report, None);
+        }
+        let (sender, applied) = oneshot::channel();
+        resolver.report(report, Some(sender));
+        // After the timeout, the confirmation is still retried.
+        let _ = Box::pin(tokio::time::timeout(CONFIRMATION_WAIT_MAX, applied)).await;
+    }
+
+    /// Resolves one claim at once. `log` is the shard's log for a queue on a stream, and otherwise 0.
+    pub fn resolve(&mut self, log: u64, position: u64, resolution: Resolution) {
+        let Some((resolver, rest)) = &mut self.0 else {
+            return;
+        };
+        let selected = rest.claims.extract_if(.., |claim| {
+            claim
+                .receipt
+                .is_some_and(|r| (r.log, r.position) == (log, position))
+        });
+        let mut report = Report {
+            claims: selected.collect(),
+            queue: rest.queue,
+            has_attempt: rest.has_attempt,
+        };
+        report.set(resolution);
+        resolver.report(report, None);
+    }
+}
+
+impl Drop for ClaimGuard {
+    fn drop(&mut self) {
+        if let Some((resolver, report)) = self.0.take() {
+            resolver.report(report, None);
+        }
+    }
+}

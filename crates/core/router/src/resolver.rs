@@ -1,0 +1,315 @@
+//! Reports to a partition which claims were not delivered, and finds the claims of proposals whose result was lost (ADR 84).
+//!
+//! A report must be applied at most once, because a later claim can have the same generation. The resolver therefore
+//! numbers its proposals like a lane, and retries each with the same number.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use levada_engine::proto::{self, ClaimResolution, Resolution, command};
+use levada_engine::{RELEASE_FORMAT, RENEWAL_FORMAT};
+use levada_replica::Group;
+use prost::Message as _;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tokio_util::task::TaskTracker;
+use tokio_util::task::task_tracker::TaskTrackerToken;
+
+use crate::ClaimGuard;
+use crate::inbox::{self, Inbox};
+use crate::proposer::{EncodedProposal, Proposer, fresh_origin};
+
+/// Limit of reports that wait for one partition. Further claims end with their visibility timeout.
+const REPORTS_MAX: usize = 16_384;
+/// Limit of reports in one proposal.
+const PROPOSAL_REPORTS_MAX: usize = 256;
+/// Limit of failed proposals that wait for a probe. During an outage, only the oldest are likely to have been applied.
+const PROBES_MAX: usize = 256;
+/// How long a report or a probe is retried: well within the ten minutes for which a partition detects duplicates.
+const RETRY_TIME_MAX: Duration = Duration::from_secs(300);
+/// The first format with `UncountReceives`.
+const UNCOUNT_FORMAT: u32 = 4;
+
+/// Enables a bug that the simulator must find: undelivered claims are not released.
+#[doc(hidden)]
+pub static NO_RELEASE_CANARY: AtomicBool = AtomicBool::new(false);
+
+/// Claims of one queue, all with the same resolution.
+pub(crate) struct Report {
+    pub(crate) queue: u64,
+    /// Whether another request can get the same claims by repeating the receive attempt.
+    pub(crate) has_attempt: bool,
+    pub(crate) claims: Vec<ClaimResolution>,
+}
+
+impl Report {
+    /// Sets the resolution of all claims. Only held claims need a confirmation.
+    pub(crate) fn set(&mut self, resolution: Resolution) {
+        self.claims.retain_mut(|claim| {
+            claim.set_resolution(resolution);
+            resolution != Resolution::Confirm || claim.hold.is_some()
+        });
+    }
+
+    /// The command that all members understand at the catalog's `format`, if there is one.
+    fn command(&self, format: u32) -> Option<command::Kind> {
+        let (queue, first) = (self.queue, self.claims.first()?);
+        // A hold proves the format, even if this node's catalog lags.
+        if format >= RELEASE_FORMAT || self.claims.iter().any(|claim| claim.hold.is_some()) {
+            let claims = self.claims.clone();
+            return Some(command::Kind::ResolveClaims(proto::ResolveClaims {
+                queue,
+                claims,
+            }));
+        }
+        let receipts = self.claims.iter().filter_map(|claim| claim.receipt);
+        if first.receipt?.log != 0 {
+            let receipts = receipts.collect();
+            let uncount = proto::UncountReceives { queue, receipts };
+            return (format >= UNCOUNT_FORMAT).then_some(command::Kind::UncountReceives(uncount));
+        }
+        // The receive still counts. Unlike an ordinary change of visibility, a renewal cannot affect a later claim.
+        let changes = receipts.map(|receipt| proto::NewVisibility {
+            receipt: Some(receipt),
+            visibility_timeout_ms: 0,
+            is_renewal: true,
+        });
+        let changes = changes.collect();
+        (format >= RENEWAL_FORMAT && !self.has_attempt && first.resolution() == Resolution::Release)
+            .then_some(command::Kind::ChangeVisibility(proto::ChangeVisibility {
+                queue,
+                changes,
+            }))
+    }
+}
+
+struct QueuedReport {
+    report: Report,
+    /// Dropped when the report has been applied, or has failed.
+    _waiter: Option<oneshot::Sender<()>>,
+    _pending: TaskTrackerToken,
+}
+
+/// The sequence numbers of a lane's failed proposals whose results the partition must retain for a probe.
+#[derive(Clone, Default)]
+pub(crate) struct Unresolved(Arc<Mutex<BTreeSet<u64>>>);
+
+impl Unresolved {
+    pub(crate) fn oldest(&self) -> Option<u64> {
+        self.lock().first().copied()
+    }
+
+    /// Retains a proposal's result until the probe is dropped.
+    pub(crate) fn probe(&self, origin: u64, sequence: u64, attempts: Vec<bool>) -> Probe {
+        self.lock().insert(sequence);
+        Probe {
+            origin,
+            sequence,
+            attempts,
+            unresolved: self.clone(),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// An empty proposal with the numbers of a failed one. If that one was applied, the probe returns its stored result.
+/// Otherwise the probe takes its place, so that it is never applied.
+pub(crate) struct Probe {
+    origin: u64,
+    sequence: u64,
+    /// For each command, whether it has an attempt id.
+    attempts: Vec<bool>,
+    unresolved: Unresolved,
+}
+
+impl Drop for Probe {
+    fn drop(&mut self) {
+        self.unresolved.lock().remove(&self.sequence);
+    }
+}
+
+/// A handle on one partition's resolver; clones share it.
+#[derive(Clone)]
+pub(crate) struct Resolver(Arc<Senders>);
+
+struct Senders {
+    reports: inbox::Sender<QueuedReport>,
+    probes: inbox::Sender<(Probe, Resolver, TaskTrackerToken)>,
+    pending: TaskTracker,
+}
+
+impl Resolver {
+    /// Returns the resolver and its task, which ends when every handle is dropped. `pending` counts its unfinished work.
+    pub(crate) fn new(
+        proposer: Arc<Proposer>,
+        catalog: Arc<Group>,
+        pending: TaskTracker,
+    ) -> (Self, impl Future<Output = ()> + Send + use<>) {
+        let (reports, report_inbox) = inbox::bounded(REPORTS_MAX);
+        let (probes, probe_inbox) = inbox::bounded(PROBES_MAX);
+        let task = async move {
+            tokio::join!(
+                send_reports(&proposer, &catalog, report_inbox),
+                send_probes(&proposer, probe_inbox)
+            );
+        };
+        (
+            Self(Arc::new(Senders {
+                reports,
+                probes,
+                pending,
+            })),
+            task,
+        )
+    }
+
+    /// Delays a graceful shutdown, for work that can lead to a release.
+    pub(crate) fn track(&self) -> TaskTrackerToken {
+        self.0.pending.token()
+    }
+
+    /// Queues a report. `waiter` is dropped when the report is finished.
+    pub(crate) fn report(&self, report: Report, waiter: Option<oneshot::Sender<()>>) {
+        let Some(first) = report.claims.first() else {
+            return;
+        };
+        if first.resolution() != Resolution::Confirm && NO_RELEASE_CANARY.load(Ordering::Relaxed) {
+            return;
+        }
+        let queued = QueuedReport {
+            report,
+            _waiter: waiter,
+            _pending: self.track(),
+        };
+        if self.0.reports.try_send(queued).is_err() {
+            tracing::debug!(
+                "failed to queue a release; the messages will reappear after their visibility timeout"
+            );
+        }
+    }
+
+    /// Queues a probe, and releases the claims that it finds.
+    pub(crate) fn probe(&self, probe: Probe) {
+        if self
+            .0
+            .probes
+            .try_send((probe, self.clone(), self.track()))
+            .is_err()
+        {
+            tracing::debug!(
+                "failed to queue a probe; any claimed messages will reappear after their visibility timeout"
+            );
+        }
+    }
+}
+
+async fn send_reports(proposer: &Proposer, catalog: &Group, mut inbox: Inbox<QueuedReport>) {
+    let (origin, mut sequence) = (fresh_origin(), 0);
+    while inbox.holds(1).await {
+        let batch = inbox.take(PROPOSAL_REPORTS_MAX);
+        let format = catalog.read(|partition| partition.format());
+        let kinds = batch
+            .iter()
+            .filter_map(|queued| queued.report.command(format));
+        let commands: Vec<_> = kinds
+            .map(|kind| proto::Command { kind: Some(kind) })
+            .collect();
+        if commands.is_empty() {
+            continue;
+        }
+        sequence += 1;
+        let proposal = proto::Proposal {
+            origin,
+            sequence,
+            answered_through: sequence - 1,
+            commands,
+        };
+        propose(proposer, &proposal).await;
+    }
+}
+
+async fn send_probes(proposer: &Proposer, mut inbox: Inbox<(Probe, Resolver, TaskTrackerToken)>) {
+    while inbox.holds(1).await {
+        for (probe, resolver, _pending) in inbox.take(1) {
+            let proposal = proto::Proposal {
+                origin: probe.origin,
+                sequence: probe.sequence,
+                ..proto::Proposal::default()
+            };
+            for (outcome, has_attempt) in propose(proposer, &proposal)
+                .await
+                .iter()
+                .zip(&probe.attempts)
+            {
+                drop(ClaimGuard::new(&resolver, outcome, *has_attempt));
+            }
+        }
+    }
+}
+
+/// Returns no outcomes if the partition stays unavailable.
+async fn propose(proposer: &Proposer, proposal: &proto::Proposal) -> Vec<proto::Outcome> {
+    let encoded = EncodedProposal {
+        proposal: proposal.encode_to_vec().into(),
+        claims_from: Vec::new(),
+        count: proposal.commands.len(),
+        joins: false,
+        expires_at_ms: None,
+    };
+    match proposer
+        .propose(&encoded, Instant::now() + RETRY_TIME_MAX, &|| false)
+        .await
+    {
+        Ok(answered) => answered.outcomes,
+        Err(error) => {
+            let partition = proposer.location.partition();
+            tracing::warn!(%error, %partition, "failed to release undelivered messages; they may count as received");
+            Vec::new()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_formats_get_only_commands_that_they_know() {
+        let command = |format, log, has_attempt, resolution| {
+            let receipt = Some(proto::ReceiptRef {
+                position: 1,
+                generation: 1,
+                log,
+            });
+            let claims = vec![ClaimResolution {
+                receipt,
+                ..ClaimResolution::default()
+            }];
+            let mut report = Report {
+                queue: 1,
+                has_attempt,
+                claims,
+            };
+            report.set(resolution);
+            report.command(format).map(|kind| match kind {
+                command::Kind::ResolveClaims(_) => "resolve",
+                command::Kind::UncountReceives(_) => "uncount",
+                command::Kind::ChangeVisibility(c) if c.changes[0].is_renewal => "renew",
+                other => panic!("{other:?}"),
+            })
+        };
+        assert_eq!(command(7, 0, true, Resolution::Release), Some("resolve"));
+        assert_eq!(command(7, 0, false, Resolution::Confirm), None);
+        assert_eq!(command(6, 0, false, Resolution::Release), Some("renew"));
+        assert_eq!(command(6, 0, true, Resolution::Release), None);
+        assert_eq!(command(6, 0, false, Resolution::Uncount), None);
+        assert_eq!(command(5, 0, false, Resolution::Release), None);
+        assert_eq!(command(4, 9, false, Resolution::Release), Some("uncount"));
+        assert_eq!(command(3, 9, false, Resolution::Release), None);
+    }
+}

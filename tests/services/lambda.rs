@@ -215,6 +215,13 @@ fn the_rest_of_a_fifo_batch_does_not_overtake_its_failed_start() {
             String::from_iter(invoked_with(node).iter().map(|body| &body[..1])),
             "012340123456"
         );
+        // The last two messages were held back, which does not count as a receive.
+        let invocations = node.destinations.requests("/invocations");
+        let records = invocations
+            .iter()
+            .flat_map(|request| items(&request.json()["Records"]));
+        let counts = records.map(|record| text(&record["attributes"]["ApproximateReceiveCount"]));
+        assert_eq!(String::from_iter(counts), "111112222211");
         Ok(())
     });
 }
@@ -238,6 +245,29 @@ fn a_batching_window_longer_than_the_visibility_timeout_delivers_once() {
         assert_eq!(invoked_with(node), ["once"]);
         assert_eq!(queue.counts().await?, [0, 0]);
         dead_letters.assert_nothing_visible().await
+    });
+}
+
+#[test]
+fn messages_in_a_batching_window_are_released_if_the_function_is_deleted() {
+    run_with(WITH_ENDPOINT, async |node| {
+        let dead_letters = Queue::create(node, "dead-letters").await?;
+        let attributes = json!({"RedrivePolicy": dead_letters.redrive_policy()});
+        let queue = Queue::with_attributes(node, "orders", attributes).await?;
+        create_function(node, &json!({})).await?;
+        create_mapping(
+            node,
+            &queue.arn,
+            &json!({"MaximumBatchingWindowInSeconds": 60}),
+        )
+        .await?;
+        queue.send("waiting").await?;
+        eventually(async || Ok(queue.counts().await? == [0, 1])).await?;
+        node.rest("lambda", "DELETE /2015-03-31/functions/app", json!({}))
+            .await?;
+        sleep_secs(10.0).await;
+        assert_eq!(texts(&queue.take_batch().await?, "Body"), ["waiting"]);
+        Ok(())
     });
 }
 

@@ -1,7 +1,8 @@
 //! Invokes a function for messages that were received from its queue.
 //!
 //! Messages are leased while they wait for a batching window or a worker, and while their invocation runs. Failed messages
-//! return after the queue's visibility timeout, counted from the start of the invocation.
+//! return after the queue's visibility timeout, counted from the start of the invocation. Messages that are not passed to
+//! the function are released, and their receive does not count.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -100,38 +101,53 @@ fn receipts(messages: &[Message]) -> Vec<Receipt> {
     messages.iter().map(|message| message.receipt).collect()
 }
 
-/// Sets the visibility timeout of messages, and forgets those that are not in flight any more.
-async fn hide(broker: &Broker, queue: &Arc<Queue>, messages: &mut Vec<Message>, time: Duration) {
+/// Sets the visibility timeout of messages, and removes and returns those that are not in flight any more.
+async fn hide(
+    broker: &Broker,
+    queue: &Arc<Queue>,
+    messages: &mut Vec<Message>,
+    time: Duration,
+) -> Vec<Message> {
     match broker
         .renew_visibility(queue, &receipts(messages), time)
         .await
     {
         Ok(results) => {
             let mut results = results.into_iter();
-            messages.retain(|_| {
-                !matches!(
+            let lost = messages.extract_if(.., |_| {
+                matches!(
                     results.next(),
                     Some(VisibilityResult::NotInFlight | VisibilityResult::Gone)
                 )
             });
+            lost.collect()
         }
         Err(error) => {
-            debug!(%error, queue = &*queue.arn, "failed to change the visibility of a batch")
+            debug!(%error, queue = &*queue.arn, "failed to change the visibility of a batch");
+            Vec::new()
         }
     }
 }
 
-/// Received messages that wait for their invocation.
+/// Received messages that wait for their invocation. Dropping it releases them.
 pub(crate) struct Held {
+    broker: Broker,
     queue: Arc<Queue>,
     pub(crate) messages: Vec<Message>,
     pub(crate) renew_at: Instant,
     _work: WorkGuard,
 }
 
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.release(&self.messages);
+    }
+}
+
 impl Held {
     pub(crate) fn new(broker: &Broker, queue: &Arc<Queue>, messages: Vec<Message>) -> Self {
         Self {
+            broker: broker.clone(),
             queue: Arc::clone(queue),
             messages,
             renew_at: Instant::now() + FIRST_RENEWAL,
@@ -141,7 +157,13 @@ impl Held {
 
     pub(crate) async fn renew(&mut self, broker: &Broker) {
         self.renew_at = Instant::now() + LEASE_RENEWAL;
-        hide(broker, &self.queue, &mut self.messages, LEASE).await;
+        let lost = hide(broker, &self.queue, &mut self.messages, LEASE).await;
+        self.release(&lost);
+    }
+
+    /// Releases messages that were not passed to the function. The caller must not retain them.
+    fn release(&self, messages: &[Message]) {
+        self.broker.release(self.queue.id, &receipts(messages));
     }
 
     /// Invokes the function for all messages, in order and one batch at a time. `worker` is reserved for the first batch.
@@ -163,7 +185,6 @@ impl Held {
                 worker = self.wait_for_worker(&cx, &mut updates, &mut config).await;
             }
             let Some(worker) = worker.take() else {
-                hide(broker, &self.queue, &mut self.messages, Duration::ZERO).await;
                 break;
             };
             let mut batch = take_batch(&mut self.messages, config.mapping.batch_size);
@@ -179,6 +200,7 @@ impl Held {
                 let held = [receipts(&batch), receipts(&self.messages)].concat();
                 // If the node stops, the messages are released.
                 let Some(matches) = with_lease(broker, &self.queue, &held, filtering).await else {
+                    self.messages.append(&mut batch);
                     break;
                 };
                 let mut matches = matches.into_iter();
@@ -211,7 +233,7 @@ impl Held {
                         &mut batch.clone(),
                         visible_at - Instant::now(),
                     )
-                    .await
+                    .await;
                 }
                 Some(Err(WorkerLost {
                     may_have_run: false,
@@ -221,7 +243,9 @@ impl Held {
                     continue;
                 }
                 // A new receive is counted, so a message that crashes its host still reaches the dead-letter queue.
-                Some(Err(_)) => hide(broker, &queue, &mut batch.clone(), Duration::ZERO).await,
+                Some(Err(_)) => {
+                    drop(hide(broker, &queue, &mut batch.clone(), Duration::ZERO).await)
+                }
                 None => {}
             }
             if self.queue.settings.fifo && !batch.is_empty() && !self.messages.is_empty() {
@@ -230,8 +254,8 @@ impl Held {
                 let blocked = self
                     .messages
                     .extract_if(.., |message| groups.contains(&group(message)));
-                let mut blocked = blocked.collect();
-                hide(broker, &self.queue, &mut blocked, Duration::ZERO).await;
+                let blocked: Vec<_> = blocked.collect();
+                self.release(&blocked);
             }
         }
         stats
@@ -276,7 +300,8 @@ impl Held {
                 biased;
                 output = &mut work => return output,
                 () = cx.ownership_ending(), if !self.messages.is_empty() => {
-                    hide(&cx.broker, &self.queue, &mut std::mem::take(&mut self.messages), Duration::ZERO).await;
+                    let waiting = std::mem::take(&mut self.messages);
+                    self.release(&waiting);
                 }
                 () = sleep_until(self.renew_at), if !self.messages.is_empty() => self.renew(&cx.broker).await,
             }

@@ -17,9 +17,8 @@ use levada_host::trace::{SpanContext, StepKind};
 use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
 use levada_worker::{Disposition, QueueSource, Settled};
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use super::endpoint_shown;
 use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN};
@@ -157,24 +156,13 @@ impl PartInbox {
         std::future::pending().await
     }
 
-    /// Claims messages. If this future is dropped early no message is lost: the claimed ones are put back.
+    /// Claims messages. Dropping the future releases them.
     async fn receive(&self, max: usize) -> Result<Vec<ReceivedMessage>, RouteError> {
-        let (sender, receiver) = oneshot::channel();
-        let (broker, queue, partition) = (self.broker.clone(), self.queue.clone(), self.partition);
         let options = QueueSource::lease(max);
-        tokio::spawn(async move {
-            let received = broker.receive_from_part(&queue, partition, options).await;
-            let Err(Ok(unwanted)) = sender.send(received.map(|received| received.messages)) else {
-                return;
-            };
-            let back: Vec<_> = unwanted.iter().map(|m| (m.receipt, 0)).collect();
-            if !back.is_empty()
-                && let Err(error) = broker.change_visibility(&queue, &back).await
-            {
-                debug!(%error, "failed to release in-flight messages; they will be retried after their visibility timeout");
-            }
-        });
-        receiver.await.unwrap_or(Err(RouteError::Unavailable))
+        let received = self
+            .broker
+            .receive_from_part(&self.queue, self.partition, options);
+        Ok(received.await?.messages)
     }
 
     fn claimed(
@@ -377,6 +365,10 @@ impl Inbox for PartInbox {
         self.hide(claim, CLAIM_TIME_MIN)
             .await
             .map_err(|error| InboxError(error.to_string()))
+    }
+
+    fn uncount(&self, claim: &Claim) {
+        self.broker.uncount(self.queue.id, &[claim.receipt]);
     }
 
     async fn done(&self, claim: &Claim, report: &Report) -> Result<(), InboxError> {

@@ -66,7 +66,7 @@ pub(super) trait Inbox: Send + Sync + 'static {
     type Message: Send + Sync + 'static;
 
     /// Claims up to `max` messages. Waits until there is one, or returns none after some seconds. It is dropped when
-    /// the worker stops; messages that it may have claimed by then stay hidden until their claims end.
+    /// the worker stops, and then releases the messages that it has claimed.
     fn claim(
         &self,
         max: usize,
@@ -74,6 +74,9 @@ pub(super) trait Inbox: Send + Sync + 'static {
 
     /// Renews the claim of a message in flight, so that no other worker takes the message.
     fn renew(&self, claim: &Self::Claim) -> impl Future<Output = Result<(), InboxError>> + Send;
+
+    /// Subtracts the attempt of a message that was not sent. The claim remains.
+    fn uncount(&self, claim: &Self::Claim);
 
     /// Deletes a delivered message.
     fn done(
@@ -198,11 +201,11 @@ struct Worker<I, C> {
 }
 
 impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for Worker<I, C> {
-    type Batch = Vec<Claimed<I::Claim, I::Message>>;
+    type Batch = ();
     type Error = InboxError;
     const RETRY: RetryPolicy = RetryPolicy::new(INBOX_PAUSE, INBOX_PAUSE);
 
-    async fn read(&mut self, (): &()) -> Result<Self::Batch, InboxError> {
+    async fn read(&mut self, (): &()) -> Result<(), InboxError> {
         let (inbox, max) = (Arc::clone(&self.inbox), self.wait_for_capacity().await);
         let mut claim = std::pin::pin!(inbox.claim(max));
         let claimed = loop {
@@ -214,11 +217,12 @@ impl<I: Inbox, C: Transport<Message = I::Message>> levada_worker::Worker<()> for
         };
         let count = claimed.as_ref().map_or(0, Vec::len);
         self.throttle.put_back(max.saturating_sub(count));
-        claimed
+        // The loop can discard the result of `read`, so the attempts start here.
+        claimed?.into_iter().for_each(|claimed| self.begin(claimed));
+        Ok(())
     }
 
-    async fn deliver(&mut self, (): &(), batch: Self::Batch) -> Result<(), InboxError> {
-        batch.into_iter().for_each(|claimed| self.begin(claimed));
+    async fn deliver(&mut self, (): &(), (): ()) -> Result<(), InboxError> {
         Ok(())
     }
 
@@ -333,6 +337,9 @@ where
             never = self.keep_claim() => match never {},
         };
         let Some(report) = report else {
+            if !handover.is_open() {
+                self.inbox.uncount(&self.claimed.claim);
+            }
             let next = self.schedule.after_leaving(handover.is_open());
             self.settle(next, &Report::not_tried("the node is shutting down"))
                 .await;
@@ -343,6 +350,9 @@ where
         };
         let report = report.unwrap_or_else(|_| Report::retry(None, "the delivery timed out"));
         let report = handover.judge(report);
+        if report.verdict == Verdict::NotTried {
+            self.inbox.uncount(&self.claimed.claim);
+        }
         let behind = Behind {
             attempts: self.claimed.attempt,
             since_first: self.clock.since(self.claimed.first_claimed_at),

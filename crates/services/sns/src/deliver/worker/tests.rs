@@ -137,6 +137,10 @@ impl Inbox for MemoryInbox {
         Ok(())
     }
 
+    fn uncount(&self, claim: &u64) {
+        *self.state().attempts.entry(*claim).or_insert(1) -= 1;
+    }
+
     async fn done(&self, claim: &u64, _: &Report) -> Result<(), InboxError> {
         self.settle(|state| state.done.push(*claim))
     }
@@ -356,6 +360,7 @@ async fn what_was_not_tried_is_no_failure() {
         (status.not_tried, status.failed, status.given_up),
         (10, 0, 0)
     );
+    assert!(inbox.state().attempts.values().eq([&1]));
 }
 
 #[tokio::test(start_paused = true)]

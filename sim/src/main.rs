@@ -21,6 +21,7 @@ mod machine;
 mod nemesis;
 mod net;
 mod random;
+mod receives;
 mod repair;
 mod run;
 mod seeds;
@@ -51,6 +52,7 @@ struct Args {
         value_enum,
         default_value = "core",
         default_value_if("canary", "stale-read", "services"),
+        default_value_if("canary", "no-release", "receives"),
         default_value_if("canary", "no-repair", "repair")
     )]
     workload: run::Workload,

@@ -95,6 +95,8 @@ pub(crate) enum Canary {
     SeparateCaptures,
     /// Nodes do not compare timelines, so a reverted node votes.
     NoTimelines,
+    /// Messages that reach no consumer are not released.
+    NoRelease,
 }
 
 const KINDS: [Kind; 24] = [
@@ -195,6 +197,7 @@ impl Nemesis {
             Canary::NoTimelines => &[Kind::RevertBesideLag],
             Canary::StaleRead => &[Kind::CatalogFirst],
             Canary::SeparateCaptures
+            | Canary::NoRelease
             | Canary::NoRepair
             | Canary::UnverifiedUpload
             | Canary::IgnoredDelete => &[Kind::Checkpoint],

@@ -10,7 +10,7 @@ use crate::services::{scale, stacks};
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
-use crate::{backups, creation, repair, tiering, workload};
+use crate::{backups, creation, receives, repair, tiering, workload};
 
 /// A cluster forms within this time, and comes back within it when all is healed.
 const READY_MS_MAX: u64 = 120_000;
@@ -38,6 +38,8 @@ pub(crate) enum Workload {
     Scale,
     /// No clients: faults interrupt the creation of the cluster.
     Creation,
+    /// Consumers that cancel receives, on queues whose messages become dead letters after one receive.
+    Receives,
 }
 
 impl Workload {
@@ -140,6 +142,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             machines.for_each(|m| m.keep_one_log_file());
         }
         Some(Canary::StaleRead) => levada_worker::STALE_READ_CANARY.store(true, Ordering::Relaxed),
+        Some(Canary::NoRelease) => levada_broker::NO_RELEASE_CANARY.store(true, Ordering::Relaxed),
         Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
         Some(
             Canary::UnverifiedUpload
@@ -196,6 +199,9 @@ fn live(
     }
     if options.workload == Workload::Scale {
         return scale::run(world, nemesis, fault_ms);
+    }
+    if options.workload == Workload::Receives {
+        return receives::run(world, nemesis, fault_ms);
     }
     let destinations = world.destinations.clone();
     let scenario = destinations.map(|destinations| Scenario::start(world, destinations, fault_ms));

@@ -260,3 +260,10 @@ fn a_reverted_node_that_votes_is_detected_as_lost_sends() {
     };
     assert!((1..=10).any(detects), "no seed lost a send");
 }
+
+#[test]
+fn a_claim_that_is_not_released_is_detected() {
+    let ran = simulate(&["--canary", "no-release", "--seed", "1", "--fault-secs", "1"]);
+    let promise = "broken: only a delivered message counts as received";
+    assert!(ran.said.contains(promise), "{}", ran.said);
+}

@@ -21,6 +21,7 @@ SIMULATIONS = {
     "scale": (1, ("--workload", "scale")),
     "stacks": (4, ("--workload", "stacks")),
     "creation": (40, ("--workload", "creation")),
+    "receives": (1, ("--workload", "receives")),
     "tiering": (2, ("--tiering",)),
     "repair": (2, ("--workload", "repair", "--tiering")),
 }

@@ -1,50 +1,16 @@
 """Links between nodes fail while every node still reaches its clients. The tests need root for network namespaces."""
 
-import os
-import subprocess
-
 import pytest
-from chaos import network
 from support.incidents import SECURED, Queues, metric, secure, wait_for_doctor, wait_for_log
-from support.nodes import Cluster, Node
 from support.operate import eventually
+from support.separate_hosts import SeparateHosts, three_hosts
 
-PEER_PORT = 7100
 NO_RETRIES = {"total_max_attempts": 1}
-
-
-class SeparateHosts(Cluster):
-    """Three nodes, each in its own network namespace."""
-
-    def __init__(self, hosts):
-        self.hosts = hosts
-        super().__init__(3, extra_config='[admin]\ncallers = "all"\n')
-        for node in self.nodes:
-            node.environment["LEVADA_AUTH"] = "open"
-
-    def _nodes(self, count, extra_config):
-        host, numbers = self.hosts.host, range(1, count + 1)
-        members = [f"{host(n)}:{PEER_PORT}" for n in numbers]
-        return [Node(self.directory / f"n{n}", 4566, PEER_PORT, members, n, extra_config, host(n), wrap=self.hosts.wrap(n)) for n in numbers]
-
-    def block_port(self, sender, receiver, verb="add"):
-        """Drops what `sender` sends to the peer port of `receiver`. Connections in the other direction still work."""
-        rule = ["to", receiver.host, "ipproto", "tcp", "dport", str(PEER_PORT), "blackhole"]
-        subprocess.run([*sender.wrap, "ip", "rule", verb, *rule], check=True)
-
-    def wait_until_balanced(self):
-        def is_balanced():
-            partitions = self.nodes[2].document("/_levada/status")["partitions"]
-            return all(partition["leader"] == partition["preferred"] for partition in partitions)
-
-        eventually(is_balanced, said=self.logs)
 
 
 @pytest.fixture(scope="module", params=SECURED, ids=lambda secured: "secured" if secured else "plain")
 def running(request, tmp_path_factory):
-    if why := network.why_not() if os.geteuid() == 0 else "not root":
-        pytest.skip(f"cannot create network namespaces: {why}")
-    with network.Network([1, 2, 3]) as hosts:
+    with three_hosts() as hosts:
         cluster = SeparateHosts(hosts)
         if request.param:
             secure(cluster.nodes, tmp_path_factory.mktemp("certs"))

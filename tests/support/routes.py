@@ -102,8 +102,8 @@ class Queue(Resource):
         self.api.set_queue_attributes(QueueUrl=self.url, Attributes={"Policy": text})
 
     def payloads(self):
-        # A stalled leader can hide messages behind an empty response (ADR 8). They must reappear before the test gives up.
-        response = self.api.receive_message(QueueUrl=self.url, MaxNumberOfMessages=10, VisibilityTimeout=30)
+        # The timeout outlasts the test, so a message that is hidden behind an empty response fails it.
+        response = self.api.receive_message(QueueUrl=self.url, MaxNumberOfMessages=10, VisibilityTimeout=600)
         return [message["Body"] for message in response.get("Messages", [])]
 
     def connect(self, target):

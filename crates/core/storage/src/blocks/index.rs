@@ -4,6 +4,7 @@
 //! that have no place on disk, and `backlog` some of them; a segment's `live` holds exactly the blocks whose place is in it. A block
 //! that was dropped while pinned stays until its last pin is released. No I/O in here.
 
+mod place;
 mod sparse;
 
 use std::collections::BTreeMap;

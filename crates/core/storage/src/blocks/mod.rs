@@ -18,6 +18,7 @@ mod index;
 mod linked;
 mod readers;
 mod scan;
+mod scrub;
 mod segment;
 mod stats;
 mod verify;
@@ -36,6 +37,7 @@ use bytes::Bytes;
 use levada_types::PartitionId;
 
 pub use block::{BlockId, BlockRecords};
+pub use scrub::ScrubReader;
 pub use stats::BlockStats;
 pub use verify::{VerifiedBlocks, verify};
 

@@ -1,0 +1,158 @@
+//! Verifies the blocks of a running store by reading them from the disk (ADR 85).
+//!
+//! A scrub neither uses nor fills the store's cache. It evicts a file from the page cache when it reaches the file and when
+//! it leaves it. Evicting each block's range would discard the kernel's read-ahead, and would miss large folios.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use super::linked::EntryCache;
+use super::segment::Place;
+use super::{BlockError, BlockId, BlockStore, scan};
+
+/// The files that a sequence of verifications is reading.
+#[derive(Default)]
+pub struct ScrubReader {
+    /// At most a segment and a linked file. Their cached pages were read from the disk during this sequence.
+    files: Vec<PathBuf>,
+    decrypted: EntryCache,
+}
+
+impl BlockStore {
+    /// Reads a block's header and payload from the disk, and checks them. Succeeds for a block that is not written yet.
+    /// Blocks the thread.
+    pub fn verify_block(&self, id: BlockId, reader: &mut ScrubReader) -> Result<(), BlockError> {
+        let current_place = || self.shared.index().current_place(id);
+        let Some(place) = current_place() else {
+            return match self.contains(id) {
+                true => Ok(()),
+                false => Err(BlockError::Missing(id)),
+            };
+        };
+        let result = self.enter_files(&place, reader).and_then(|()| {
+            let seal = self.shared.options.seal.as_deref();
+            scan::read_block(id, &place, seal, &reader.decrypted)
+        });
+        // The block may have been dropped or rewritten during the read, and its old file deleted.
+        let is_current = || current_place().is_some_and(|now| now.header == place.header);
+        match result {
+            Err(error) if is_current() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends a sequence of verifications, and evicts its files from the page cache. Blocks the thread.
+    pub fn finish_scrub(&self, reader: ScrubReader) {
+        for path in reader.files {
+            // A failure only costs memory.
+            let _ = self.evict(&path);
+        }
+    }
+
+    fn enter_files(&self, place: &Place, reader: &mut ScrubReader) -> Result<(), BlockError> {
+        let linked = place.linked.as_ref().map(|(_, file)| &file.path);
+        let paths: Vec<_> = std::iter::once(&place.file.path).chain(linked).collect();
+        let left = reader.files.extract_if(.., |path| !paths.contains(&&*path));
+        self.finish_scrub(ScrubReader {
+            files: left.collect(),
+            ..ScrubReader::default()
+        });
+        for path in paths {
+            if reader.files.contains(path) {
+                continue;
+            }
+            let (id, path) = (place.header.id, path.clone());
+            match self.evict(&path) {
+                Ok(()) => reader.files.push(path),
+                // An open file stays readable, but the next start would not find it.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                    let reason = "the file does not exist".to_owned();
+                    return Err(BlockError::Corrupt { id, path, reason });
+                }
+                Err(source) => return Err(BlockError::Io { id, path, source }),
+            }
+            reader.decrypted = EntryCache::default();
+        }
+        Ok(())
+    }
+
+    fn evict(&self, path: &Path) -> io::Result<()> {
+        self.shared.options.disk.open(path, false)?.uncache();
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use bytes::Bytes;
+    use levada_types::PartitionId;
+
+    use super::*;
+    use crate::BlockOptions;
+    use crate::fault::{FaultDisk, flip_bit};
+
+    const ID: BlockId = BlockId {
+        partition: PartitionId(1),
+        log: 7,
+        first: 1,
+    };
+
+    fn put(store: &BlockStore) {
+        store.put(ID, vec![(1, Bytes::from_static(b"a message"))]);
+    }
+
+    fn verify(store: &BlockStore) -> Result<(), BlockError> {
+        store.verify_block(ID, &mut ScrubReader::default())
+    }
+
+    /// Returns a store with one written and cached block, and the block's file.
+    fn written(dir: &Path, options: BlockOptions) -> (BlockStore, PathBuf) {
+        let store = BlockStore::open(dir, options).unwrap();
+        put(&store);
+        store.sync_all().unwrap();
+        verify(&store).unwrap();
+        let file = fs::read_dir(dir).unwrap().next().unwrap().unwrap();
+        (store, file.path())
+    }
+
+    #[test]
+    fn damage_to_a_header_or_payload_is_found_although_the_block_is_cached() {
+        for byte in [20, 90] {
+            let dir = tempfile::tempdir().unwrap();
+            let (store, path) = written(dir.path(), BlockOptions::default());
+            flip_bit(&path, byte * 8).unwrap();
+            assert!(store.resident_block(ID).is_some());
+            assert!(matches!(verify(&store), Err(BlockError::Corrupt { .. })));
+            put(&store);
+            store.sync_all().unwrap();
+            verify(&store).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_deleted_file_is_damage_unless_its_block_is_dropped() {
+        let dir = tempfile::tempdir().unwrap();
+        let (store, path) = written(dir.path(), BlockOptions::default());
+        fs::remove_file(path).unwrap();
+        assert!(matches!(verify(&store), Err(BlockError::Corrupt { .. })));
+        let _pin = store.pin(&[ID]);
+        store.drop_block(ID);
+        assert!(matches!(verify(&store), Err(BlockError::Missing(_))));
+    }
+
+    #[test]
+    fn an_io_error_is_not_damage() {
+        let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(1));
+        let options = BlockOptions {
+            disk: disk.clone(),
+            ..BlockOptions::default()
+        };
+        let (store, _) = written(dir.path(), options);
+        disk.cut_power();
+        assert!(matches!(verify(&store), Err(BlockError::Io { .. })));
+        disk.resume();
+        verify(&store).unwrap();
+    }
+}

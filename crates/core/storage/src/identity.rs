@@ -334,6 +334,7 @@ impl DataDir {
             source,
         };
         encrypt::clear(&self.path).map_err(failed)?;
+        remove_dir(&crate::checkpoint::scratch_dir(&self.checkpoints_path())).map_err(failed)?;
         for sub in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR] {
             remove_dir(&self.path.join(sub)).map_err(failed)?;
         }

@@ -14,10 +14,11 @@ mod difference;
 mod rewrite;
 mod row;
 mod scan;
+mod scrub;
 mod sync;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, TryLockError};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -28,6 +29,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use levada_types::PartitionId;
 use sled::{Db, IVec, Tree};
+
+pub(crate) use rewrite::scratch_dir;
+pub use scrub::{Capture, Throttle};
 
 use difference::{Difference, Row, in_order};
 use row::{MANIFEST_KEY, Manifest, ROW_PREFIX, RowsCrc};
@@ -159,6 +163,8 @@ pub struct CheckpointStore {
     seal: Option<Arc<Seal>>,
     /// Tree names of the generations that were found damaged. A save overwrites such a one before a whole one.
     damaged: Mutex<BTreeSet<IVec>>,
+    /// The newest generation that was loaded or saved for each partition. A verification must find it on the disk.
+    newest: Mutex<BTreeMap<PartitionId, Age>>,
 }
 
 /// Orders generations: the newer one is the greater.
@@ -207,6 +213,7 @@ impl CheckpointStore {
             files: Mutex::new(files),
             seal: None,
             damaged: Mutex::default(),
+            newest: Mutex::default(),
         })
     }
 
@@ -272,6 +279,7 @@ impl CheckpointStore {
             older.apply_batch(last)?;
             self.flush(db)?;
             self.damaged().remove(&older.name());
+            self.newest().insert(partition, Age::of(&manifest));
             Ok(difference.report())
         })
     }
@@ -307,6 +315,7 @@ impl CheckpointStore {
             };
             match read.and_then(restored) {
                 Ok(rows) => {
+                    self.newest().insert(partition, Age::of(&manifest));
                     let generation = match reasons.is_empty() {
                         true => Generation::Newest,
                         false => Generation::Previous {
@@ -360,6 +369,7 @@ impl CheckpointStore {
             for generation in GENERATIONS {
                 db.drop_tree(tree_name(partition, generation))?;
             }
+            self.newest().remove(&partition);
             self.flush(db)?;
             Ok(())
         })
@@ -388,6 +398,10 @@ impl CheckpointStore {
 
     fn damaged(&self) -> MutexGuard<'_, BTreeSet<IVec>> {
         self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn newest(&self) -> MutexGuard<'_, BTreeMap<PartitionId, Age>> {
+        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How new a generation is. One that is damaged counts as empty, and is overwritten first.
@@ -441,10 +455,14 @@ impl CheckpointStore {
             .write()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        // Dropping the last handle flushes, which may panic if files are damaged.
-        if catch_unwind(AssertUnwindSafe(|| drop(db))).is_err() {
-            tracing::error!("the checkpoint database (sled) panicked while closing");
-        }
+        close(db);
+    }
+}
+
+fn close(db: Option<Db>) {
+    // Dropping the last handle flushes, which may panic if files are damaged.
+    if catch_unwind(AssertUnwindSafe(|| drop(db))).is_err() {
+        tracing::error!("the checkpoint database (sled) panicked while closing");
     }
 }
 
@@ -465,26 +483,36 @@ fn open_trees(db: &Db, partition: PartitionId) -> sled::Result<[Tree; 2]> {
 }
 
 /// All rows of a generation, or what is wrong with them.
-fn read_rows(
+fn read_rows(tree: &Tree, manifest: &Manifest) -> sled::Result<Result<Vec<Row>, String>> {
+    let mut rows = Vec::new();
+    let checked = visit_rows(tree, manifest, &mut |row| {
+        rows.push(row);
+        Ok(())
+    })?;
+    Ok(checked.map(|()| rows))
+}
+
+/// Passes each row of a generation to `visit`, and checks the rows against the manifest.
+fn visit_rows(
     tree: &Tree,
     manifest: &Manifest,
-) -> sled::Result<Result<Vec<(Bytes, Bytes)>, String>> {
-    let mut rows = Vec::new();
-    let mut crc = RowsCrc::default();
+    visit: &mut dyn FnMut(Row) -> io::Result<()>,
+) -> sled::Result<Result<(), String>> {
+    let (mut count, mut crc) = (0, RowsCrc::default());
     for stored in tree.scan_prefix(ROW_PREFIX) {
         let (key, value) = stored?;
         match row::decode(&key, &value) {
             Ok((key, value)) => {
                 crc.add(&key, &value);
-                rows.push((key, value));
+                count += 1;
+                visit((key, value))?;
             }
             Err(reason) => return Ok(Err(reason)),
         }
     }
-    if rows.len() as u64 != manifest.count {
+    if count != manifest.count {
         return Ok(Err(format!(
-            "found {} of {} checkpoint rows",
-            rows.len(),
+            "found {count} of {} checkpoint rows",
             manifest.count
         )));
     }
@@ -493,7 +521,7 @@ fn read_rows(
             "the checkpoint rows do not match the checksum in the manifest".to_owned(),
         ));
     }
-    Ok(Ok(rows))
+    Ok(Ok(()))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! sled never shrinks its main file, and leaks the blobs whose removal was pending when the process ended.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -26,19 +26,13 @@ impl CheckpointStore {
     /// Like [`Self::open`], but first rewrites a database that has a corrupt generation or is mostly unused space.
     /// A failure of that is only logged.
     pub fn open_and_reclaim(dir: &Path) -> Result<Self, CheckpointError> {
-        let (store, copy) = (Self::open(dir)?, dir.with_extension("rewrite"));
+        let (store, copy) = (Self::open(dir)?, scratch_dir(dir));
         let copied = remove_dir(&copy).and_then(|()| store.copy_if_needed(&copy));
         if matches!(copied, Ok(false)) {
             return Ok(store);
         }
         drop(store);
-        let replaced = copied.and_then(|_| {
-            wait_until_closed(dir)?;
-            wait_until_closed(&copy)?;
-            // Atomic, so that a crash leaves one complete database at `dir`.
-            renameat_with(CWD, dir, CWD, &copy, RenameFlags::EXCHANGE)?;
-            sync_dir(&dir.join(".."))
-        });
+        let replaced = copied.and_then(|_| exchange(dir, &copy));
         if let Err(error) = replaced.and(remove_dir(&copy)) {
             tracing::warn!(%error, "failed to rewrite the checkpoints");
         }
@@ -101,6 +95,19 @@ impl CheckpointStore {
         });
         copied.and_then(|result| result).map_err(io::Error::other)
     }
+}
+
+/// The directory for a temporary copy of the database in `dir`. A start removes it.
+pub(crate) fn scratch_dir(dir: &Path) -> PathBuf {
+    dir.with_extension("rewrite")
+}
+
+/// Swaps two closed databases atomically, so that a crash leaves one complete database at `dir`.
+pub(super) fn exchange(dir: &Path, copy: &Path) -> io::Result<()> {
+    wait_until_closed(dir)?;
+    wait_until_closed(copy)?;
+    renameat_with(CWD, dir, CWD, copy, RenameFlags::EXCHANGE)?;
+    sync_dir(&dir.join(".."))
 }
 
 fn has_fewer_bytes(db: &Db, limit: u64) -> sled::Result<bool> {

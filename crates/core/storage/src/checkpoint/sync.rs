@@ -25,6 +25,11 @@ impl DirectorySync {
         }
     }
 
+    /// Must be called when the directory has another database.
+    pub(super) fn reset(&mut self) {
+        self.synced_blobs.clear();
+    }
+
     /// Syncs everything that sled has written. Blobs come first, because `db` refers to them.
     pub(super) fn sync(&mut self) -> io::Result<()> {
         self.sync_blobs()?;
@@ -78,7 +83,7 @@ fn sync_path(path: &Path) -> io::Result<()> {
     if_exists(File::open(path))?.map_or(Ok(()), |file| file.sync_all())
 }
 
-fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         result => result.map(Some),

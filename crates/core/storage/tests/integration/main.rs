@@ -2,3 +2,4 @@
 
 mod checkpoint_corruption;
 mod checkpoint_memory;
+mod checkpoint_scrub;

@@ -170,7 +170,7 @@ async fn download(
     };
     let resource = router
         .catalog()
-        .read(|catalog| super::recovery_report::resource_name(QueueId(object.log), catalog));
+        .read(|catalog| levada_router::resource_name(QueueId(object.log), catalog));
     let error = format!(
         "records {} to {} of {resource}: {cause}",
         object.first, object.last

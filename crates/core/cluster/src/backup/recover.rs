@@ -8,15 +8,14 @@ use std::path::{Component, Path, PathBuf};
 
 use levada_engine::{Catalog, Partition};
 use levada_replica::{Replay, block_id};
+use levada_router::resource_name;
 use levada_storage::offline::{OfflineDir, OfflineStores};
 use levada_storage::{BlockError, BlockId, BlockRecords, MasterKeys, Space};
 use levada_types::PartitionId;
 
 use super::files::BackupError;
 use super::new_cluster::{NewCluster, create_cluster, failed};
-use super::recovery_report::{
-    Origin, Recovered, RecoveredPartition, describe, resource_name, resources_in,
-};
+use super::recovery_report::{Origin, Recovered, RecoveredPartition, describe, resources_in};
 use crate::stored_membership::Membership;
 
 /// Progress is reported and free space is checked after this many blocks, which are usually 64 MiB.

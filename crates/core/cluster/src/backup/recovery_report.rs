@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use levada_engine::{Catalog, Inconsistency};
-use levada_types::{LogId, PartitionId};
+use levada_router::resource_name;
+use levada_types::PartitionId;
 use serde::Serialize;
 
 /// The result of a recovery, and the output of `levada recover --json`.
@@ -60,28 +61,6 @@ pub struct RecoveredPartition {
 pub(super) fn resources_in(partition: PartitionId, catalog: &Catalog) -> BTreeSet<String> {
     let ids = catalog.numbers_in(partition).into_iter();
     ids.map(|id| resource_name(id, catalog)).collect()
-}
-
-pub(super) fn resource_name(id: LogId, catalog: &Catalog) -> String {
-    let queue = catalog.any_queue(id);
-    let (kind, account, region, name) = if let Some(row) = &queue {
-        if row.subscription != 0 {
-            return format!(
-                "push subscription backlog {}/{}/{}",
-                row.account, row.region, row.subscription
-            );
-        }
-        ("queue", &row.account, &row.region, &row.name)
-    } else if let Some((row, _)) = catalog.shard_of(id) {
-        ("stream", &row.account, &row.region, &row.name)
-    } else if let Some(row) = catalog.table(id.0) {
-        ("table", &row.account, &row.region, &row.name)
-    } else if let Some(row) = catalog.topic(id.0) {
-        ("topic", &row.account, &row.region, &row.name)
-    } else {
-        return format!("resource {}", id.0);
-    };
-    format!("{kind} {account}/{region}/{name}")
 }
 
 pub(super) fn describe(inconsistency: Inconsistency, catalog: &Catalog) -> String {

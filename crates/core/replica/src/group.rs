@@ -119,7 +119,7 @@ pub struct Group {
     raft: Raft<TypeConfig, Machine>,
     log: Arc<LogStore>,
     pub(crate) guard: Arc<CommitGuard>,
-    applied: Arc<Applied>,
+    pub(crate) applied: Arc<Applied>,
     clock: Arc<ClusterClock>,
     events: Arc<Events>,
     /// Parts of snapshots that members have received from this replica.

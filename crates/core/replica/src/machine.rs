@@ -7,6 +7,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
+use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
 use levada_engine::{BlockRef, Effects, LINKED_BLOCKS_FORMAT, Partition, read_proposal};
@@ -232,11 +233,18 @@ impl Applied {
         }
     }
 
-    /// Writes the state as a checkpoint; from then on a restart needs only the log after it. Blocks the thread.
-    fn save(&self, captured: &Captured) -> io::Result<()> {
+    /// Returns the running state as a checkpoint, without saving it. Blocks the thread.
+    pub(crate) fn capture_checkpoint(&self) -> io::Result<(CheckpointMeta, Vec<(Bytes, Bytes)>)> {
+        let captured = self.capture();
         let Some(last) = captured.last else {
-            return Ok(());
+            return Err(io::Error::other(format!("{} has no state yet", self.id)));
         };
+        let meta = self.prepare_checkpoint(&captured, last)?;
+        Ok((meta, captured.snapshot.rows))
+    }
+
+    /// Makes the blocks that a checkpoint refers to durable, and returns its metadata.
+    fn prepare_checkpoint(&self, captured: &Captured, last: LogId) -> io::Result<CheckpointMeta> {
         self.blocks
             .sync_partition(self.id)
             .map_err(io::Error::other)?;
@@ -244,11 +252,19 @@ impl Applied {
             last: Some(codec::log_id_to(&last)),
             membership: Some(codec::stored_to(&captured.membership)),
         };
-        let meta = CheckpointMeta {
+        Ok(CheckpointMeta {
             // The log counts from 1, Raft from 0.
             applied_index: last.index + 1,
             opaque: meta.encode_to_vec().into(),
+        })
+    }
+
+    /// Writes the state as a checkpoint; from then on a restart needs only the log after it. Blocks the thread.
+    fn save(&self, captured: &Captured) -> io::Result<()> {
+        let Some(last) = captured.last else {
+            return Ok(());
         };
+        let meta = self.prepare_checkpoint(captured, last)?;
         let report = self
             .checkpoints
             .save(self.id, meta, &captured.snapshot.rows)

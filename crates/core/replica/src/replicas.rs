@@ -1,6 +1,7 @@
 //! All groups of a node.
 
 mod peer_requests;
+mod scrub;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

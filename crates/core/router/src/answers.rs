@@ -9,9 +9,9 @@ use levada_storage::blocks::BlockId;
 use levada_types::boxed;
 use prost::Message as _;
 
-use crate::method::{self, NO_REPLICA, NOT_LEADER, UNKNOWN, malformed};
+use crate::method::{self, NO_REPLICA, NOT_LEADER, UNKNOWN, UNREADABLE, malformed};
 use crate::proposer::{EncodedProposal, propose_at_leader};
-use crate::{Question, Router, leader_gossip, proto};
+use crate::{Question, Router, leader_gossip, proto, scrub};
 
 impl Router {
     /// Answers a request of another node, or of this one where it leads the partition.
@@ -93,7 +93,12 @@ async fn fetch_block(router: &Router, question: Question) -> Result<Bytes, Remot
     let blocks = records.blocks.clone();
     let read = records.blocking.run(move || blocks.read_block(id)).await;
     let read = read.map_err(malformed)?;
-    let records = read.map_err(|error| RemoteError::new(NO_REPLICA, error.to_string()))?;
+    let records = read.map_err(|error| {
+        // Tells the caller's scrubber that waiting for this replica is futile.
+        let is_lost = scrub::is_damage(&error) && router.needs_block(id);
+        let code = if is_lost { UNREADABLE } else { NO_REPLICA };
+        RemoteError::new(code, error.to_string())
+    })?;
     let records = records
         .iter()
         .map(|(position, record)| proto::StoredRecord {

@@ -126,7 +126,7 @@ async fn trim(router: &Router, route: &Route, written: &mut usize) -> Result<(),
                 && *written < ROUND_BYTES_MAX
                 && !router.replicas().receive_limit.is_out_of_space()
                 && let Some(leader) = route.leader()
-                && let Some(compacted) = records.fetch(leader, id).await
+                && let Ok(compacted) = records.fetch(leader, id).await
             {
                 *written += compacted
                     .iter()

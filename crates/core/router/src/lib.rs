@@ -40,6 +40,7 @@ mod resolver;
 mod resource_name;
 mod room;
 mod router;
+pub mod scrub;
 mod spread;
 mod standing;
 mod supervisor;

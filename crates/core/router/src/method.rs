@@ -73,6 +73,12 @@ pub const SEARCH_TRACES: u32 = 113;
 pub const TIER_LIMIT: u32 = 120;
 /// The state of tiered storage on a node.
 pub const TIER_STATUS: u32 = 121;
+/// The state of a node's scrubbers; optionally starts a pass.
+pub const SCRUB: u32 = 130;
+/// The next tiered object of a partition.
+pub const FIND_OBJECT: u32 = 131;
+/// Uploads a damaged tiered object again, from the blocks that replicas still have.
+pub const REPAIR_OBJECT: u32 = 132;
 
 /// Refusal: the node does not lead the partition.
 pub const NOT_LEADER: u32 = 200;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use levada_engine::Location;
 use levada_engine::proto::Record;
 use levada_replica::{Blocking, Group, Started, block_id};
-use levada_rpc::Class;
+use levada_rpc::{CallError, Class};
 use levada_storage::blocks::{BlockError, BlockId, BlockRecords, BlockStore};
 use levada_types::{NodeId, QueueId, boxed};
 use prost::Message as _;
@@ -148,7 +148,7 @@ impl Records {
             .into_iter()
             .filter(|node| *node != self.node)
         {
-            let Some(records) = self.fetch(node, id).await else {
+            let Ok(records) = self.fetch(node, id).await else {
                 continue;
             };
             tracing::warn!(%error, from = %node, "repaired a data block from a peer's replica");
@@ -164,8 +164,13 @@ impl Records {
         None
     }
 
-    pub(crate) async fn fetch(&self, node: NodeId, id: BlockId) -> Option<Vec<(u64, Bytes)>> {
-        let peer = self.members.peer(node)?;
+    pub(crate) async fn fetch(
+        &self,
+        node: NodeId,
+        id: BlockId,
+    ) -> Result<Vec<(u64, Bytes)>, CallError> {
+        let peer = self.members.peer(node);
+        let peer = peer.ok_or(CallError::Unreachable { sent: false })?;
         let request = proto::FetchBlockRequest {
             queue: id.log,
             first: id.first,
@@ -180,13 +185,11 @@ impl Records {
                 FETCH_TIMEOUT,
             )
             .await;
-        let reply = proto::FetchBlockReply::decode(reply.ok()?).ok()?;
-        Some(
-            reply
-                .records
-                .into_iter()
-                .map(|r| (r.position, r.record))
-                .collect(),
-        )
+        let reply = proto::FetchBlockReply::decode(reply?).map_err(method::malformed)?;
+        Ok(reply
+            .records
+            .into_iter()
+            .map(|r| (r.position, r.record))
+            .collect())
     }
 }

@@ -50,7 +50,7 @@ pub struct TierOptions {
 /// Counters since the node started.
 #[derive(Debug, Default)]
 pub struct ReadStats {
-    /// Bytes downloaded for readers and backups.
+    /// Bytes downloaded for readers, backups and the scrubber.
     pub downloaded_bytes: AtomicU64,
     /// Failed reads.
     pub errors: AtomicU64,

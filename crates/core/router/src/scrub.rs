@@ -1,0 +1,218 @@
+//! Verifies and repairs one block, or the checkpoints, of this node (ADR 85). The broker's scrubber decides when.
+//!
+//! Only stored bytes that fail validation are damage. Data counts as lost only after every other replica has reported its
+//! own copy as damaged.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_engine::{BlockRef, Location, Partition};
+use levada_replica::{Blocking, Group};
+use levada_rpc::CallError;
+use levada_storage::blocks::{BlockError, BlockStore};
+pub use levada_storage::blocks::{BlockId, ScrubReader};
+use levada_types::{QueueId, boxed};
+
+use crate::{FREE_SPACE_RESERVE_BYTES, Router, method};
+
+/// The free space that a temporary copy of the checkpoints must leave, so that it does not cause sends to be rejected.
+const COPY_RESERVE_BYTES: u64 = 2 * FREE_SPACE_RESERVE_BYTES;
+
+/// The result of scrubbing one item.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// The item is intact, or has been deleted.
+    Intact,
+    /// It was damaged, and has been replaced with a good copy.
+    Repaired,
+    /// An error prevented its verification.
+    Unverified(String),
+    /// It is damaged, and a later repair may succeed.
+    Damaged(String),
+    /// It is damaged, and no good copy exists.
+    Lost(String),
+}
+
+/// Why no peer returned a block.
+pub struct NoCopy {
+    /// Whether every peer has responded.
+    pub has_all_responses: bool,
+    /// Why a peer may still have a good copy; `None` if all have reported damage.
+    pub obstacle: Option<String>,
+}
+
+pub(crate) fn is_damage(error: &BlockError) -> bool {
+    matches!(error, BlockError::Corrupt { .. } | BlockError::Missing(_))
+}
+
+fn refers_to(state: &Partition, id: BlockId) -> bool {
+    let (queue, first) = (QueueId(id.log), id.first);
+    state.locate(queue, first) == Some(Location::Block(BlockRef { queue, first }))
+}
+
+impl Router {
+    /// Whether the local replica refers to a block.
+    pub fn needs_block(&self, id: BlockId) -> bool {
+        let group = self.replicas().group(id.partition);
+        group.is_some_and(|group| group.read(|state| refers_to(state, id)))
+    }
+
+    /// Rereads a block from the disk, and repairs it if necessary.
+    #[boxed]
+    pub async fn scrub_block(&self, id: BlockId, reader: &mut ScrubReader) -> Verdict {
+        let mut result = self.verify_block(id, reader).await;
+        let group = self.replicas().group(id.partition);
+        let Some(group) = group.filter(|_| self.needs_block(id)) else {
+            return Verdict::Intact;
+        };
+        // A replica that is behind can lack blocks whose deletion it has yet to apply.
+        if matches!(result, Ok(Err(BlockError::Missing(_)))) {
+            let is_healthy = self.is_healthy(group.leader());
+            if !is_healthy || self.is_replication_paused() || self.catch_up(&group).await.is_err() {
+                let partition = id.partition;
+                return Verdict::Unverified(format!("the replica of {partition} is catching up"));
+            }
+            result = self.verify_block(id, reader).await;
+        }
+        let verdict = match result {
+            Ok(Ok(())) => return Verdict::Intact,
+            Ok(Err(error)) if is_damage(&error) => self.repair_block(&group, id, &error).await,
+            Ok(Err(error)) => Verdict::Unverified(format!("failed to read {error}")),
+            Err(error) => Verdict::Unverified(error.to_string()),
+        };
+        match self.needs_block(id) {
+            true => verdict,
+            false => Verdict::Intact,
+        }
+    }
+
+    /// Evicts the files that `reader` has read from the page cache.
+    #[boxed]
+    pub async fn finish_scrub(&self, reader: ScrubReader) {
+        // The call has no result.
+        let _ = self.with_blocks(|store| store.finish_scrub(reader)).await;
+    }
+
+    async fn with_blocks<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&BlockStore) -> T + Send + 'static,
+    ) -> io::Result<T> {
+        let store = self.records().blocks.clone();
+        self.records().blocking.run(move || work(&store)).await
+    }
+
+    async fn verify_block(
+        &self,
+        id: BlockId,
+        reader: &mut ScrubReader,
+    ) -> io::Result<Result<(), BlockError>> {
+        let mut moved = std::mem::take(reader);
+        let verified = self.with_blocks(move |store| (store.verify_block(id, &mut moved), moved));
+        let (result, moved) = verified.await?;
+        *reader = moved;
+        Ok(result)
+    }
+
+    async fn repair_block(&self, group: &Group, id: BlockId, damage: &BlockError) -> Verdict {
+        let blocks = &self.records().blocks;
+        let copy = match blocks.resident_block(id) {
+            Some(cached) => Ok(cached.to_vec()),
+            None => self.fetch_from_peers(group, id).await,
+        };
+        let records = match copy.map_err(|no_copy| no_copy.obstacle) {
+            Ok(records) => records,
+            Err(Some(obstacle)) => return Verdict::Damaged(format!("{damage}; {obstacle}")),
+            Err(None) => return Verdict::Lost(damage.to_string()),
+        };
+        // The reserve is needed to reclaim space.
+        if self.is_disk_full() {
+            return Verdict::Damaged(format!("{damage}; the disk is full, so free up space"));
+        }
+        // Under the replica's lock, so that a block that was removed meanwhile is not stored again.
+        group.read(|state| {
+            if refers_to(state, id) {
+                blocks.put(id, records);
+            }
+        });
+        let synced = self.with_blocks(move |store| store.sync_partition(id.partition));
+        if let Err(error) = synced.await.flatten() {
+            return Verdict::Damaged(format!("{damage}; failed to write a good copy: {error}"));
+        }
+        tracing::warn!(%damage, "the scrubber repaired a data block; check the disk");
+        Verdict::Repaired
+    }
+
+    /// Returns the copy of the first other replica that can read a block.
+    #[boxed]
+    pub async fn fetch_from_peers(
+        &self,
+        group: &Group,
+        id: BlockId,
+    ) -> Result<Vec<(u64, Bytes)>, NoCopy> {
+        let status = group.status();
+        let mut no_copy = NoCopy {
+            has_all_responses: true,
+            obstacle: None,
+        };
+        let replicas = status.voters.union(&status.learners).copied();
+        for node in replicas.filter(|node| *node != self.node()) {
+            let fetched = match self.is_healthy(Some(node)) {
+                true => self.records().fetch(node, id).await,
+                false => Err(CallError::Unreachable { sent: false }),
+            };
+            match fetched {
+                Ok(records) => return Ok(records),
+                Err(CallError::Remote(error)) if error.code == method::UNREADABLE => {}
+                Err(error) => {
+                    no_copy.has_all_responses &= matches!(error, CallError::Remote(_));
+                    no_copy.obstacle =
+                        Some(format!("failed to fetch a copy from node {node}: {error}"));
+                }
+            }
+        }
+        Err(no_copy)
+    }
+
+    /// Rereads the checkpoints from the disk, and replaces them with the running state if they are damaged.
+    #[boxed]
+    pub async fn scrub_checkpoints(&self, bytes_per_sec: u64) -> Verdict {
+        if self.is_disk_full() {
+            let reason = "the disk has no space for a temporary copy; free up space";
+            return Verdict::Unverified(reason.to_owned());
+        }
+        let (router, blocking) = (self.clone(), self.records().blocking);
+        let scrub = move || {
+            let throttle = |bytes: u64| {
+                // In place, a sleep would stop the whole node.
+                if blocking == Blocking::OnThreads {
+                    std::thread::sleep(read_time(bytes, bytes_per_sec));
+                }
+                match router.stop().is_cancelled() {
+                    true => Err(io::Error::other("the node is stopping")),
+                    false => Ok(()),
+                }
+            };
+            let replicas = router.replicas();
+            let Some(damage) = replicas.verify_checkpoints(COPY_RESERVE_BYTES, &throttle)? else {
+                return Ok(Verdict::Intact);
+            };
+            if let Err(error) = replicas.replace_checkpoints(COPY_RESERVE_BYTES) {
+                let reason = format!("{damage}; failed to replace the checkpoints: {error}");
+                return Ok(Verdict::Damaged(reason));
+            }
+            tracing::warn!(
+                damage,
+                "the scrubber replaced damaged checkpoints; check the disk"
+            );
+            Ok(Verdict::Repaired)
+        };
+        let verdict = blocking.run(scrub).await.flatten();
+        verdict.unwrap_or_else(|error| Verdict::Unverified(error.to_string()))
+    }
+}
+
+/// The time that reading `bytes` takes at a limited rate.
+pub fn read_time(bytes: u64, bytes_per_sec: u64) -> Duration {
+    Duration::from_micros(bytes.saturating_mul(1_000_000) / bytes_per_sec.max(1))
+}

@@ -126,6 +126,7 @@ pub(crate) struct Machine {
     skew_ms: Arc<AtomicI64>,
     free_bytes: Arc<AtomicU64>,
     pub(crate) repair: levada_node::RepairOptions,
+    pub(crate) scrub: levada_broker::ScrubOptions,
     pub(crate) tier: Option<levada_broker::tier::TierOptions>,
     pace: DiskPace,
     log_file_bytes: u64,
@@ -175,6 +176,7 @@ impl Machine {
             skew_ms: Arc::default(),
             free_bytes: Arc::new(AtomicU64::new(DISK_BYTES)),
             repair: levada_node::RepairOptions::default(),
+            scrub: levada_broker::ScrubOptions::default(),
             tier: None,
             pace: DiskPace::default(),
             log_file_bytes: LOG_FILE_BYTES,
@@ -265,6 +267,7 @@ impl Machine {
             initial_values: Vec::new(),
             on_demand_window: levada_node::ON_DEMAND_WINDOW_DEFAULT,
             repair: self.repair,
+            scrub: self.scrub,
         }
     }
 

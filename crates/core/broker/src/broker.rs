@@ -14,7 +14,7 @@ use crate::counts::{Counted, CountedOf, Counts, Samples};
 use crate::metadata::state::{Admission, State as MetadataState};
 use crate::tiering::State as TieringState;
 use crate::usage::local::LocalUsage;
-use crate::{Shutdown, dropped, homes, queues, streams, tables, topics};
+use crate::{Shutdown, dropped, homes, queues, scrub, streams, tables, topics};
 
 /// A node's access to queues, streams, tables and topics; cheap to clone.
 #[derive(Clone)]
@@ -32,6 +32,7 @@ pub struct State {
     pub(crate) streams: streams::State,
     pub(crate) tables: tables::Tables,
     pub(crate) tiering: TieringState,
+    pub(crate) scrub: scrub::State,
     pub(crate) topics: topics::State,
     pub(crate) homes: Arc<homes::Homes>,
     pub(crate) listeners: Listeners,

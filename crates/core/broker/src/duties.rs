@@ -6,7 +6,7 @@ use levada_router::Duties;
 
 use crate::broker::State;
 use crate::usage::local;
-use crate::{Broker, growth, homes, queues, streams, tables, tiering, traces};
+use crate::{Broker, growth, homes, queues, scrub, streams, tables, tiering, traces};
 
 impl State {
     /// What every node runs for queues, streams, tables and topics.
@@ -16,6 +16,7 @@ impl State {
         streams::add_duties(&mut duties, self);
         tables::add_duties(&mut duties, self);
         tiering::add_duties(&mut duties, self);
+        scrub::add_duties(&mut duties, self);
         homes::add_duties(&mut duties, &self.homes);
         traces::add_duties(&mut duties, self);
         self.listeners.add_duties(&mut duties);

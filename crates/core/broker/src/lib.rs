@@ -20,6 +20,7 @@ mod metadata;
 mod outbox;
 mod queues;
 mod resource_policies;
+mod scrub;
 mod shared_store;
 mod shutdown;
 mod stack_store;
@@ -52,6 +53,7 @@ pub use queues::{
     ReceivedMessage,
 };
 pub use resource_policies::PolicyEdit;
+pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
 pub use shutdown::{Shutdown, WorkGuard};
 pub use stack_store::{StackStore, StackWrite};
 pub use streams::{
@@ -61,7 +63,7 @@ pub use streams::{
 pub use tables::Table;
 pub use tables::blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};
 pub use tables::own::{Before, Put as PutResult};
-pub use tiering::{TIERING_TASK, TieringStatus, run_tiering};
+pub use tiering::{TIERING_TASK, TieringStatus, run_tiering, scrub_tiered};
 pub use topics::{
     Audience, Destination, FanOutPage, Outgoing, PendingFanOut, PublishError, ReplayWatch,
     Subscribed, Subscription, Topic, keep_topics,

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use levada_broker::{TIERING_TASK, keep_streams, keep_topics, run_tiering};
+use levada_broker::{
+    TIERING_TASK, keep_streams, keep_topics, run_tiering, scrub_disk, scrub_tiered,
+};
 use levada_cluster::{
     Cluster, Membership, Own, balance_leaders, begin_copy, compare_clocks, keep_copies,
     keep_formats, see_changes_through, settle, store_timelines, watch_disk, watch_members,
@@ -87,6 +89,7 @@ pub(crate) fn start(
         keep_streams(broker, window)
     });
     router.supervise(TIERING_TASK, &broker, run_tiering);
+    start_scrubbers(options, node);
     router.supervise("topics", &broker, keep_topics);
     let configured = options.members.clone();
     router.supervise("removal", &member, move |(cluster, bootstrap, _)| {
@@ -109,6 +112,18 @@ pub(crate) fn start(
             settle(cluster, bootstrap, membership, own.clone(), values.clone())
         },
     );
+}
+
+fn start_scrubbers(options: &NodeOptions, node: &Node) {
+    let (router, disk) = (&node.router, options.scrub.disk);
+    router.supervise("scrub", &node.broker, move |broker| {
+        scrub_disk(broker, disk)
+    });
+    if let Some(tiered) = options.scrub.tiered {
+        router.supervise("tiered-scrub", &node.broker, move |broker| {
+            scrub_tiered(broker, tiered)
+        });
+    }
 }
 
 async fn check_readiness((cluster, readiness): (Cluster, Readiness)) {

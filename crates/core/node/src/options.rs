@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use levada_broker::ScrubOptions;
 use levada_engine::proto::ValueWrite;
 
 /// What a node is started with.
@@ -29,6 +30,8 @@ pub struct NodeOptions {
     pub on_demand_window: Duration,
     /// Automatic repair.
     pub repair: RepairOptions,
+    /// The background verification of stored data.
+    pub scrub: ScrubOptions,
 }
 
 /// The settings of automatic repair.
@@ -69,6 +72,7 @@ impl NodeOptions {
             initial_values: Vec::new(),
             on_demand_window: ON_DEMAND_WINDOW_DEFAULT,
             repair: RepairOptions::default(),
+            scrub: ScrubOptions::default(),
         }
     }
 }

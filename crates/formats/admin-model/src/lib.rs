@@ -21,6 +21,7 @@ pub mod patterns;
 pub mod queues;
 pub mod quotas;
 pub mod report;
+pub mod scrub;
 pub mod search;
 pub mod status;
 pub mod streams;

@@ -529,6 +529,7 @@ fn node_options(config: &Config) -> NodeOptions {
             .public_url
             .clone()
             .unwrap_or_else(|| config.http_listen.to_string()),
+        scrub: config.scrub,
         partitions: config.partitions,
         initial_values: mode_setting(config).initial_values(),
         on_demand_window: Duration::from_secs(u64::from(config.on_demand_window_secs)),

@@ -15,7 +15,7 @@ use super::state::{INTERVAL, REQUEST_TIMEOUT};
 use crate::Broker;
 
 /// The kind of the catalog value. Its name is the cluster's id, so a restored cluster writes its own marker.
-const KIND: &str = "tiering-marker";
+pub(super) const KIND: &str = "tiering-marker";
 const CONTENT: &[u8] =
     b"This prefix holds stream data of a Levada cluster. Do not delete or modify its objects.\n";
 /// The interval of checks while they succeed.

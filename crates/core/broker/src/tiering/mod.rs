@@ -8,7 +8,9 @@ mod delete;
 mod limit;
 mod marker;
 mod plan;
+mod reupload;
 mod schedule;
+mod scrub;
 mod state;
 mod status;
 mod upload;
@@ -18,6 +20,7 @@ use std::sync::Arc;
 use levada_router::{Duties, method};
 
 use crate::{Broker, broker};
+pub use scrub::scrub_tiered;
 pub(crate) use state::State;
 pub use status::TieringStatus;
 
@@ -40,6 +43,12 @@ pub async fn run_tiering(broker: Broker) {
 pub(crate) fn add_duties(duties: &mut Duties, state: &Arc<broker::State>) {
     duties.answer(method::TIER_LIMIT, state, |_, state, request| async move {
         limit::handle(&state.tiering, request)
+    });
+    duties.answer(method::FIND_OBJECT, state, |router, _, request| {
+        scrub::handle_find(router, request)
+    });
+    duties.answer(method::REPAIR_OBJECT, state, |router, state, request| {
+        reupload::handle(Broker::new(router, state), request)
     });
     duties.answer(method::TIER_STATUS, state, |router, state, _| async move {
         let status = Broker::new(router, state).tiering_status();

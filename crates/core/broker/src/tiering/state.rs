@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use levada_types::{NodeId, PartitionId};
@@ -26,6 +26,8 @@ pub(crate) struct State {
     pub(super) local_bytes: AtomicU64,
     pub(super) uploaded_bytes: AtomicU64,
     limits: Mutex<Limits>,
+    /// Held while a damaged object is uploaded again, so that only one is in memory.
+    pub(super) reupload: Arc<tokio::sync::Mutex<()>>,
     pub(super) checks: Health,
     pub(super) uploads: Health,
     pub(super) deletes: Health,

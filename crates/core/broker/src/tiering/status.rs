@@ -44,7 +44,7 @@ pub struct TieringStatus {
     pub cache_bytes: u64,
     /// The size of the completed uploads.
     pub uploaded_bytes: u64,
-    /// Bytes downloaded for readers and backups.
+    /// Bytes downloaded for readers, backups and the scrubber.
     pub downloaded_bytes: u64,
     /// Failed checks of the store.
     pub check_errors: u64,

@@ -48,6 +48,7 @@ pub(super) struct File {
     pub(super) encryption: Encryption,
     pub(super) s3: S3,
     pub(super) tiering: super::tiering::Table,
+    pub(super) scrub: super::scrub::Table,
     pub(super) trace: super::trace::Table,
     pub(super) flink: Flink,
     pub(super) log: Log,
@@ -347,7 +348,11 @@ pub(super) fn flag<'de, D: Deserializer<'de>>(d: D) -> Result<Option<bool>, D::E
 }
 
 /// A whole number within bounds.
-fn within<'de, D: Deserializer<'de>>(d: D, min: u32, max: u32) -> Result<Option<u32>, D::Error> {
+pub(super) fn within<'de, D: Deserializer<'de>>(
+    d: D,
+    min: u32,
+    max: u32,
+) -> Result<Option<u32>, D::Error> {
     let number = match Plain::deserialize(d)? {
         Plain::Number(number) => number,
         Plain::Text(text) => match text.trim().parse() {

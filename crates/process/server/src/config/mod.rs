@@ -14,6 +14,7 @@ mod read;
 mod reference_tests;
 mod remotes;
 mod s3;
+mod scrub;
 #[cfg(test)]
 mod tests;
 mod tiering;
@@ -135,6 +136,8 @@ pub struct Config {
     pub s3: S3,
     /// Tiered storage, if it is enabled.
     pub tiering: Option<Tiering>,
+    /// The background verification of stored data.
+    pub scrub: levada_broker::ScrubOptions,
     /// Message tracing.
     pub trace: Trace,
     /// What runs applications on streams.
@@ -380,6 +383,7 @@ fn complete(
         encryption: encryption::complete(file.encryption)?,
         s3: s3::complete(file.s3)?,
         tiering: tiering::complete(file.tiering)?,
+        scrub: scrub::complete(file.scrub),
         flink: Flink {
             rest: file.flink.rest,
             sql_gateway: file.flink.sql_gateway,

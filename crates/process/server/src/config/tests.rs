@@ -308,6 +308,7 @@ fn a_mistake_is_told_with_its_line_and_what_was_expected() {
             "is not a URL without a path",
         ),
         ("partitions = 0", 1, "0 is out of range: expected 1 to 1024"),
+        ("[scrub]\nmib_per_sec = 0", 2, "expected 1 to 1024"),
         (
             "[sqs]\ndeleted_name_wait_secs = 61",
             2,

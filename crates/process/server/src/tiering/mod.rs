@@ -99,7 +99,7 @@ pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {
     page.single(
         "levada_tiering_downloaded_bytes_total",
         "counter",
-        "Bytes downloaded from tiered storage for readers and backups",
+        "Bytes downloaded from tiered storage for readers, backups and the scrubber",
         status.downloaded_bytes,
     );
     page.single(

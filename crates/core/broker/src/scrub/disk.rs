@@ -1,0 +1,100 @@
+//! The pass over a node's disk: its checkpoints, then the blocks that its replicas refer to, in the order of their IDs.
+//!
+//! The replicas list the blocks, so a pass also finds those that the block store skipped at startup for a damaged header.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_replica::block_id;
+use levada_router::Router;
+use levada_router::scrub::{BlockId, ScrubReader, Verdict};
+use levada_types::PartitionId;
+
+use super::{Item, ScrubSchedule, Target, run};
+use crate::Broker;
+
+/// Runs until the node stops.
+pub async fn scrub_disk(broker: Broker, schedule: ScrubSchedule) {
+    let disk = Disk {
+        router: &broker.router,
+        schedule,
+        listed: None,
+        blocks: VecDeque::new(),
+        reader: ScrubReader::default(),
+    };
+    let stored = broker.router.replicas().scrub_progress();
+    run(&broker, &broker.state.scrub.disk, schedule, disk, stored).await;
+}
+
+struct Disk<'a> {
+    router: &'a Router,
+    schedule: ScrubSchedule,
+    /// The partition that the pass has reached.
+    listed: Option<PartitionId>,
+    /// Its remaining blocks. Those created since are left to the next pass.
+    blocks: VecDeque<BlockId>,
+    reader: ScrubReader,
+}
+
+impl Target for Disk<'_> {
+    const RETRY_MAX: Duration = Duration::from_secs(30);
+    const SAVE_INTERVAL: Duration = Duration::from_secs(2);
+
+    async fn total_bytes(&self) -> u64 {
+        let blocks = &self.router.records().blocks;
+        let groups = self.router.replicas().groups().into_iter();
+        groups
+            .map(|group| blocks.log_bytes(group.id(), 0..=u64::MAX))
+            .sum()
+    }
+
+    async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String> {
+        let Some(cursor) = cursor.map(Item::block) else {
+            return Ok(Some(Item::Checkpoints));
+        };
+        loop {
+            if let Some(id) = self.blocks.pop_front() {
+                return Ok(Some(Item::Block {
+                    partition: id.partition.0,
+                    log: id.log,
+                    first: id.first,
+                }));
+            }
+            let next = self.router.replicas().groups().into_iter().find(|group| {
+                let id = Some(group.id());
+                id > self.listed && id >= cursor.map(|block| block.partition)
+            });
+            self.listed = next.as_ref().map(|group| group.id());
+            let Some(group) = next else {
+                self.blocks = VecDeque::new();
+                let reader = std::mem::take(&mut self.reader);
+                self.router.finish_scrub(reader).await;
+                return Ok(None);
+            };
+            let blocks = group.read(|state| state.blocks()).into_iter();
+            let ids = blocks.map(|block| block_id(group.id(), block));
+            self.blocks = ids.filter(|id| Some(*id) > cursor).collect();
+        }
+    }
+
+    async fn check(&mut self, item: Item, is_retry: bool) -> (Verdict, u64) {
+        let Some(id) = item.block() else {
+            let rate = self.schedule.bytes_per_sec();
+            return (self.router.scrub_checkpoints(rate).await, 0);
+        };
+        let bytes = self.router.records().blocks.bytes_in(id..=id);
+        if !is_retry {
+            return (self.router.scrub_block(id, &mut self.reader).await, bytes);
+        }
+        let mut reader = ScrubReader::default();
+        let verdict = self.router.scrub_block(id, &mut reader).await;
+        self.router.finish_scrub(reader).await;
+        (verdict, bytes)
+    }
+
+    async fn save(&self, progress: Bytes) -> Result<(), String> {
+        self.router.replicas().store_scrub_progress(progress);
+        Ok(())
+    }
+}

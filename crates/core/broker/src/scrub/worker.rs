@@ -1,0 +1,204 @@
+//! The loop of a scrubber: starts passes, checks one item at a time at a limited rate, retries findings and stores its progress.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_router::scrub::{Verdict, read_time};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::ScrubSchedule;
+use super::progress::{Item, Progress};
+use crate::Broker;
+
+/// The least that a check counts towards the rate, which limits the number of requests.
+const CHECK_BYTES_MIN: u64 = 64 << 10;
+/// The pause after a failure to list items.
+const LIST_RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// An idle scrubber reads the clock this often, in case it has jumped.
+const IDLE_MAX: Duration = Duration::from_secs(3_600);
+
+/// What a scrubber verifies.
+pub(crate) trait Target {
+    /// The longest delay before a finding is retried.
+    const RETRY_MAX: Duration;
+    /// The interval at which a running pass stores its progress.
+    const SAVE_INTERVAL: Duration;
+
+    /// Estimates the size of all items.
+    async fn total_bytes(&self) -> u64;
+    /// The item that follows `cursor` in the pass, or `None` at its end.
+    async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String>;
+    /// Verifies and repairs an item, and returns its size.
+    async fn check(&mut self, item: Item, is_retry: bool) -> (Verdict, u64);
+    /// Stores the progress.
+    async fn save(&self, progress: Bytes) -> Result<(), String>;
+}
+
+/// The state of a running scrubber.
+#[derive(Clone)]
+pub(super) struct Active {
+    pub(super) interval: Duration,
+    pub(super) progress: Progress,
+    pub(super) list_error: Option<String>,
+    pub(super) save_error: Option<String>,
+}
+
+/// What a scrubber shares with requests. It is empty while the scrubber does not run on this node.
+#[derive(Default)]
+pub(crate) struct Shared {
+    active: Mutex<Option<Active>>,
+    requested: Notify,
+}
+
+impl Shared {
+    pub(super) fn lock(&self) -> MutexGuard<'_, Option<Active>> {
+        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts a pass, unless one is running.
+    pub(super) fn request_pass(&self, now_ms: u64) {
+        if let Some(active) = &mut *self.lock() {
+            active.progress.start(now_ms);
+            self.requested.notify_one();
+        }
+    }
+}
+
+pub(super) fn now_ms(broker: &Broker) -> u64 {
+    broker.router.replicas().clock().now_or_wall().as_millis()
+}
+
+/// Resumes from the `stored` progress, and runs until it is cancelled.
+pub(crate) async fn run<T: Target>(
+    broker: &Broker,
+    shared: &Shared,
+    schedule: ScrubSchedule,
+    target: T,
+    stored: Option<Bytes>,
+) {
+    *shared.lock() = Some(Active {
+        interval: schedule.interval,
+        progress: Progress::load(stored.as_deref(), now_ms(broker)),
+        list_error: None,
+        save_error: None,
+    });
+    let mut worker = Worker {
+        broker,
+        shared,
+        schedule,
+        target,
+        stored: stored.unwrap_or_default(),
+        saved_at: None,
+    };
+    loop {
+        worker.step().await;
+    }
+}
+
+struct Worker<'a, T> {
+    broker: &'a Broker,
+    shared: &'a Shared,
+    schedule: ScrubSchedule,
+    target: T,
+    /// The progress as it was last stored.
+    stored: Bytes,
+    /// The time of the last attempt to store it, and whether a pass was running then.
+    saved_at: Option<(Instant, bool)>,
+}
+
+impl<T> Drop for Worker<'_, T> {
+    fn drop(&mut self) {
+        *self.shared.lock() = None;
+    }
+}
+
+impl<T: Target> Worker<'_, T> {
+    fn update<R: Default>(&self, update: impl FnOnce(&mut Active) -> R) -> R {
+        self.shared.lock().as_mut().map(update).unwrap_or_default()
+    }
+
+    /// Retries at most one finding and checks at most one item, so that neither starves the other.
+    async fn step(&mut self) {
+        let now_ms = now_ms(self.broker);
+        let (next_pass, retry, is_running, is_blocked) = self.update(|active| {
+            let progress = &mut active.progress;
+            let next_pass = progress.next_pass_in(active.interval, now_ms);
+            if next_pass.is_some_and(|wait| wait.is_zero()) {
+                progress.start(now_ms);
+            }
+            let retry = progress.next_retry(Instant::now());
+            (next_pass, retry, progress.is_running, progress.is_blocked())
+        });
+        let save_in = self.save_if_due(is_running).await;
+        let due = retry.filter(|(_, wait)| wait.is_zero());
+        if let Some((item, _)) = due {
+            self.check(item, true).await;
+        }
+        if is_running && !is_blocked {
+            self.advance().await;
+        } else if due.is_none() {
+            let waits = [next_pass, retry.map(|(_, wait)| wait), save_in];
+            let wait = waits.into_iter().flatten().fold(IDLE_MAX, Duration::min);
+            // Either outcome leads to the next step.
+            let _ = timeout(wait, self.shared.requested.notified()).await;
+        }
+    }
+
+    async fn advance(&mut self) {
+        let cursor = self.update(|active| active.progress.cursor);
+        if cursor.is_none() {
+            let total_bytes = self.target.total_bytes().await;
+            self.update(|active| active.progress.total_bytes = total_bytes);
+        }
+        let next = self.target.next(cursor).await;
+        self.update(|active| active.list_error = next.clone().err());
+        match next {
+            Ok(Some(item)) => self.check(item, false).await,
+            Ok(None) => self.update(|active| active.progress.finish(now_ms(self.broker))),
+            Err(_) => sleep(LIST_RETRY_PAUSE).await,
+        }
+    }
+
+    async fn check(&mut self, item: Item, is_retry: bool) {
+        let started = Instant::now();
+        let (verdict, bytes) = self.target.check(item, is_retry).await;
+        self.update(|Active { progress, .. }| {
+            progress.record(item, verdict, T::RETRY_MAX);
+            if !is_retry {
+                progress.cursor = Some(item);
+                progress.scanned_bytes += bytes;
+            }
+        });
+        let rate = self.schedule.bytes_per_sec();
+        sleep_until(started + read_time(bytes.max(CHECK_BYTES_MIN), rate)).await;
+    }
+
+    /// Stores changed progress at an interval, and at once when a pass starts or ends. Returns the time until another call
+    /// is needed.
+    async fn save_if_due(&mut self, is_running: bool) -> Option<Duration> {
+        let wait = match self.saved_at {
+            Some((at, was_running)) if was_running == is_running => {
+                T::SAVE_INTERVAL.saturating_sub(at.elapsed())
+            }
+            _ => Duration::ZERO,
+        };
+        if !wait.is_zero() {
+            return Some(wait);
+        }
+        let encoded = self.update(|active| serde_json::to_vec(&active.progress).ok())?;
+        if encoded == self.stored {
+            return None;
+        }
+        let encoded = Bytes::from(encoded);
+        let error = self.target.save(encoded.clone()).await.err();
+        self.saved_at = Some((Instant::now(), is_running));
+        if error.is_none() {
+            self.stored = encoded;
+        }
+        let retry_in = error.is_some().then_some(T::SAVE_INTERVAL);
+        self.update(|active| active.save_error = error);
+        retry_in
+    }
+}

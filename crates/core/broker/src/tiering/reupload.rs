@@ -1,0 +1,109 @@
+//! Rebuilds a damaged tiered object on its partition's leader, with the same bytes under the same key.
+//!
+//! A replica retains an object's blocks until its first checkpoint after the upload.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use levada_engine::BlockRef;
+use levada_engine::proto::TieredObject;
+use levada_replica::{Group, block_id};
+use levada_router::scrub::{BlockId, Verdict};
+use levada_router::tier::{self, TierError};
+use levada_router::{Question, method};
+use levada_rpc::RemoteError;
+use levada_types::{PartitionId, QueueId};
+use prost::Message as _;
+use tokio::sync::oneshot;
+
+use super::delete::delete;
+use crate::Broker;
+
+/// Asks the partition's leader to repair an object.
+pub(super) async fn request(broker: &Broker, object: &TieredObject, damage: &TierError) -> Verdict {
+    let partition = PartitionId(object.partition);
+    let response = (broker.router).ask_leader_for(partition, method::REPAIR_OBJECT, object);
+    match response.await {
+        Ok(true) => {
+            tracing::warn!(%damage, "the scrubber uploaded a damaged tiered object again");
+            Verdict::Repaired
+        }
+        Ok(false) => Verdict::Lost(damage.to_string()),
+        Err(error) => Verdict::Damaged(format!("{damage}; failed to repair it: {error}")),
+    }
+}
+
+/// Responds with `false` if no replica has the object's blocks.
+pub(super) async fn handle(broker: Broker, request: Question) -> Result<Bytes, RemoteError> {
+    let failed = |reason: String| RemoteError::new(method::TIER_UNREADABLE, reason);
+    let object = TieredObject::decode(request.body).map_err(method::malformed)?;
+    let group = broker.router.led_and_current(request.partition).await?;
+    let permit = broker.state.tiering.reupload.clone().try_lock_owned();
+    let permit = permit.map_err(|_| failed("a repair is in progress".to_owned()))?;
+    // An upload can take longer than the caller waits. The caller's retry then finds the object intact.
+    let (sender, result) = oneshot::channel();
+    broker.router.clone().spawn(async move {
+        let result = reupload(&broker, &group, object).await;
+        drop(permit);
+        drop(sender.send(result));
+    });
+    let result = result.await.map_err(|_| method::not_leader())?;
+    Ok(result.map_err(failed)?.encode_to_vec().into())
+}
+
+async fn reupload(broker: &Broker, group: &Group, object: TieredObject) -> Result<bool, String> {
+    // The objects of the cluster that this one was recovered from are read-only.
+    if object.cluster != broker.cluster() {
+        return Ok(false);
+    }
+    let (log, reader) = (QueueId(object.log), broker.router.records());
+    let mut records = Vec::new();
+    while object.first + (records.len() as u64) <= object.last {
+        let first = object.first + records.len() as u64;
+        let id = block_id(group.id(), BlockRef { queue: log, first });
+        match read_from_any_replica(broker, group, id).await? {
+            Some(block) if !block.is_empty() => {
+                records.extend(block.into_iter().map(|(_, record)| record));
+            }
+            _ => return Ok(false),
+        }
+    }
+    let key = group
+        .read(|p| p.object_key(log))
+        .filter(|_| object.encrypted);
+    let packed = reader
+        .blocking
+        .run(move || tier::pack(object, key, &records));
+    let (rebuilt, bytes) = packed.await.map_err(|error| error.to_string())?;
+    if rebuilt != object {
+        return Ok(false);
+    }
+    let is_verified = broker.state.tiering.is_verified.load(Relaxed);
+    let options = reader.tier.options.as_ref().filter(|_| is_verified);
+    let store = &*options
+        .ok_or("the partition's leader cannot use tiered storage")?
+        .store;
+    let mut result = tier::upload(store, &object, bytes).await;
+    // If the object has expired meanwhile, this write may have followed its deletion.
+    if group.read(|p| p.tiered_object(log, object.first)) != Some(object) {
+        result = delete(store, &object.key()).await;
+    }
+    result.map(|()| true).map_err(|error| error.to_string())
+}
+
+async fn read_from_any_replica(
+    broker: &Broker,
+    group: &Group,
+    id: BlockId,
+) -> Result<Option<Vec<(u64, Bytes)>>, String> {
+    let reader = broker.router.records();
+    let blocks = reader.blocks.clone();
+    if let Ok(Ok(block)) = reader.blocking.run(move || blocks.read_block(id)).await {
+        return Ok(Some(block.to_vec()));
+    }
+    match broker.router.fetch_from_peers(group, id).await {
+        Ok(block) => Ok(Some(block)),
+        Err(no_copy) if no_copy.has_all_responses => Ok(None),
+        Err(_) => Err("a replica that may have a copy is unreachable".to_owned()),
+    }
+}

@@ -1,0 +1,229 @@
+//! The pass over the cluster's tiered objects, which the catalog's leader downloads one at a time (ADR 85).
+//!
+//! The partitions' leaders list the objects. The progress is a catalog value, so that the next leader resumes the pass.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use bytes::Bytes;
+use levada_engine::proto::{TieredObject, ValueWrite};
+use levada_router::scrub::Verdict;
+use levada_router::tier::{StoreError, TierError};
+use levada_router::{Question, Router, method};
+use levada_rpc::RemoteError;
+use levada_types::PartitionId;
+use prost::Message;
+use tokio::time::sleep;
+
+use super::state::RETRY_PAUSE;
+use super::{marker, reupload};
+use crate::Broker;
+use crate::scrub::{Item, ScrubSchedule, Target, run};
+
+/// Without the marker, a missing object may only mean that the node has the wrong bucket.
+const STORE_UNVERIFIED: &str = "tiered storage is unavailable; run `levada tiering status`";
+
+/// Asks for a partition's first object at or after a position of a shard.
+#[derive(Message)]
+struct FindRequest {
+    #[prost(uint64, tag = "1")]
+    log: u64,
+    #[prost(uint64, tag = "2")]
+    first: u64,
+}
+
+#[derive(Message)]
+struct FindResponse {
+    #[prost(message, optional, tag = "1")]
+    object: Option<TieredObject>,
+    /// The position after the newest object of the same shard.
+    #[prost(uint64, tag = "2")]
+    tiered_end: u64,
+}
+
+pub(super) async fn handle_find(router: Router, request: Question) -> Result<Bytes, RemoteError> {
+    let from = FindRequest::decode(request.body).map_err(method::malformed)?;
+    let group = router.led_and_current(request.partition).await?;
+    let response = group.read(|p| {
+        let is_before = |o: &TieredObject| (o.log, o.first) < (from.log, from.first);
+        let mut objects = p.tiered_objects().skip_while(is_before);
+        let object = objects.next()?;
+        let newest = objects.take_while(|o| o.log == object.log).last();
+        Some(FindResponse {
+            object: Some(object),
+            tiered_end: newest.unwrap_or(object).last + 1,
+        })
+    });
+    Ok(response.unwrap_or_default().encode_to_vec().into())
+}
+
+/// Runs until the node stops. Returns at once if tiered storage is not configured.
+pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
+    if broker.router.records().tier.options.is_none() {
+        return;
+    }
+    broker.state.scrub.is_tiered_enabled.store(true, Relaxed);
+    broker.wait_created().await;
+    let catalog = broker.router.catalog().group();
+    loop {
+        let leader = catalog.leader();
+        tokio::select! {
+            biased;
+            _ = catalog.leader_changed(leader) => {}
+            () = scrub_as_leader(&broker, schedule), if leader == Some(broker.node()) => {}
+        }
+    }
+}
+
+async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
+    while broker.catch_up_catalog().await.is_err() || !broker.has_values() {
+        sleep(RETRY_PAUSE).await;
+    }
+    let objects = Objects {
+        broker,
+        name: format!("{:016x}/scrub", broker.cluster()),
+        shard_end: None,
+    };
+    let stored = broker.value(marker::KIND, &objects.name);
+    let (shared, stored) = (&broker.state.scrub.tiered, stored.map(|(value, _)| value));
+    run(broker, shared, schedule, objects, stored).await;
+}
+
+struct Objects<'a> {
+    broker: &'a Broker,
+    /// The name of the catalog value. It has the cluster's ID, so that a restored cluster starts again.
+    name: String,
+    /// The current shard, and where its objects ended when the pass reached it. A shard can grow faster than it is read.
+    shard_end: Option<(u64, u64)>,
+}
+
+impl Objects<'_> {
+    async fn find(&self, partition: u32, log: u64, first: u64) -> Result<FindResponse, String> {
+        let (partition, request) = (PartitionId(partition), FindRequest { log, first });
+        let router = &self.broker.router;
+        let response = router.ask_leader_for(partition, method::FIND_OBJECT, &request);
+        response.await.map_err(|error| {
+            format!("failed to list the tiered objects of {partition}: {error}; check that its leader is up and upgraded")
+        })
+    }
+
+    /// `None` if the object has expired, or its stream was deleted.
+    async fn resolve(&self, item: Item) -> Result<Option<TieredObject>, String> {
+        let Item::Object {
+            partition,
+            log,
+            first,
+        } = item
+        else {
+            return Ok(None);
+        };
+        let found = self.find(partition, log, first).await?.object;
+        Ok(found.filter(|object| (object.log, object.first) == (log, first)))
+    }
+
+    fn check_store(&self) -> Result<(), String> {
+        let is_verified = self.broker.state.tiering.is_verified.load(Relaxed);
+        is_verified.then_some(()).ok_or(STORE_UNVERIFIED.to_owned())
+    }
+
+    /// Downloads an object, and returns its damage, if any.
+    async fn download(&self, object: &TieredObject) -> Result<Option<TierError>, String> {
+        self.check_store()?;
+        match self.broker.router.records().tier.download(object).await {
+            Ok(_) => Ok(None),
+            Err(error) => match error.cause {
+                StoreError::NotFound | StoreError::Damaged(_) => Ok(Some(error)),
+                _ => Err(error.to_string()),
+            },
+        }
+    }
+
+    async fn scrub(&self, item: Item, object: &TieredObject) -> Result<Verdict, String> {
+        // A second download rules out corruption in transit.
+        if self.download(object).await?.is_none() {
+            return Ok(Verdict::Intact);
+        }
+        let Some(damage) = self.download(object).await? else {
+            return Ok(Verdict::Intact);
+        };
+        let verdict = reupload::request(self.broker, object, &damage).await;
+        Ok(match self.resolve(item).await? {
+            Some(_) => verdict,
+            None => Verdict::Intact,
+        })
+    }
+}
+
+impl Target for Objects<'_> {
+    // Every retry downloads the object, which may cost money.
+    const RETRY_MAX: Duration = Duration::from_secs(180);
+    // Every change of the catalog wakes tasks on all nodes.
+    const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+
+    async fn total_bytes(&self) -> u64 {
+        let members = self.broker.tiering_of_members().await.into_iter();
+        let statuses = members.filter_map(|(_, status)| status);
+        statuses.map(|status| status.object_bytes).sum()
+    }
+
+    async fn next(&mut self, cursor: Option<Item>) -> Result<Option<Item>, String> {
+        let (mut partition, mut log, mut first) = match cursor {
+            Some(Item::Object {
+                partition,
+                log,
+                first,
+            }) => (partition, log, first + 1),
+            _ => (1, 0, 0),
+        };
+        while self.broker.router.route(PartitionId(partition)).is_some() {
+            let found = self.find(partition, log, first).await?;
+            let Some(object) = found.object else {
+                (partition, log, first) = (partition + 1, 0, 0);
+                continue;
+            };
+            self.shard_end.take_if(|(log, _)| *log != object.log);
+            let (_, end) = *self.shard_end.get_or_insert((object.log, found.tiered_end));
+            if object.first < end {
+                self.check_store()?;
+                let (log, first) = (object.log, object.first);
+                return Ok(Some(Item::Object {
+                    partition,
+                    log,
+                    first,
+                }));
+            }
+            (log, first) = (object.log + 1, 0);
+        }
+        self.shard_end = None;
+        Ok(None)
+    }
+
+    async fn check(&mut self, item: Item, _is_retry: bool) -> (Verdict, u64) {
+        match self.resolve(item).await {
+            Ok(Some(object)) => {
+                let verdict = self.scrub(item, &object).await;
+                (
+                    verdict.unwrap_or_else(Verdict::Unverified),
+                    object.bytes.into(),
+                )
+            }
+            Ok(None) => (Verdict::Intact, 0),
+            Err(error) => (Verdict::Unverified(error), 0),
+        }
+    }
+
+    async fn save(&self, progress: Bytes) -> Result<(), String> {
+        let value = ValueWrite {
+            kind: marker::KIND.to_owned(),
+            name: self.name.clone(),
+            value: Some(progress),
+            if_version: None,
+        };
+        let cause = match self.broker.set_values(vec![value]).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(_)) => "the catalog is full".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(format!("failed to store the progress: {cause}"))
+    }
+}

@@ -49,6 +49,8 @@ OPERATOR_ROUTES = [
     "quotas/list",
     "quotas/set",
     "report",
+    "scrub/start",
+    "scrub/status",
     "tiering/status",
 ]
 LIST_ROUTES = [

@@ -102,7 +102,8 @@ def produce_samples(endpoint):
 def test_samples_have_the_documented_labels(tmp_path):
     rows = re.findall(r"^\| `(\w+)` \| \w+ \|(.*?)\|", page("metrics"), re.MULTILINE)
     documented = {name: {frozenset(re.findall(r"\w+", labels))} for name, labels in rows}
-    observed = {}
+    # It has samples only after a loss of data, which tests/cluster/test_scrub.py causes.
+    observed = {"levada_scrub_lost": {frozenset({"target", "resource"})}}
 
     def scrape():
         for line in "".join(node.text("/metrics", 30) or "" for node in cluster.nodes).splitlines():

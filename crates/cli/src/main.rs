@@ -23,6 +23,7 @@ mod quotas;
 mod recover;
 mod reset;
 mod s3;
+mod scrub;
 mod serve;
 mod sql;
 mod stacks;
@@ -135,6 +136,12 @@ enum Command {
     Sql(sql::Options),
     /// Diagnose problems in a configuration file, a data directory or a running cluster.
     Doctor(doctor::Options),
+    /// Verify all stored data, repair damage from good copies, and show the progress.
+    ///
+    /// Starts a pass on every node that is not running one, and waits until all have ended. The passes continue if the
+    /// command is interrupted. The exit status is 1 if any data remains damaged or unverified.
+    #[command(after_help = scrub::EXAMPLES)]
+    Scrub(scrub::Options),
     /// Import queue, topic and stream definitions from ElasticMQ, LocalStack, AWS or a compatible
     /// server.
     Import(import::Options),
@@ -194,6 +201,7 @@ fn main() -> ExitCode {
         Command::Stacks(command) => return stacks::run(command).unwrap_or_else(failed),
         Command::Sql(options) => return sql::run(options).map_or_else(failed, done),
         Command::Doctor(options) => return run(doctor::run(options)).unwrap_or_else(failed),
+        Command::Scrub(options) => run(scrub::run(options)),
         Command::Import(options) => return run(import::run(options)).unwrap_or_else(failed),
         Command::Kubernetes(command) => run(kubernetes::run(command)),
         Command::Backup(options) => run(backup::back_up(options)),

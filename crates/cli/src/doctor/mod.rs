@@ -13,8 +13,8 @@ use levada_admin_model::report::Report;
 use levada_admin_model::status::{Member, Status};
 use levada_server::config::{Encryption, unknown_variables, variables};
 use levada_server::doctor::{
-    Finding, Severity, check_cluster, check_config, check_outbox, check_quotas, check_tiering,
-    document, inspect, mark, worst,
+    Finding, Severity, check_cluster, check_config, check_outbox, check_quotas, check_scrub,
+    check_tiering, document, inspect, mark, worst,
 };
 use serde_json::{Value, json};
 
@@ -166,6 +166,10 @@ async fn ask_cluster(node: &NodeArgs) -> Vec<Finding> {
             // A node of an earlier version has no tiered storage.
             if let Ok(tiering) = node.admin("tiering/status", &json!({})).await {
                 findings.extend(check_tiering(&tiering));
+            }
+            // A node of an earlier version has no scrubber.
+            if let Ok(scrub) = node.admin("scrub/status", &json!({})).await {
+                findings.extend(check_scrub(&scrub));
             }
             findings
         }

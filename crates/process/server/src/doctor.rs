@@ -9,6 +9,7 @@ mod member_health;
 mod outbox;
 mod quotas;
 mod repair;
+mod scrub;
 mod tiering;
 
 use std::net::ToSocketAddrs as _;
@@ -26,6 +27,7 @@ pub(crate) use self::document::examine;
 pub use self::document::{document, mark, worst};
 pub use self::outbox::check_outbox;
 pub use self::quotas::check_quotas;
+pub use self::scrub::check_scrub;
 pub use self::tiering::check_tiering;
 
 /// A certificate that ends sooner than this should have been renewed by now.

@@ -14,7 +14,7 @@ use levada_types::AccountId;
 use serde_json::json;
 
 use crate::config::Config;
-use crate::{auth, doctor, operations, prometheus, status, tiering};
+use crate::{auth, doctor, operations, prometheus, scrub, status, tiering};
 
 /// What the pages are made of.
 pub(crate) struct Pages {
@@ -211,7 +211,16 @@ impl Admin for Pages {
             });
             let report = self.operate("report", Bytes::from_static(b"{}"));
             let tiering = self.operate("tiering/status", Bytes::new());
-            return Box::pin(doctor::examine(status, report, outbox, quotas, tiering));
+            let scrub = self.operate("scrub/status", Bytes::new());
+            return Box::pin(doctor::examine(
+                status, report, outbox, quotas, tiering, scrub,
+            ));
+        }
+        if name == "scrub/status" {
+            return Box::pin(scrub::status(self.with_node(Node::broker), None));
+        }
+        if name == "scrub/start" {
+            return Box::pin(scrub::start(self.with_node(Node::broker), body));
         }
         if name == "tiering/status" {
             return Box::pin(tiering::status(self.with_node(Node::broker)));

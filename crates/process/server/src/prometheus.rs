@@ -97,6 +97,7 @@ pub(crate) fn page(
         write_dropped(&mut page, node);
         write_task_failures(&mut page, &node.broker);
         crate::tiering::write_metrics(&mut page, &node.broker);
+        crate::scrub::write_metrics(&mut page, &node.broker);
         write_partitions(&mut page, &node.status);
         crate::backups::write_metrics(&mut page, &node.backups);
         write_clock(&mut page, &node.stats);

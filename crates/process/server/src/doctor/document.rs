@@ -6,7 +6,9 @@ use levada_gateway::{AdminAnswer, Operation};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-use super::{Finding, Severity, check_cluster, check_outbox, check_quotas, check_tiering};
+use super::{
+    Finding, Severity, check_cluster, check_outbox, check_quotas, check_scrub, check_tiering,
+};
 
 /// The worst of all areas.
 pub fn worst(areas: &[(&str, Vec<Finding>)]) -> Severity {
@@ -52,14 +54,17 @@ pub(crate) async fn examine(
     outbox: Operation,
     quotas: Operation,
     tiering: Operation,
+    scrub: Operation,
 ) -> AdminAnswer {
-    let (report, outbox, quotas, tiering) = futures::join!(report, outbox, quotas, tiering);
+    let (report, outbox, quotas, tiering, scrub) =
+        futures::join!(report, outbox, quotas, tiering, scrub);
     let areas = [
         ("cluster", check_cluster(&status, parse(&report).as_ref())),
         (
             "tiering",
             check_tiering(&parse(&tiering).unwrap_or_default()),
         ),
+        ("scrub", check_scrub(&parse(&scrub).unwrap_or_default())),
         ("outbox", check_outbox(&parse(&outbox).unwrap_or_default())),
         ("quotas", check_quotas(&parse(&quotas).unwrap_or_default())),
     ];

@@ -1,0 +1,103 @@
+//! The admin routes and metrics of the scrubbers.
+
+use bytes::Bytes;
+use levada_admin_model::node_names::NodeNames;
+use levada_admin_model::scrub::{Condition, Scrubber, StartScrub};
+use levada_broker::Broker;
+use levada_gateway::AdminAnswer;
+use levada_host::prometheus::Page;
+use serde_json::json;
+
+/// Handles `scrub/start`.
+pub(crate) async fn start(broker: Option<Broker>, body: Bytes) -> AdminAnswer {
+    match serde_json::from_slice(&body) {
+        Ok(request) => status(broker, Some(request)).await,
+        Err(error) => AdminAnswer::failed(
+            400,
+            &format!("invalid request body for scrub/start: {error}"),
+        ),
+    }
+}
+
+/// Handles `scrub/status`.
+pub(crate) async fn status(broker: Option<Broker>, start: Option<StartScrub>) -> AdminAnswer {
+    let Some(broker) = broker else {
+        return AdminAnswer::no_cluster_yet();
+    };
+    let names = NodeNames::new(broker.peer_addresses());
+    let mut scrub = broker.scrub_members(start).await;
+    for node in &mut scrub.nodes {
+        node.name = names.get(&node.node).map(Into::into);
+    }
+    AdminAnswer::json(200, &json!(scrub))
+}
+
+pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {
+    let node = broker.scrub(None);
+    let mut family = |name: &str, kind: &str, help: &str, value: fn(&Scrubber) -> u64| {
+        page.family(name, kind, help);
+        for (target, scrubber) in node.scrubbers() {
+            page.line(name, &[("target", &target)], value(scrubber));
+        }
+    };
+    family(
+        "levada_scrub_age_seconds",
+        "gauge",
+        "Time since the last scrub pass ended, or since the scrubber first ran",
+        |scrubber| scrubber.age_secs,
+    );
+    family(
+        "levada_scrub_interval_seconds",
+        "gauge",
+        "Configured time between scrub passes; 0 if they start only on request",
+        |scrubber| scrubber.interval_secs,
+    );
+    family(
+        "levada_scrub_running",
+        "gauge",
+        "1 while a scrub pass is running, otherwise 0",
+        |scrubber| scrubber.running.into(),
+    );
+    family(
+        "levada_scrub_scanned_bytes",
+        "gauge",
+        "Bytes of blocks or objects that the current or last scrub pass has read",
+        |scrubber| scrubber.scanned_bytes,
+    );
+    family(
+        "levada_scrub_repairs_total",
+        "counter",
+        "Damaged blocks, tiered objects and checkpoint databases that the scrubber has repaired",
+        |scrubber| scrubber.repaired_total,
+    );
+    let name = "levada_scrub_findings";
+    let help = "Items that are unverified, damaged with a repair pending, or lost";
+    page.family(name, "gauge", help);
+    for (target, scrubber) in node.scrubbers() {
+        for condition in Condition::ALL {
+            let findings = scrubber.findings.iter();
+            let findings = findings.filter(|finding| finding.condition == condition);
+            let count: u64 = findings.map(|finding| finding.count).sum();
+            let condition = condition.name();
+            page.line(
+                name,
+                &[("target", &target), ("condition", &condition)],
+                count,
+            );
+        }
+    }
+    let name = "levada_scrub_lost";
+    let help = "Blocks or tiered objects of a resource for which no good copy exists";
+    page.family(name, "gauge", help);
+    for (target, scrubber) in node.scrubbers() {
+        let findings = scrubber.findings.iter();
+        for lost in findings.filter(|finding| finding.condition == Condition::Lost) {
+            let resource = &lost.resource;
+            page.line(
+                name,
+                &[("target", &target), ("resource", resource)],
+                lost.count,
+            );
+        }
+    }
+}

@@ -283,3 +283,28 @@ tests:
       - expr: *firing
         eval_time: 70m
         exp_samples: []
+
+  - name: the scrubber finds lost data, cannot repair a block, and falls behind
+    interval: 1m
+    input_series:
+      - {series: 'levada_scrub_lost{instance="a", target="disk", resource="queue q"}', values: '1+0x70'}
+      - {series: 'levada_scrub_findings{instance="a", target="disk", condition="lost"}', values: '1+0x70'}
+      - {series: 'levada_scrub_findings{instance="b", target="disk", condition="damaged"}', values: '1+0x70'}
+      - {series: 'levada_scrub_findings{instance="c", target="disk", condition="unverified"}', values: '1+0x5 0+0x64'}
+      - {series: 'levada_scrub_age_seconds{instance="a", target="disk"}', values: '7300+60x70'}
+      - {series: 'levada_scrub_interval_seconds{instance="a", target="disk"}', values: '3600+0x70'}
+      - {series: 'levada_scrub_age_seconds{instance="a", target="tiered"}', values: '7300+60x70'}
+      - {series: 'levada_scrub_interval_seconds{instance="a", target="tiered"}', values: '7200+0x70'}
+      - {series: 'levada_scrub_age_seconds{instance="b", target="disk"}', values: '7300+60x70'}
+      - {series: 'levada_scrub_interval_seconds{instance="b", target="disk"}', values: '0+0x70'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="LevadaDataLost", instance="a", target="disk", resource="queue q"}', value: 1}
+      - expr: *firing
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="LevadaDataLost", instance="a", target="disk", resource="queue q"}', value: 1}
+          - {labels: '{alertname="LevadaScrubUnresolved", instance="b", target="disk", condition="damaged"}', value: 1}
+          - {labels: '{alertname="LevadaScrubOverdue", instance="a", target="disk"}', value: 1}

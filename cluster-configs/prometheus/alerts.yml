@@ -208,3 +208,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found a missing, truncated or corrupt object in tiered storage"
           action: "Find the object's name in the node's log, and see docs/operations/tiered-storage.md for the next steps."
+      - alert: LevadaDataLost
+        expr: levada_scrub_lost > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "No good copy exists of some data of {{ $labels.resource }}"
+          action: "Run `levada scrub status`, and follow docs/operations/disk-faults.md to restore or delete the data."
+      - alert: LevadaScrubUnresolved
+        expr: levada_scrub_findings{condition!="lost"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $labels.condition }} data ({{ $labels.target }}) that the scrubber keeps retrying"
+          action: "Run `levada scrub status` to see the cause. Do not erase or replace a node that may have the only good copy."
+      - alert: LevadaScrubOverdue
+        expr: levada_scrub_age_seconds > 2 * (levada_scrub_interval_seconds > 0)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not completed a scrub pass ({{ $labels.target }}) for two intervals"
+          action: "Run `levada scrub status`. If the pass is only slow, raise the rate or the interval in the [scrub] settings."

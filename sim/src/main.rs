@@ -24,6 +24,7 @@ mod random;
 mod receives;
 mod repair;
 mod run;
+mod scrub;
 mod seeds;
 mod services;
 mod standstill;
@@ -53,10 +54,11 @@ struct Args {
         default_value = "core",
         default_value_if("canary", "stale-read", "services"),
         default_value_if("canary", "no-release", "receives"),
-        default_value_if("canary", "no-repair", "repair")
+        default_value_if("canary", "no-repair", "repair"),
+        default_value_if("canary", "no-scrub", "scrub")
     )]
     workload: run::Workload,
-    /// Move the stream's blocks to an unreliable object store. For the core and repair workloads.
+    /// Move the stream's blocks to an unreliable object store. For the core, repair and scrub workloads.
     #[arg(
         long,
         default_value_if("canary", "unverified-upload", "true"),
@@ -100,8 +102,13 @@ struct Args {
 
 fn main() -> ExitCode {
     let args = Args::parse();
-    if args.tiering && !matches!(args.workload, run::Workload::Core | run::Workload::Repair) {
-        eprintln!("--tiering requires the core or repair workload");
+    let has_stream = [
+        run::Workload::Core,
+        run::Workload::Repair,
+        run::Workload::Scrub,
+    ];
+    if args.tiering && !has_stream.contains(&args.workload) {
+        eprintln!("--tiering requires the core, repair or scrub workload");
         return ExitCode::FAILURE;
     }
     match std::env::var(SEED_VARIABLE).map(|seed| seed.parse()) {
@@ -124,6 +131,12 @@ fn one(args: &Args, seed: u64) -> ExitCode {
         eprintln!("RUST_LOG: {error}");
         return ExitCode::FAILURE;
     }
+    // Errors that name a file cross the network, so paths must be the same in every run.
+    if let Err(error) = std::env::set_current_dir(dir) {
+        eprintln!("failed to enter {}: {error}", dir.display());
+        return ExitCode::FAILURE;
+    }
+    let dir = std::path::Path::new(".");
     levada_worker::COMPUTE_INLINE.store(true, std::sync::atomic::Ordering::Relaxed);
     let options = run::Options {
         seed,

@@ -87,6 +87,8 @@ pub(crate) enum Canary {
     StaleRead,
     /// Automatic repair is disabled.
     NoRepair,
+    /// No scrub pass starts.
+    NoScrub,
     /// Corrupt uploads to tiered storage pass their verification.
     UnverifiedUpload,
     /// Tiered objects are never deleted.
@@ -199,6 +201,7 @@ impl Nemesis {
             Canary::SeparateCaptures
             | Canary::NoRelease
             | Canary::NoRepair
+            | Canary::NoScrub
             | Canary::UnverifiedUpload
             | Canary::IgnoredDelete => &[Kind::Checkpoint],
         };

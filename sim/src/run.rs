@@ -10,7 +10,7 @@ use crate::services::{scale, stacks};
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
-use crate::{backups, creation, receives, repair, tiering, workload};
+use crate::{backups, creation, receives, repair, scrub, tiering, workload};
 
 /// A cluster forms within this time, and comes back within it when all is healed.
 const READY_MS_MAX: u64 = 120_000;
@@ -32,6 +32,8 @@ pub(crate) enum Workload {
     Services,
     /// The core workload on five nodes, two of which die in sequence and are repaired.
     Repair,
+    /// The core workload with scrub passes, which must repair unread blocks on two nodes.
+    Scrub,
     /// Stack operations whose node is killed or paused at a random step.
     Stacks,
     /// A bulk stream, a busy queue and a large topic on four nodes.
@@ -106,6 +108,10 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
     if repairs {
         repair::set_delay(&mut world, repair::DELAY_SECS);
     }
+    let scrubs = options.workload == Workload::Scrub;
+    if scrubs {
+        scrub::configure(&mut world, options.canary != Some(Canary::NoScrub));
+    }
     let scales = options.workload == Workload::Scale;
     if scales {
         world
@@ -122,7 +128,9 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         None if has_services && options.faults.is_empty() => {
             Nemesis::new(options.seed, &[]).with(Kind::CatalogFirst)
         }
-        None if repairs && options.faults.is_empty() => Nemesis::new(options.seed, &repair::FAULTS),
+        None if (repairs || scrubs) && options.faults.is_empty() => {
+            Nemesis::new(options.seed, &repair::FAULTS)
+        }
         _ => Nemesis::new(options.seed, options.faults),
     };
     world.gathers = options.canary.is_some();
@@ -148,6 +156,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             Canary::UnverifiedUpload
             | Canary::SeparateCaptures
             | Canary::IgnoredDelete
+            | Canary::NoScrub
             | Canary::NoTimelines,
         )
         | None => {}
@@ -156,7 +165,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         tiering::scenario::enable(&mut world, options.canary);
     }
     let mut changes = Changes::new(options.seed);
-    if options.canary.is_some() || repairs || has_stacks || scales {
+    if options.canary.is_some() || repairs || scrubs || has_stacks || scales {
         changes.end();
     }
     let ran = live(&mut world, &mut nemesis, &mut changes, options);
@@ -209,12 +218,16 @@ fn live(
         Some(scenario) => until_ok(world, nemesis, None, |_| scenario.check_created())?,
         None => workload::begin(&world.shared, &world.clients),
     }
-    let takes_backups = matches!(options.canary, None | Some(Canary::SeparateCaptures));
+    // A backup would read the blocks that only the scrubber may find.
+    let scrubs = options.workload == Workload::Scrub;
+    let takes_backups = !scrubs && matches!(options.canary, None | Some(Canary::SeparateCaptures));
     if takes_backups {
         backups::start(world, options.canary.is_none());
     }
     if options.workload == Workload::Repair {
         repair::run(world, nemesis, options.seed, fault_ms)?;
+    } else if scrubs {
+        scrub::run(world, nemesis, options.seed, fault_ms)?;
     } else {
         let end = world.now_ms + fault_ms;
         while world.now_ms < end {
@@ -230,6 +243,9 @@ fn live(
     until_ready(world, nemesis, changes)?;
     event!(world.trace, "the cluster is whole again");
     tiering::scenario::heal(world, nemesis)?;
+    if scrubs {
+        scrub::finish(world, nemesis)?;
+    }
     if takes_backups {
         until_ok(world, nemesis, Some(changes), |world| {
             let failure = || Failure::Stuck("every backup fails".to_owned());

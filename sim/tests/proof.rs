@@ -148,6 +148,22 @@ fn a_cluster_without_repair_is_detected() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn the_scrub_workload_is_deterministic_with_tiered_storage() {
+    let args = "--workload scrub --tiering --seed 1 --fault-secs 8 --check-determinism";
+    let ran = simulate(&args.split(' ').collect::<Vec<_>>());
+    assert!(ran.succeeded, "{}", ran.said);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_cluster_without_a_scrubber_is_detected() {
+    let ran = simulate(&["--canary", "no-scrub", "--seed", "1", "--fault-secs", "0"]);
+    let violation = "broken: damage to unread blocks is repaired";
+    assert!(ran.said.contains(violation), "{}", ran.said);
+}
+
+#[test]
 fn stack_operations_survive_the_loss_of_their_node() {
     let ran = simulate(&["--workload", "stacks", "--seeds", "2", "--fault-secs", "5"]);
     assert!(ran.succeeded, "{}", ran.said);

@@ -24,6 +24,7 @@ SIMULATIONS = {
     "receives": (1, ("--workload", "receives")),
     "tiering": (2, ("--tiering",)),
     "repair": (2, ("--workload", "repair", "--tiering")),
+    "scrub": (1, ("--workload", "scrub")),
 }
 
 

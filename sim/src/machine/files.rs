@@ -4,10 +4,13 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use levada_admin_model::scrub::NodeScrub;
+use levada_replica::block_id;
+use levada_storage::blocks::{BlockId, ScrubReader};
 use levada_storage::disk::remove_dir;
 use levada_storage::log::newest_file;
 
-use super::Machine;
+use super::{Machine, lock};
 use crate::random::Random;
 use crate::trace::event;
 
@@ -92,6 +95,46 @@ impl Machine {
             let written = std::fs::read(&path)?.iter().rposition(|byte| *byte != 0);
             files.push((path, written.map_or(0, |last| last as u64 + 1)));
         }
+        self.flip_bit_of(files, random)
+    }
+
+    /// Flips one bit of a segment, or of a linked file that the log has released. The process may be running.
+    pub(crate) fn flip_block_bit(&self, random: &mut Random) -> io::Result<()> {
+        let mut files = regular_files(&self.dir.join("blocks"), "")?;
+        files.retain(|(path, _)| path.metadata().is_ok_and(|file| file.nlink() == 1));
+        self.flip_bit_of(files, random)
+    }
+
+    /// The blocks that the running node's replicas refer to, and that cannot be read from its disk.
+    pub(crate) fn damaged_blocks(&self) -> Vec<BlockId> {
+        let Some(process) = &self.process else {
+            return Vec::new();
+        };
+        let Some((node, (_, store))) = process.slot.node().zip(lock(&process.stores).clone())
+        else {
+            return Vec::new();
+        };
+        let mut blocks = Vec::new();
+        for group in node.replicas().groups() {
+            let of_group = group.read(|state| state.blocks()).into_iter();
+            blocks.extend(of_group.map(|block| block_id(group.id(), block)));
+        }
+        blocks.retain(|id| {
+            store
+                .verify_block(*id, &mut ScrubReader::default())
+                .is_err()
+        });
+        blocks
+    }
+
+    /// The state of the running node's scrubbers.
+    pub(crate) fn scrub(&self) -> Option<NodeScrub> {
+        let (runtime, slot) = self.door()?;
+        let _clock = runtime.enter();
+        Some(slot.node()?.broker().scrub(None))
+    }
+
+    fn flip_bit_of(&self, mut files: Vec<(PathBuf, u64)>, random: &mut Random) -> io::Result<()> {
         files.retain(|(_, bytes)| *bytes > 0);
         if files.is_empty() {
             return Ok(());

@@ -41,7 +41,7 @@ pub(crate) fn enable(world: &mut World, canary: Option<Canary>) {
             local_age: Duration::from_millis(if by_age { 1_000 } else { HOUR_MS }),
             local_bytes: (!by_age).then(|| random.within(0..=600_000)),
             cache_bytes: random.within(300_000..=3_000_000) as usize,
-            applies_to: |_, _| true,
+            applies_to: |stream, _| stream.name != crate::scrub::COLD_STREAM,
         });
     }
     world.shared.stream.is_tiered.store(true, Ordering::Relaxed);

@@ -17,6 +17,7 @@ from support.kinesis import iterator, read, read_to_end, wait_active
 from support.nodes import ROOT, Cluster, NotReady
 from support.operate import eventually, leads, levada, name
 from support.s3_server import BUCKET, KEY, SECRET, S3Server
+from support.scrub import FAST, fill_until_checkpoint, findings, scrub, scrubber
 from support.tiering import RECORD_BYTES, TIMEOUT_S, Stream, TieredCluster, metric, numbers, payload
 
 MINUTE_S, DAY_S = 60, 86_400
@@ -62,10 +63,10 @@ def test_the_documented_setup_works(s3):
         eventually(lambda: any("/marker-" in key for key in s3.objects("production/")), TIMEOUT_S)
         eventually(lambda: "tiered storage is working" in doctor(node), TIMEOUT_S)
         commands = [line.split()[1:] for line in blocks["sh"].splitlines()]
-        status, findings = (levada(*words, endpoint=node.endpoint, check=False).stdout for words in commands)
+        status, diagnosis = (levada(*words, endpoint=node.endpoint, check=False).stdout for words in commands)
         assert "Objects: 0" in status
         assert re.search(r"s3://levada/production .* ok\n", status)
-        assert "tiered storage is working" in findings
+        assert "tiered storage is working" in diagnosis
 
 
 def test_stored_data_of_partition_format_4_is_readable(s3):
@@ -125,6 +126,40 @@ def test_a_damaged_object_is_named_and_never_skipped(s3, cluster):
     assert metric(node, "damaged_reads_total") >= 5
     s3.put(key, original)
     stream.check(node)
+
+
+def test_a_scrub_uploads_damaged_objects_again_from_local_blocks(s3):
+    with TieredCluster(s3, 3, LEVADA_ENCRYPTION_KEY="ab" * 32, **FAST) as cluster:
+        stream = Stream(cluster.nodes[0])
+        originals = {key: s3.get(key) for key in put_objects(cluster, stream, 2, 1, 1)}
+        corrupt, _, missing = originals
+        s3.put(corrupt, originals[corrupt][:-1] + bytes([originals[corrupt][-1] ^ 1]))
+        s3.delete(missing)
+        (tiered,) = (state["tiered"] for state in scrub(cluster.nodes[1]) if state["tiered"])
+        assert (tiered["repaired"], tiered["scanned_bytes"]) == (2, sum(map(len, originals.values())))
+        assert {key: s3.get(key) for key in originals} == originals
+
+
+@pytest.mark.slow
+def test_a_scrub_names_the_stream_of_a_lost_object(s3):
+    with TieredCluster(s3, LEVADA_PARTITIONS="1", LEVADA_S3_BUILT_IN="true", **FAST) as cluster:
+        (node,) = cluster.nodes
+        stream = Stream(node)
+        (key,) = put_objects(cluster, stream, 1)
+        fill_until_checkpoint(cluster)
+        restart(node, LEVADA_SCRUB_TIERED="false")
+        s3.delete(key)
+        scrub(node)
+        restart(node, LEVADA_SCRUB_TIERED="true")
+        eventually(lambda: scrubber(node, "tiered"))
+        scrub(node, "--skip-tiered")
+        scrub(node, succeeds=False)
+        assert re.search(f"stream 000000000000/us-east-1/events has lost data.*{key}", doctor(node))
+        assert node.stop()
+        node.start()
+        assert [condition for _, condition in eventually(lambda: findings(node, "tiered"))] == ["lost"]
+        stream.kinesis.delete_stream(StreamName=stream.name)
+        eventually(lambda: not findings(node, "tiered"))
 
 
 def test_queues_subscriptions_and_functions_wait_for_a_missing_object(s3, cluster, tmp_path):

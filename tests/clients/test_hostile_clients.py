@@ -147,7 +147,7 @@ def test_many_slow_senders_do_not_hold_up_the_others(unharmed):
 def test_ten_thousand_idle_connections(unharmed):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
-    wanted = min(10_000, hard - 500)
+    wanted = min(10_000, hard // 2 if hard > 10_000 else hard // 4)
     address = ("127.0.0.1", unharmed.http_port)
     idle, refused = [], 0
     try:
@@ -220,7 +220,7 @@ def test_readers_that_never_read(unharmed):
 def test_connections_without_end_leave_room_for_health(victim):
     """All of them have asked something, so that none is closed for its silence. Each costs 25 KiB."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if hard < 13_000:
+    if hard < 19_456:
         pytest.skip("this system lets a process open too few files")
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     ask = b"GET /health/live HTTP/1.1\r\nHost: x\r\n\r\n"

@@ -17,6 +17,7 @@ const BLOCK_UNWRITTEN_BYTES: usize = 256 << 10;
 const BACKLOG_BLOCKS: usize = 1;
 const BLOCK_CACHE_BYTES: usize = 256 << 10;
 const SEGMENT_BYTES: u64 = 1 << 20;
+const OPEN_SEGMENTS: usize = 2;
 
 pub(super) fn open_stores(
     paths: &StorePaths,
@@ -55,6 +56,7 @@ pub(super) fn open_stores(
         } else {
             std::time::Duration::ZERO
         },
+        open_files_max: OPEN_SEGMENTS,
         fatal,
         disk: disk.clone(),
         work: Work::OnCall,

@@ -10,6 +10,7 @@ use serde_json::Value;
 /// sideways. `levada` is the binary of crates/cli.
 const LEVELS: &[(&str, u8)] = &[
     ("levada-types", 0),
+    ("levada-descriptors", 0),
     ("levada-engine", 1),
     ("levada-policy", 1),
     ("levada-media", 1),

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use levada_descriptors::Budget;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -31,7 +32,7 @@ pub(crate) struct Connections {
 
 impl Default for Connections {
     fn default() -> Self {
-        Self::new(CONNECTIONS_MAX, FIRST_LINK_MAX)
+        Self::new(CONNECTIONS_MAX.min(Budget::current().peers), FIRST_LINK_MAX)
     }
 }
 

@@ -14,9 +14,8 @@ use std::time::Instant;
 use tokio::task::AbortHandle;
 
 use crate::limits::{
-    CONNECTION_ANSWERS_BYTES_MAX, CONNECTION_BODIES_BYTES_MAX, CONNECTIONS_MAX,
-    CONNECTIONS_PER_ADDRESS_MAX, FIRST_BYTE_SECS_MAX, HEAD_READ_SECS_MAX, IDLE_SECS_MAX,
-    WRITE_STALL_SECS_MAX,
+    CONNECTION_ANSWERS_BYTES_MAX, CONNECTION_BODIES_BYTES_MAX, FIRST_BYTE_SECS_MAX,
+    HEAD_READ_SECS_MAX, IDLE_SECS_MAX, WRITE_STALL_SECS_MAX, connections_per_address,
 };
 use crate::places::payer;
 use levada_host::quotas::ConnectionPermit;
@@ -224,10 +223,10 @@ impl Connections {
     }
 
     /// Whether one more from there is within the bounds.
-    pub(crate) fn has_room(&self, from: IpAddr) -> bool {
+    pub(crate) fn has_room(&self, from: IpAddr, total_max: usize) -> bool {
         let table = self.lock();
         let own = table.by_address.get(&payer(from)).copied().unwrap_or(0);
-        table.open.len() < CONNECTIONS_MAX && own < CONNECTIONS_PER_ADDRESS_MAX
+        table.open.len() < total_max && own < connections_per_address(total_max)
     }
 
     /// A new connection. It is in the table until [`Self::leave`].
@@ -359,16 +358,16 @@ mod tests {
         let connections = Connections::new();
         let (one, other) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
         let mut open = Vec::new();
-        while connections.has_room(one) {
+        while connections.has_room(one, 100) {
             open.push(connections.enter(one, Terms::default()).0);
         }
-        assert_eq!(open.len(), CONNECTIONS_PER_ADDRESS_MAX);
-        while connections.has_room(other) {
+        assert_eq!(open.len(), 75);
+        while connections.has_room(other, 100) {
             open.push(connections.enter(other, Terms::default()).0);
         }
-        assert_eq!(connections.len(), CONNECTIONS_MAX);
+        assert_eq!(connections.len(), 100);
         open.into_iter().for_each(|key| connections.leave(key));
-        assert!(connections.has_room(one) && connections.lock().by_address.is_empty());
+        assert!(connections.has_room(one, 100) && connections.lock().by_address.is_empty());
     }
 
     #[test]

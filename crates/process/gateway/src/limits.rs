@@ -2,15 +2,23 @@
 
 use std::time::Duration;
 
+use levada_descriptors::Budget;
 pub use levada_host::limits::*;
 
 /// Connections that are open at one time. One more is asked what it wants, and served if that is the node's health. An idle one
 /// that has been used was measured to cost 25 KiB (hyper's buffers and room for a request), so all of them 400 MiB.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
+/// The limit of client connections. It is below [`CONNECTIONS_MAX`] if the process may open too few files.
+pub fn connections_max() -> usize {
+    Budget::current().clients.min(CONNECTIONS_MAX)
+}
+
 /// Connections of them that one address may have: three quarters. All clients on a laptop are one address, and so are those
 /// behind a balancer.
-pub const CONNECTIONS_PER_ADDRESS_MAX: usize = CONNECTIONS_MAX / 4 * 3;
+pub(crate) const fn connections_per_address(total: usize) -> usize {
+    total * 3 / 4
+}
 
 /// Connections beyond these bounds that are open at one time for what may ask for the node's health. When there are as many, the
 /// oldest one of the address that has the most ends.

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioTimer;
 use hyper_util::server::conn::auto;
+use levada_descriptors::{Budget, check_socket};
 use levada_types::boxed;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -27,6 +28,7 @@ use crate::front::Gateway;
 use crate::limits::{
     ACCEPT_PAUSE, H2_HEAD_BYTES_MAX, H2_STREAMS_MAX, HANDSHAKE_MAX, HANDSHAKES_MAX, HEAD_BYTES_MAX,
     HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX, REFUSALS_LOG_PERIOD, SWEEP_PERIOD,
+    connections_max,
 };
 use crate::places::{Place, Places};
 use crate::streams::Streams;
@@ -160,6 +162,11 @@ impl Listening {
 async fn accept(listener: TcpListener, port: Arc<Port>, tls: Option<Arc<Tls>>) {
     loop {
         match listener.accept().await {
+            Ok((stream, _)) if check_socket(&stream).is_err() => {
+                drop(stream);
+                port.gateway.metrics().connection_refused();
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
             Ok((stream, peer)) => port.admit(stream, peer, tls.as_ref()),
             // The peer gave up while it waited; the next one need not suffer.
             Err(e)
@@ -189,7 +196,9 @@ async fn sweep(port: Arc<Port>) {
             warn!(
                 refused = refused - told,
                 open = port.connections.len(),
-                "connections were refused: the total or per-address connection limit was reached"
+                limit = connections_max(),
+                open_files_limit = Budget::current().limit,
+                "connections were refused: the total or per-address connection limit was reached, which depends on the limit on open files"
             );
             (told, told_at) = (refused, Some(Instant::now()));
         }
@@ -203,13 +212,13 @@ impl Port {
             connections: Connections::new(),
             draining: AtomicBool::new(false),
             handshakes: Places::new(HANDSHAKES_MAX),
-            for_health: Places::new(HEALTH_CONNECTIONS_MAX),
+            for_health: Places::new(HEALTH_CONNECTIONS_MAX.min(Budget::current().health_checks)),
             http: http_builder(),
         })
     }
 
     fn admit(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, tls: Option<&Arc<Tls>>) {
-        let has_room = self.connections.has_room(peer.ip());
+        let has_room = self.connections.has_room(peer.ip(), connections_max());
         let for_health = (!has_room).then(|| self.for_health.take_from_oldest(peer.ip()));
         let handshake = tls.map(|tls| {
             let handshake = self.handshakes.take(peer.ip());

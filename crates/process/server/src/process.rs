@@ -3,6 +3,8 @@
 use std::fs;
 use std::sync::LazyLock;
 
+use levada_descriptors::Budget;
+use levada_gateway::limits::{CONNECTIONS_MAX, connections_max};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 /// Figures of the process.
@@ -95,6 +97,14 @@ pub(crate) fn raise_file_limit() {
     }
     if let Err(e) = setrlimit(Resource::Nofile, limit) {
         tracing::warn!(error = %e, "failed to raise the open file limit");
+    }
+    let open_files = Budget::current().limit;
+    if connections_max() < CONNECTIONS_MAX {
+        tracing::info!(
+            open_files,
+            connections = connections_max(),
+            "the limit on open files reduces the limit on client connections; raise it with LimitNOFILE or `ulimit -n`"
+        );
     }
 }
 

@@ -358,6 +358,13 @@ impl Index {
         }
     }
 
+    /// Whether this is still the place of its block.
+    pub(super) fn is_at(&self, place: &Place) -> bool {
+        let block = self.blocks.get(&place.header.id);
+        let current = block.and_then(|block| block.place.as_ref());
+        current.is_some_and(|current| current.header.sequence == place.header.sequence)
+    }
+
     /// Keeps a block that was read from disk.
     pub(super) fn cache(&mut self, id: BlockId, put: u64, records: BlockRecords, budget: usize) {
         if let Some(block) = self.blocks.get_mut(&id)

@@ -16,6 +16,7 @@ mod block;
 mod format;
 mod index;
 mod linked;
+mod open_files;
 mod readers;
 mod scan;
 mod scrub;
@@ -34,6 +35,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
+use levada_descriptors::Budget;
 use levada_types::PartitionId;
 
 pub use block::{BlockId, BlockRecords};
@@ -48,6 +50,7 @@ use crate::log::Origin;
 use crate::seal::Seal;
 use index::{Found, Index};
 use linked::EntryCache;
+use open_files::OpenFiles;
 use writer::Writer;
 
 /// A block on disk. Rewriting blocks in this order empties one segment after another.
@@ -108,6 +111,8 @@ pub struct BlockOptions {
     /// How long a segment is sparse before its last blocks are copied out of it. Every segment of a backlog that is
     /// consumed, or that expires, is sparse shortly before it is empty.
     pub copy_delay: Duration,
+    /// Segment files that stay open for reading.
+    pub open_files_max: usize,
     /// What to do when a write or a sync has failed.
     pub fatal: FatalHook,
     /// The disk that holds the files.
@@ -137,6 +142,7 @@ impl Default for BlockOptions {
             cache_bytes: 128 << 20,
             segment_bytes: 64 << 20,
             copy_delay: Duration::from_secs(30),
+            open_files_max: Budget::current().cached_files,
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
             work: Work::OnThreads,
@@ -161,6 +167,7 @@ struct Shared {
     work: Condvar,
     stats: BlockStats,
     decrypted: EntryCache,
+    open_files: Arc<OpenFiles>,
 }
 
 impl Shared {
@@ -182,8 +189,8 @@ impl Shared {
 impl BlockStore {
     /// Opens the blocks in `dir`, which must exist, and finds what is in its segments.
     pub fn open(dir: &Path, options: BlockOptions) -> io::Result<Self> {
-        let (index, damaged) =
-            scan::scan(dir, &*options.disk, options.seal.as_deref(), options.work)?;
+        let open_files = OpenFiles::new(options.disk.clone(), options.open_files_max);
+        let (index, damaged) = scan::scan(dir, &open_files, options.seal.as_deref(), options.work)?;
         let shared = Arc::new(Shared {
             dir: dir.to_owned(),
             options,
@@ -191,6 +198,7 @@ impl BlockStore {
             work: Condvar::new(),
             stats: BlockStats::default(),
             decrypted: EntryCache::default(),
+            open_files,
         });
         shared
             .stats
@@ -346,35 +354,44 @@ impl BlockStore {
     /// All records of a block. Blocks the thread while it is read, if it is not in memory; callers who ask meanwhile
     /// share that read.
     pub fn read_block(&self, id: BlockId) -> Result<BlockRecords, BlockError> {
+        loop {
+            if let Some(records) = self.try_read_block(id)? {
+                return Ok(records);
+            }
+        }
+    }
+
+    /// Returns `None` if the block was moved or dropped during the read, which then says nothing about its bytes.
+    fn try_read_block(&self, id: BlockId) -> Result<Option<BlockRecords>, BlockError> {
         let found = self.shared.index().find(id);
         let (put, place, turn) = match found {
             Found::Missing => return Err(BlockError::Missing(id)),
             Found::Resident(records) => {
                 self.shared.stats.count_hit();
-                return Ok(records);
+                return Ok(Some(records));
             }
             Found::OnDisk { put, place, turn } => (put, place, turn),
         };
         let _turn = turn.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(records) = self.resident_block(id) {
-            return Ok(records);
+            return Ok(Some(records));
         }
-        let records = scan::read_block(
-            id,
-            &place,
-            self.shared.options.seal.as_deref(),
-            &self.shared.decrypted,
-        )
-        .inspect_err(|e| {
-            if matches!(e, BlockError::Corrupt { .. }) {
-                self.shared.stats.count_corrupt();
+        let (seal, decrypted) = (self.shared.options.seal.as_deref(), &self.shared.decrypted);
+        let records = match scan::read_block(id, &place, seal, decrypted) {
+            Ok(records) => records,
+            Err(_) if !self.shared.index().is_at(&place) => return Ok(None),
+            Err(error) => {
+                if matches!(error, BlockError::Corrupt { .. }) {
+                    self.shared.stats.count_corrupt();
+                }
+                return Err(error);
             }
-        })?;
+        };
         self.shared.stats.count_miss();
         let mut index = self.shared.index();
         index.cache(id, put, records.clone(), self.shared.options.cache_bytes);
         self.shared.release(index);
-        Ok(records)
+        Ok(Some(records))
     }
 
     /// Keeps blocks readable until the guard is dropped, even if they are dropped meanwhile. Blocks that

@@ -12,10 +12,10 @@ use std::sync::Arc;
 use super::format::{ALIGNMENT, HEADER_LEN, Header, LINK_LEN, decode_payload};
 use super::index::Index;
 use super::linked::{self, EntryCache};
+use super::open_files::OpenFiles;
 use super::segment::{Place, Segment, SegmentFile};
 use super::{BlockError, BlockId, BlockRecords};
 use crate::Work;
-use crate::disk::Disk;
 use crate::seal::Seal;
 
 /// Bytes read at once while looking for the next block behind a damaged header.
@@ -58,11 +58,11 @@ struct Scanned {
 /// Finds the blocks of a directory, and counts the damaged places that it had to skip.
 pub(super) fn scan(
     dir: &Path,
-    disk: &dyn Disk,
+    open_files: &Arc<OpenFiles>,
     seal: Option<&Seal>,
     work: Work,
 ) -> io::Result<(Index, u64)> {
-    let mut segments = open_segments(dir, disk)?;
+    let mut segments = open_segments(dir, open_files)?;
     match work {
         Work::OnThreads => scan_side_by_side(&mut segments)?,
         Work::OnCall => segments.iter_mut().try_for_each(scan_segment)?,
@@ -97,9 +97,7 @@ pub(super) fn scan(
         index.next_sequence = index.next_sequence.max(newest + 1);
         let intact = match copies.len() {
             0 | 1 => None,
-            _ => copies
-                .iter()
-                .rposition(|place| read_block(id, place, seal, &EntryCache::default()).is_ok()),
+            _ => newest_intact(id, &copies, seal)?,
         };
         let chosen = intact.unwrap_or(copies.len() - 1);
         index.add_found(copies.swap_remove(chosen));
@@ -107,7 +105,20 @@ pub(super) fn scan(
     Ok((index, damaged))
 }
 
-fn open_segments(dir: &Path, disk: &dyn Disk) -> io::Result<Vec<Scanned>> {
+fn newest_intact(id: BlockId, copies: &[Place], seal: Option<&Seal>) -> io::Result<Option<usize>> {
+    for (n, place) in copies.iter().enumerate().rev() {
+        match read_block(id, place, seal, &EntryCache::default()) {
+            Ok(_) => return Ok(Some(n)),
+            Err(BlockError::Io { source, .. }) if levada_descriptors::is_exhausted(&source) => {
+                return Err(source);
+            }
+            Err(_) => {}
+        }
+    }
+    Ok(None)
+}
+
+fn open_segments(dir: &Path, open_files: &Arc<OpenFiles>) -> io::Result<Vec<Scanned>> {
     let mut segments = Vec::new();
     for entry in std::fs::read_dir(dir)? {
         let path: PathBuf = entry?.path();
@@ -119,16 +130,16 @@ fn open_segments(dir: &Path, disk: &dyn Disk) -> io::Result<Vec<Scanned>> {
             tracing::warn!(path = %path.display(), "ignoring a file that is not a segment file");
             continue;
         };
-        let file = disk.open(&path, false)?;
+        let file = Arc::new(SegmentFile {
+            path,
+            salt,
+            is_log,
+            open_files: open_files.clone(),
+        });
         segments.push(Scanned {
             number,
-            size: file.size()?,
-            file: Arc::new(SegmentFile {
-                path,
-                salt,
-                is_log,
-                file,
-            }),
+            size: file.with(|file| file.size())?,
+            file,
             places: Vec::new(),
             damaged: 0,
         });
@@ -158,7 +169,7 @@ fn scan_segment(segment: &mut Scanned) -> io::Result<()> {
     let mut offset = 0;
     let mut bytes = [0; HEADER_LEN + LINK_LEN];
     while offset < size && !file.is_log {
-        let read = file.file.read_at(&mut bytes, offset)?;
+        let read = file.with(|file| file.read_at(&mut bytes, offset))?;
         match Header::decode(&bytes[..read], file.salt).filter(|h| fits(h, offset, size)) {
             Some(header) => {
                 segment.places.push(Place {
@@ -193,7 +204,7 @@ fn fits(header: &Header, offset: u64, size: u64) -> bool {
 fn next_header(file: &SegmentFile, mut offset: u64, size: u64) -> io::Result<u64> {
     let mut bytes = vec![0; RESYNC_BYTES];
     while offset < size {
-        let read = file.file.read_at(&mut bytes, offset)?;
+        let read = file.with(|file| file.read_at(&mut bytes, offset))?;
         if read == 0 {
             break;
         }

@@ -10,6 +10,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::block::BlockId;
 use super::format::Header;
+use super::open_files::OpenFiles;
 use crate::disk::DiskFile;
 
 /// A block on disk.
@@ -33,23 +34,37 @@ impl Place {
     }
 }
 
-/// An open segment file. It stays readable after it was deleted.
+/// A segment file, which is opened on demand. It can be truncated or deleted as soon as its blocks have moved.
 pub(super) struct SegmentFile {
     pub(super) path: PathBuf,
     pub(super) salt: u64,
     /// Whether it is a hard link to a file of the Raft log. It then holds only payloads.
     pub(super) is_log: bool,
-    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) open_files: Arc<OpenFiles>,
+}
+
+impl Drop for SegmentFile {
+    fn drop(&mut self) {
+        self.open_files.close(&self.path);
+    }
 }
 
 impl SegmentFile {
+    /// Calls `read` with an open handle.
+    pub(super) fn with<T>(
+        &self,
+        read: impl FnOnce(&dyn DiskFile) -> io::Result<T>,
+    ) -> io::Result<T> {
+        self.open_files.with(&self.path, read)
+    }
+
     /// Returns fewer than `len` bytes at the end of the file.
     pub(super) fn read(&self, offset: u64, len: usize) -> io::Result<Bytes> {
         // Not `vec![0; n]`: for that size the allocator returns the pages to the kernel to have them zeroed, and the page
         // faults cost more than the read.
         let mut bytes = BytesMut::with_capacity(len);
         bytes.put_bytes(0, len);
-        let read = self.file.read_at(&mut bytes, offset)?;
+        let read = self.with(|file| file.read_at(&mut bytes, offset))?;
         bytes.truncate(read);
         Ok(bytes.freeze())
     }

@@ -4,9 +4,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
+
+use levada_descriptors::Budget;
 
 use super::index::Found;
 use super::linked::EntryCache;
+use super::open_files::OpenFiles;
 use super::{BlockId, scan};
 use crate::Work;
 use crate::disk::RealDisk;
@@ -23,7 +27,8 @@ pub struct VerifiedBlocks {
 
 /// Reads and checks all blocks of a directory. Blocks the thread for as long as reading every file takes.
 pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
-    let (mut index, _) = scan::scan(dir, &RealDisk, seal, Work::OnThreads)?;
+    let open_files = OpenFiles::new(Arc::new(RealDisk), Budget::current().cached_files);
+    let (mut index, _) = scan::scan(dir, &open_files, seal, Work::OnThreads)?;
     let mut verified = VerifiedBlocks::default();
     let ids: Vec<BlockId> = index
         .partitions()

@@ -19,7 +19,7 @@ use super::index::{SyncRequest, ToWrite};
 use super::readers::Readers;
 use super::segment::{Place, Segment, SegmentFile};
 use super::{Index, Shared, scan};
-use crate::disk::sync_dir;
+use crate::disk::{DiskFile, sync_dir};
 
 /// Bytes of one write.
 const WRITE_BYTES: usize = 1 << 20;
@@ -42,7 +42,7 @@ pub(super) struct Writer {
     waiting: Vec<SyncRequest>,
     current: Option<Current>,
     /// Segments with bytes that are not synced.
-    dirty: BTreeMap<u64, Arc<SegmentFile>>,
+    dirty: BTreeMap<u64, Arc<dyn DiskFile>>,
     unsynced_bytes: u64,
     /// Of blocks, wherever they are.
     readers: Readers,
@@ -55,9 +55,12 @@ pub(super) struct Writer {
 }
 
 /// The segment that is being written.
+#[derive(Clone)]
 struct Current {
     number: u64,
     file: Arc<SegmentFile>,
+    /// Stays open until the sync, which must report the errors of its writes.
+    handle: Arc<dyn DiskFile>,
     offset: u64,
 }
 
@@ -242,7 +245,12 @@ impl Writer {
         if blocks.is_empty() {
             return Ok(());
         }
-        let (number, file, begin) = self.segment()?;
+        let Current {
+            number,
+            file,
+            handle,
+            offset: begin,
+        } = self.segment()?;
         let first_sequence = {
             let mut index = self.shared.index();
             let first = index.next_sequence;
@@ -270,11 +278,11 @@ impl Writer {
                 linked: form.linked,
             });
         }
-        file.file.write_at(&self.buffer, begin)?;
+        handle.write_at(&self.buffer, begin)?;
         let written = self.buffer.len() as u64;
         // A block of unusual size must not leave the buffer large for ever.
         self.buffer.shrink_to(2 * WRITE_BYTES);
-        self.dirty.insert(number, file);
+        self.dirty.insert(number, handle);
         self.unsynced_bytes += written;
         let end = begin + written;
         let full = end >= self.shared.options.segment_bytes;
@@ -322,40 +330,42 @@ impl Writer {
 
     /// The segment to write to, and the offset in it. After a start it is a new one, as the end of an old one may be
     /// torn.
-    fn segment(&mut self) -> io::Result<(u64, Arc<SegmentFile>, u64)> {
+    fn segment(&mut self) -> io::Result<Current> {
         if let Some(current) = &self.current {
-            return Ok((current.number, current.file.clone(), current.offset));
+            return Ok(current.clone());
         }
+        levada_descriptors::wait_until_available();
         let number = self.next_segment;
         self.next_segment += 1;
         let salt = rand::random();
         let path = self.shared.dir.join(scan::file_name(number, salt, false));
-        let file = self.shared.options.disk.create(&path)?;
+        let handle = self.shared.options.disk.create(&path)?;
         sync_dir(&self.shared.dir)?;
         let file = Arc::new(SegmentFile {
             path,
             salt,
             is_log: false,
-            file,
+            open_files: self.shared.open_files.clone(),
         });
         self.shared
             .index()
             .add_segment(number, Segment::new(file.clone(), 0, false));
-        self.current = Some(Current {
+        let current = Current {
             number,
-            file: file.clone(),
+            file,
+            handle,
             offset: 0,
-        });
-        Ok((number, file, 0))
+        };
+        Ok(self.current.insert(current).clone())
     }
 
     fn sync_dirty(&mut self) -> io::Result<()> {
         let reads = self.shared.stats.misses.load(Relaxed);
         let is_read = self.file_readers.are_behind(self.unsynced_bytes, reads);
         for (_, file) in std::mem::take(&mut self.dirty) {
-            file.file.sync()?;
+            file.sync()?;
             if !is_read {
-                file.file.uncache();
+                file.uncache();
             }
             self.shared.stats.syncs.fetch_add(1, Relaxed);
         }

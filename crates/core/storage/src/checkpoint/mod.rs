@@ -257,6 +257,7 @@ impl CheckpointStore {
     ) -> Result<SaveReport, CheckpointError> {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         let rows = self.stored(partition, rows);
+        levada_descriptors::wait_until_available();
         self.guard(|db| {
             let trees = open_trees(db, partition)?;
             let ages = [self.age(&trees[0])?, self.age(&trees[1])?];
@@ -365,6 +366,7 @@ impl CheckpointStore {
     /// Removes both generations of a partition.
     pub fn remove(&self, partition: PartitionId) -> Result<(), CheckpointError> {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        levada_descriptors::wait_until_available();
         self.guard(|db| {
             for generation in GENERATIONS {
                 db.drop_tree(tree_name(partition, generation))?;

@@ -66,6 +66,8 @@ impl FileSystem for EngineDisk {
 
     fn create<P: AsRef<Path>>(&self, path: P) -> io::Result<EngineFile> {
         let path = path.as_ref();
+        // raft-engine opens the directory next, and panics if that fails.
+        levada_descriptors::wait_until_available();
         Ok(self.wrap(self.disk.create(path)?, path, true))
     }
 

@@ -10,7 +10,7 @@ use rustls::pki_types::{CertificateDer, InvalidDnsNameError, PrivateKeyDer, Serv
 use rustls::{ClientConfig, RootCertStore};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -292,7 +292,7 @@ async fn race(addresses: Vec<SocketAddr>) -> Result<TcpStream, Option<(SocketAdd
     let mut failed = None;
     loop {
         if let Some(address) = waiting.next() {
-            tries.spawn(async move { (address, TcpStream::connect(address).await) });
+            tries.spawn(async move { (address, open_socket(address).await) });
         }
         let has_more = waiting.len() > 0;
         tokio::select! {
@@ -305,6 +305,15 @@ async fn race(addresses: Vec<SocketAddr>) -> Result<TcpStream, Option<(SocketAdd
             () = tokio::time::sleep(ADDRESS_HEAD_START), if has_more => {}
         }
     }
+}
+
+async fn open_socket(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    levada_descriptors::check_socket(&socket)?;
+    socket.connect(address).await
 }
 
 async fn handshake_http1(
@@ -354,14 +363,12 @@ fn handshake_failed(call: &Call<'_>, error: hyper::Error) -> ConnectError {
 mod tests {
     use std::time::Duration;
 
-    use bytes::Bytes;
-    use http::{HeaderMap, Method};
-    use tokio::net::TcpSocket;
-
     use super::*;
     use crate::client::{Endpoint, Version};
     use crate::guard::Origin;
     use crate::sockets::Standing;
+    use bytes::Bytes;
+    use http::{HeaderMap, Method};
 
     /// An address whose backlog is full: new connections are neither accepted nor refused.
     async fn full() -> (SocketAddr, Vec<TcpStream>, tokio::net::TcpListener) {

@@ -78,9 +78,10 @@ impl Writer {
             }
             return Ok(None);
         }
+        levada_descriptors::wait_until_available();
         sync_dir(&shared.dir)?;
         let file = Arc::new(SegmentFile {
-            file: disk.open(&path, false)?,
+            open_files: shared.open_files.clone(),
             path,
             salt: log.id,
             is_log: true,

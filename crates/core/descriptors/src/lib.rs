@@ -1,0 +1,143 @@
+//! Divides the process's file descriptors, so that connections cannot take those that storage needs.
+//!
+//! raft-engine and sled cannot continue after a failed `open`. Three mechanisms prevent that failure: each listener has a
+//! [`Budget`], [`check_socket`] keeps the last descriptors free of sockets, and storage calls [`wait_until_available`]
+//! before it creates a file.
+
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
+
+/// Data files that a node keeps open for reading. Each has up to 64 MiB.
+pub const CACHED_FILES_MAX: usize = 512;
+/// Descriptors that are not given to clients: for storage, peers, deliveries and health checks, each at its own limit.
+pub const RESERVE_MAX: usize = 3_072;
+/// Descriptors for the Raft log, the checkpoints, the listeners and the runtime.
+const FIXED_FILES: usize = 64;
+/// The files that one storage operation has open at the same time.
+const OPERATION_FILES: usize = 4;
+/// How long storage waits for descriptors. After that, the operation fails, and the restart releases them.
+const WAIT_MAX: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The shares of a limit on open files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budget {
+    /// The limit of the process.
+    pub limit: usize,
+    /// Connections of clients.
+    pub clients: usize,
+    /// Connections above that limit, which serve only health checks.
+    pub health_checks: usize,
+    /// Connections to the peer port.
+    pub peers: usize,
+    /// Data files that stay open for reading.
+    pub cached_files: usize,
+}
+
+impl Budget {
+    /// The budget for the current soft limit, which an operator can change at any time.
+    pub fn current() -> Self {
+        let limit = getrlimit(Resource::Nofile).current;
+        Self::of(limit.map_or(usize::MAX, |n| n.try_into().unwrap_or(usize::MAX)))
+    }
+
+    fn of(limit: usize) -> Self {
+        let reserve = (limit / 2 + FIXED_FILES).min(RESERVE_MAX);
+        Self {
+            limit,
+            clients: limit.saturating_sub(reserve).max(limit / 8),
+            health_checks: (limit / 16).max(1),
+            peers: (limit / 8).max(16),
+            cached_files: (limit / 16).clamp(1, CACHED_FILES_MAX),
+        }
+    }
+
+    /// The lowest descriptor that a socket must not have.
+    fn socket_ceiling(self) -> usize {
+        self.limit - (self.cached_files + FIXED_FILES).min(self.limit / 6)
+    }
+}
+
+/// Whether the process or the system has no free descriptor.
+pub fn is_exhausted(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
+}
+
+/// Checks a new socket. The kernel assigns the lowest free descriptor, so a high one shows that all lower ones are in use.
+///
+/// # Errors
+/// If the socket has a descriptor that is reserved for storage. The caller must close it.
+pub fn check_socket(socket: &impl AsRawFd) -> io::Result<()> {
+    let budget = Budget::current();
+    if usize::try_from(socket.as_raw_fd()).is_ok_and(|n| n < budget.socket_ceiling()) {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "the node is close to its limit of {} open files; raise it with LimitNOFILE or `ulimit -n`",
+        budget.limit
+    )))
+}
+
+/// Checks that a storage operation can open its files.
+///
+/// # Errors
+/// The system's error, if there are too few free descriptors.
+pub fn check_available() -> io::Result<()> {
+    let files = (0..OPERATION_FILES).map(|_| File::open("/dev/null"));
+    match files.collect::<io::Result<Vec<_>>>() {
+        Err(error) if is_exhausted(&error) => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Blocks the thread until [`check_available`] succeeds, or for two minutes.
+pub fn wait_until_available() {
+    let Err(error) = check_available() else {
+        return;
+    };
+    tracing::error!(
+        %error,
+        limit = Budget::current().limit,
+        "storage is waiting for a free file descriptor; raise the limit on open files with LimitNOFILE or `ulimit -n`"
+    );
+    for _ in 0..WAIT_MAX.as_millis() / POLL_INTERVAL.as_millis() {
+        std::thread::sleep(POLL_INTERVAL);
+        if check_available().is_ok() {
+            tracing::info!("file descriptors are available again");
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_at_their_limits_stay_below_the_ceiling() {
+        for limit in (512..70_000).chain([usize::MAX]) {
+            let budget = Budget::of(limit);
+            // The listeners have fixed limits as well.
+            let sockets = budget.clients + budget.health_checks.min(64) + budget.peers.min(1_024);
+            let files = budget.cached_files + FIXED_FILES;
+            assert!(sockets + files <= budget.socket_ceiling(), "{budget:?}");
+        }
+    }
+
+    #[test]
+    fn a_very_low_limit_admits_a_client() {
+        for limit in 32..512 {
+            let budget = Budget::of(limit);
+            assert!(budget.clients >= 4, "{budget:?}");
+            assert!(limit - budget.socket_ceiling() > OPERATION_FILES);
+        }
+    }
+}

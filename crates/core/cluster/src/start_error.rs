@@ -18,7 +18,10 @@ pub enum StartError {
         /// What the system said.
         error: std::io::Error,
     },
-    /// What the disk holds cannot be read.
+    /// The stores cannot be opened, for a reason other than damage.
+    #[error("{0}. The stored data was left in place; correct the cause and start the node again")]
+    Storage(String),
+    /// Stored data has failed validation. A member of a cluster replaces its data.
     #[error(
         "{0}. In a cluster, move the data directory aside and restart: the node rejoins as a new member and replicates its data from the other nodes. Restore a single node from a backup"
     )]

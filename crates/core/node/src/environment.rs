@@ -10,8 +10,8 @@ use levada_router::AskSpace;
 use levada_router::tier::TierOptions;
 use levada_rpc::{PeerOptions, Transport};
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore, MasterKeys, Seal,
-    Space,
+    BlockOptions, BlockStore, CheckpointError, CheckpointStore, DataDir, LogOpenError, LogOptions,
+    LogStore, MasterKeys, Seal, Space,
 };
 
 use crate::start_phase::StartPhase;
@@ -115,8 +115,9 @@ impl Environment {
 
 fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartError> {
     let seal = || paths.seal.clone();
+    let is_damaged_log = |error: &_| matches!(error, LogOpenError::Damaged { .. });
     Ok(Stores {
-        log: open_when_free(&paths.log, |path| {
+        log: open_when_free(&paths.log, is_damaged_log, |path| {
             LogStore::open(
                 path,
                 LogOptions {
@@ -125,13 +126,23 @@ fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartE
                 },
             )
         })?,
-        blocks: open_when_free(&paths.blocks, |path| {
-            BlockStore::open(path, BlockOptions::sealed_with(seal()))
-        })?,
-        checkpoints: open_when_free(&paths.checkpoints, |path| {
+        // Damaged blocks are skipped, and repaired one at a time.
+        blocks: open_when_free(
+            &paths.blocks,
+            |_| false,
+            |path| BlockStore::open(path, BlockOptions::sealed_with(seal())),
+        )?,
+        checkpoints: open_when_free(&paths.checkpoints, CheckpointError::is_damage, |path| {
             CheckpointStore::open_and_reclaim(path).map(|store| store.sealed_with(seal()))
         })?,
     })
+}
+
+pub(crate) fn storage_error(is_damage: bool, message: String) -> StartError {
+    if is_damage {
+        return StartError::Damaged(message);
+    }
+    StartError::Storage(message)
 }
 
 /// Opens a store, and waits while its lock is held. A held lock never counts as damage: a directory must not be set
@@ -139,15 +150,16 @@ fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Stores, StartE
 /// task has ended.
 fn open_when_free<T, E: std::fmt::Display>(
     path: &Path,
+    is_damage: impl Fn(&E) -> bool,
     open: impl Fn(&Path) -> Result<T, E>,
 ) -> Result<Arc<T>, StartError> {
     for _ in 0..LOCK_TRIES_MAX {
         match open(path) {
             Ok(opened) => return Ok(Arc::new(opened)),
             Err(error) => {
-                let error = error.to_string();
-                if !LOCKED.iter().any(|held| error.contains(held)) {
-                    return Err(StartError::Damaged(error));
+                let message = format!("failed to open {}: {error}", path.display());
+                if !LOCKED.iter().any(|held| message.contains(held)) {
+                    return Err(storage_error(is_damage(&error), message));
                 }
             }
         }

@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::background;
-use crate::environment::{Environment, StorePaths, Stores};
+use crate::environment::{Environment, StorePaths, Stores, storage_error};
 use crate::node::{Node, Storage};
 use crate::options::NodeOptions;
 use crate::peer_server::Handler;
@@ -329,9 +329,8 @@ async fn open_node(
 }
 
 fn unreadable(partition: PartitionId, error: &std::io::Error) -> StartError {
-    StartError::Damaged(format!(
-        "failed to read the stored data of {partition}: {error}"
-    ))
+    let message = format!("failed to read the stored data of {partition}: {error}");
+    storage_error(error.kind() == std::io::ErrorKind::InvalidData, message)
 }
 
 async fn open_catalog(replicas: &Replicas) -> Result<Arc<Group>, StartError> {

@@ -23,6 +23,17 @@ pub(crate) fn malformed(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("malformed {what}"))
 }
 
+/// An error of loading a replica. Only damage has the kind `InvalidData`.
+pub(crate) fn load_error(
+    is_damage: bool,
+    error: impl std::error::Error + Send + Sync + 'static,
+) -> io::Error {
+    if is_damage {
+        return io::Error::new(io::ErrorKind::InvalidData, error);
+    }
+    io::Error::other(error)
+}
+
 pub(crate) fn decode<M: prost::Message + Default>(bytes: Bytes, what: &str) -> io::Result<M> {
     M::decode(bytes)
         .map_err(|e| io::Error::new(io::ErrorKind::InvalidData, format!("malformed {what}: {e}")))

@@ -10,7 +10,9 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
-use levada_engine::{BlockRef, Effects, LINKED_BLOCKS_FORMAT, Partition, read_proposal};
+use levada_engine::{
+    BlockRef, Effects, LINKED_BLOCKS_FORMAT, Partition, RestoreError, read_proposal,
+};
 use levada_storage::blocks::{BlockId, BlockStore, PinGuard};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
 use levada_storage::log::LogStore;
@@ -88,12 +90,15 @@ impl Applied {
         // sled can silently open with an older state, so this fails if entries are missing between checkpoint and log.
         let found = checkpoints
             .load_reaching(id, log.floor(id))
-            .map_err(io::Error::other)?;
+            .map_err(|error| codec::load_error(error.is_damage(), error))?;
         if let Some(checkpoint) = found {
             let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
             state.last = meta.last.as_ref().map(codec::log_id_from);
             state.membership = codec::stored_from(meta.membership)?;
-            state.partition = Partition::restore(id, checkpoint.rows).map_err(io::Error::other)?;
+            state.partition = Partition::restore(id, checkpoint.rows).map_err(|error| {
+                let is_newer = matches!(error, RestoreError::Format | RestoreError::Newer(_));
+                codec::load_error(!is_newer, error)
+            })?;
             state.clock.observe(state.partition.last_applied_at());
         }
         let live = state

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use levada_rpc::Peers;
 use levada_storage::blocks::BlockStore;
 use levada_storage::checkpoint::CheckpointStore;
+use levada_storage::is_system_error;
 use levada_storage::log::LogStore;
 use levada_types::{NodeId, PartitionId, boxed};
 use openraft::Raft;
@@ -136,7 +137,7 @@ impl Replicas {
             Machine::new(applied.clone()),
         )
         .await
-        .map_err(io::Error::other)?;
+        .map_err(|error| crate::codec::load_error(!is_system_error(&error.to_string()), error))?;
         if let Some(must_reach) = must_reach {
             // Nor does it stand for election, although the old entries that it receives again may make it a voter.
             raft.runtime_config().elect(false);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use levada_descriptors::is_exhausted;
 use levada_engine::Location;
 use levada_engine::proto::Record;
 use levada_replica::{Blocking, Group, Started, block_id};
@@ -151,6 +152,10 @@ impl Records {
             let Ok(records) = self.fetch(node, id).await else {
                 continue;
             };
+            if matches!(error, BlockError::Io { source, .. } if is_exhausted(source)) {
+                tracing::warn!(%error, from = %node, "read a data block from a peer's replica");
+                return Some(records);
+            }
             tracing::warn!(%error, from = %node, "repaired a data block from a peer's replica");
             // Under the replica's lock, so that a block that was tiered meanwhile is not stored again.
             group.read(|p| {

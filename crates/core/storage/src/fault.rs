@@ -447,7 +447,7 @@ impl DiskFile for FaultFile {
                 buf[(bit / 8) as usize] ^= 1 << (bit % 8);
                 Ok(read)
             }
-            Some(Fault::ReadError) => Err(io::Error::other("simulated sector read error")),
+            Some(Fault::ReadError) => Err(rustix::io::Errno::IO.into()),
             _ => Ok(read),
         }
     }

@@ -38,6 +38,7 @@ pub mod offline;
 pub mod private;
 pub mod seal;
 pub mod space;
+mod system_error;
 mod work;
 
 pub use blocks::{
@@ -52,4 +53,5 @@ pub use log::{Done, LogEntry, LogOpenError, LogOptions, LogStats, LogStore, NODE
 pub use master::{LocalKey, MasterKey, MasterKeyError, MasterKeys, WrappedKey};
 pub use seal::Seal;
 pub use space::{Space, SpaceWatch};
+pub use system_error::is_system_error;
 pub use work::Work;

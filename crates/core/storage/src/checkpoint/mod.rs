@@ -126,6 +126,14 @@ pub enum CheckpointError {
         /// What sled said.
         reason: String,
     },
+    /// The operating system has reported an error. The stored data may be intact.
+    #[error("failed to access the checkpoints in {path}: {reason}")]
+    System {
+        /// The directory.
+        path: PathBuf,
+        /// The system's error.
+        reason: String,
+    },
     /// The newest checkpoint ends before the log begins.
     #[error(
         "the latest checkpoint of partition {partition} is missing: the stored checkpoint ends at entry {applied_index}, but the Raft log starts at entry {floor}; the partition must be replicated from another node or restored from a backup"
@@ -148,6 +156,21 @@ pub enum CheckpointError {
         /// What is wrong with each generation.
         reason: String,
     },
+}
+
+impl CheckpointError {
+    fn of_sled(path: &Path, reason: String) -> Self {
+        let path = path.to_owned();
+        if crate::is_system_error(&reason) {
+            return Self::System { path, reason };
+        }
+        Self::Unusable { path, reason }
+    }
+
+    /// Whether stored data has failed validation.
+    pub fn is_damage(&self) -> bool {
+        !matches!(self, Self::System { .. })
+    }
 }
 
 /// The checkpoints of all partitions of a node.
@@ -191,10 +214,9 @@ impl CheckpointStore {
             .cache_capacity(SLED_CACHE_BYTES)
             // Saves flush by themselves; an idle node has nothing to flush.
             .flush_every_ms(None);
-        let unusable = |reason| CheckpointError::Unusable {
-            path: dir.to_owned(),
-            reason,
-        };
+        let unusable = |reason| CheckpointError::of_sled(dir, reason);
+        // sled's recovery discards everything after a file that it fails to open.
+        levada_descriptors::check_available().map_err(|e| unusable(e.to_string()))?;
         wait_until_closed(dir).map_err(|e| unusable(e.to_string()))?;
         // When sled recovers, it stores how far its file reaches. That must not be more than is durable.
         let mut files = DirectorySync::new(dir);
@@ -426,10 +448,7 @@ impl CheckpointStore {
 
     /// Calls sled. After an error or a panic the store is closed for good.
     fn guard<T>(&self, call: impl FnOnce(&Db) -> sled::Result<T>) -> Result<T, CheckpointError> {
-        let unusable = |reason| CheckpointError::Unusable {
-            path: self.path.clone(),
-            reason,
-        };
+        let unusable = |reason| CheckpointError::of_sled(&self.path, reason);
         let reason = {
             let db = self.db.read().unwrap_or_else(PoisonError::into_inner);
             let Some(db) = &*db else {

@@ -2,8 +2,8 @@
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use raft_engine::env::{FileSystem, Handle, Permission, WriteExt};
 
@@ -28,6 +28,7 @@ impl EngineDisk {
             path: path.to_owned(),
             writable,
             written: AtomicU64::new(0),
+            read_error: OnceLock::new(),
             rewrite: number.map(|number| (number, self.synced.clone())),
         }
     }
@@ -40,6 +41,8 @@ pub(super) struct EngineFile {
     writable: bool,
     /// The end of the last write.
     written: AtomicU64,
+    /// The first read that failed.
+    read_error: OnceLock<String>,
     /// For a file of the rewrite queue: its number, and where its syncs are recorded.
     rewrite: Option<(u64, Arc<SyncedLength>)>,
 }
@@ -108,6 +111,10 @@ impl FileSystem for EngineDisk {
 
 impl Handle for EngineFile {
     fn truncate(&self, offset: usize) -> io::Result<()> {
+        // raft-engine takes a batch that it fails to read for a torn tail.
+        if let Some(error) = self.read_error.get() {
+            return Err(io::Error::other(error.clone()));
+        }
         // raft-engine cuts off a last batch whose entries are damaged, in any file. In the last file that
         // is a torn tail; in the others, which it opens read-only, it would lose entries silently.
         if !self.writable {
@@ -133,7 +140,8 @@ impl Handle for EngineFile {
 
 impl Read for Cursor {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        let read = self.file.file.read_at(buf, self.offset)?;
+        let read = self.file.file.read_at(buf, self.offset);
+        let read = read.inspect_err(|error| drop(self.file.read_error.set(error.to_string())))?;
         self.offset += read as u64;
         Ok(read)
     }

@@ -22,17 +22,6 @@ pub enum LogOpenError {
         "the path of the Raft log directory {0} is not valid UTF-8; choose a data directory with a UTF-8 path"
     )]
     Path(PathBuf),
-    /// raft-engine gave up in the middle, on a disk that fails or on a state that it holds to be
-    /// impossible.
-    #[error(
-        "failed to read the Raft log in {path} ({reason}); check the disk for errors and free space, then try again. If the error persists, move the data directory aside and restart with an empty one to join as a new node"
-    )]
-    Failed {
-        /// The directory.
-        path: PathBuf,
-        /// What raft-engine said.
-        reason: String,
-    },
     /// What was acknowledged is damaged or gone.
     #[error(
         "the Raft log in {path} is damaged: {reason}. Acknowledged writes may be missing on this node. In a cluster, move the data directory aside and restart with an empty one to replicate from the other nodes; restore a single node from a backup"

@@ -156,7 +156,7 @@ fn open_at_last(path: &Path, disk: &Arc<FaultDisk>, dead: &Arc<AtomicBool>) -> L
     loop {
         match LogStore::open(path, fault_options(disk, dead)) {
             Ok(log) if disk.has_power() => return log,
-            // The power failed while raft-engine made files ahead, which is no error.
+            // The power failed while spare files were filled, which is no error.
             Ok(log) => crash(log, disk),
             Err(e) => {
                 assert!(!disk.has_power(), "{e}");
@@ -232,6 +232,28 @@ fn power_cuts(seed: u64) {
 fn what_is_acknowledged_survives_power_cuts() {
     for seed in seeds(60) {
         power_cuts(seed);
+    }
+}
+
+#[test]
+fn a_failed_read_at_startup_loses_no_entry() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
+    let open = || LogStore::open(dir.path(), fault_options(&disk, &Arc::default()));
+    let log = open().unwrap();
+    for index in 1..=3 {
+        wait(|done| log.append(P0, vec![entry(index, 20_000)], done)).unwrap();
+    }
+    drop(log);
+    for reads in 0.. {
+        disk.arm(Fault::ReadError, reads);
+        let error = open().err();
+        let is_damage = matches!(error, Some(LogOpenError::Damaged { .. }));
+        assert!(!is_damage, "read {reads}: {error:?}");
+        let is_past_the_last_read = disk.disarm();
+        assert_eq!(open().unwrap().bounds(P0), Some((1, 3)), "read {reads}");
+        if is_past_the_last_read {
+            break;
+        }
     }
 }
 

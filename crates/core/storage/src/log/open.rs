@@ -18,6 +18,7 @@ use super::location::LogFiles;
 use super::memory::{Memory, PartitionLog};
 use super::rewrite::SyncedLength;
 use crate::fatal::panic_text;
+use crate::is_system_error;
 
 use super::{
     Front, KEY_END, KEY_FLOOR, LogOptions, LogStats, NO_END, STATE_KEY_OWN, Shared, Slowness,
@@ -62,10 +63,7 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
     let recovered = catch_unwind(AssertUnwindSafe(|| {
         recover_all(dir, config, disk, &options)
     }));
-    let (engine, memory) = recovered.map_err(|panic| LogOpenError::Failed {
-        path: dir.to_owned(),
-        reason: panic_text(&*panic),
-    })??;
+    let (engine, memory) = recovered.map_err(|panic| classify(dir, panic_text(&*panic)))??;
     let stats = LogStats::default();
     stats.disk_bytes.store(
         engine.get_used_size() as u64,
@@ -104,12 +102,12 @@ fn recover_all(
     let mut memory = Memory::new(options.cache_bytes);
     for region in engine.raft_groups() {
         let Some(partition) = region.checked_sub(1).and_then(|p| u32::try_from(p).ok()) else {
-            return Err(damaged(
+            return Err(classify(
                 dir,
                 format!("the Raft log refers to an invalid partition number {region}"),
             ));
         };
-        let log = recover(&engine, region).map_err(|reason| damaged(dir, reason))?;
+        let log = recover(&engine, region).map_err(|reason| classify(dir, reason))?;
         memory.insert(PartitionId(partition), log);
     }
     files::delete_left_over(dir, &*options.disk).map_err(|source| LogOpenError::Io {
@@ -120,17 +118,18 @@ fn recover_all(
 }
 
 fn open_error(dir: &Path, e: raft_engine::Error) -> LogOpenError {
+    use io::ErrorKind::{InvalidData, UnexpectedEof};
     use raft_engine::Error as E;
     let io = |source| LogOpenError::Io {
         path: dir.to_owned(),
         source,
     };
     match e {
-        E::Io(e) if e.kind() == io::ErrorKind::InvalidData => damaged(dir, e.to_string()),
+        E::Io(e) if matches!(e.kind(), InvalidData | UnexpectedEof) => classify(dir, e.to_string()),
         E::Io(e) => io(e),
         // The path is locked, or not a directory.
         E::Other(e) => io(io::Error::other(e)),
-        other => damaged(dir, other.to_string()),
+        other => classify(dir, other.to_string()),
     }
 }
 
@@ -228,9 +227,11 @@ pub(super) fn number(value: &[u8]) -> Option<u64> {
     value.try_into().ok().map(u64::from_le_bytes)
 }
 
-fn damaged(path: &Path, reason: String) -> LogOpenError {
-    LogOpenError::Damaged {
-        path: path.to_owned(),
-        reason,
+fn classify(path: &Path, reason: String) -> LogOpenError {
+    let path = path.to_owned();
+    if is_system_error(&reason) {
+        let source = io::Error::other(reason);
+        return LogOpenError::Io { path, source };
     }
+    LogOpenError::Damaged { path, reason }
 }

@@ -6,6 +6,9 @@
 use std::io;
 use std::path::Path;
 
+/// Below this much free space, a node spends disk writes to reclaim space.
+pub const LOW_SPACE_BYTES: u64 = 1 << 30;
+
 /// Free and total bytes of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {

@@ -71,6 +71,9 @@ impl FileSystem for EngineDisk {
         let path = path.as_ref();
         // raft-engine opens the directory next, and panics if that fails.
         levada_descriptors::wait_until_available();
+        if files::number_of(path, files::APPEND).is_some() {
+            self.files.add(path);
+        }
         Ok(self.wrap(self.disk.create(path)?, path, true))
     }
 
@@ -81,15 +84,19 @@ impl FileSystem for EngineDisk {
     }
 
     fn delete<P: AsRef<Path>>(&self, path: P) -> io::Result<()> {
-        self.disk.delete(path.as_ref())
+        let path = path.as_ref();
+        if files::number_of(path, files::APPEND).is_some() {
+            return self.files.remove(&*self.disk, path);
+        }
+        // At startup, raft-engine deletes the spares, which it takes for its own.
+        if files::number_of(path, files::SPARE).is_some() {
+            return Ok(());
+        }
+        self.disk.delete(path)
     }
 
     fn rename<P: AsRef<Path>>(&self, from: P, to: P) -> io::Result<()> {
         self.disk.rename(from.as_ref(), to.as_ref())
-    }
-
-    fn reuse<P: AsRef<Path>>(&self, from: P, to: P) -> io::Result<()> {
-        self.files.recycle(&*self.disk, from.as_ref(), to.as_ref())
     }
 
     fn new_reader(&self, file: Arc<EngineFile>) -> io::Result<Cursor> {

@@ -1,8 +1,7 @@
 //! The files of the log's append queue, by their numbers.
 //!
-//! raft-engine keeps a file that it has purged under its old name until it needs it for a new one, and gives it
-//! another name only when it is closed. After a kill such files are still there. raft-engine ignores those before
-//! a gap in the numbers and never deletes them, so a node that was killed often would fill its disk.
+//! A purged file can still be there after a power loss, or after version 0.3.0 was killed. raft-engine ignores the files
+//! before a gap in the numbers and never deletes them, so a node that crashed often would fill its disk.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,14 +9,17 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::Disk;
 
-const SUFFIX: &str = ".raftlog";
+/// The suffix of the append queue's files.
+pub(super) const APPEND: &str = ".raftlog";
+/// The suffix of spare files.
+pub(super) const SPARE: &str = ".raftlog.reserved";
 /// The suffix of the rewrite queue's files.
 pub(super) const REWRITE: &str = ".rewrite";
 const NUMBER_LEN: usize = 16;
 
 /// The append queue's files; none if there is no directory.
 pub(super) fn numbered(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
-    with_suffix(dir, SUFFIX)
+    with_suffix(dir, APPEND)
 }
 
 /// The number of a file, if it belongs to the queue with this suffix.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use super::spares::Spares;
 use crate::disk::Disk;
 
 /// Smaller entries are not tracked: reading a block would take too many reads.
@@ -24,19 +25,24 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// The files of the append queue.
-#[derive(Debug, Default)]
 pub(super) struct LogFiles {
     file_bytes: u64,
+    pub(super) spares: Spares,
+    /// The number of files, without the spares.
+    pub(super) count: AtomicU64,
     /// Held while a file is linked or recycled.
     names: Arc<Mutex<()>>,
     last_write: Mutex<Option<(Arc<LogFile>, Range<u64>)>>,
 }
 
 impl LogFiles {
-    pub(super) fn new(file_bytes: u64) -> Self {
+    pub(super) fn new(file_bytes: u64, spares: Spares) -> Self {
         Self {
             file_bytes,
-            ..Self::default()
+            spares,
+            count: AtomicU64::new(0),
+            names: Arc::default(),
+            last_write: Mutex::default(),
         }
     }
 
@@ -61,18 +67,30 @@ impl LogFiles {
         (range.end - range.start == len as u64).then_some((file, range.start))
     }
 
-    /// Renames a purged file so that it can be overwritten. A linked file is replaced with an empty one.
-    pub(super) fn recycle(&self, disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    /// The size of the files, counting each as full.
+    pub(super) fn bytes(&self) -> u64 {
+        self.count.load(Relaxed).saturating_mul(self.file_bytes)
+    }
+
+    /// Counts the next file, and renames a spare to its path if there is one.
+    pub(super) fn add(&self, path: &Path) {
+        self.spares.pop_to(path);
+        self.count.fetch_add(1, Relaxed);
+    }
+
+    /// Removes a purged file. It becomes a spare unless blocks refer to it.
+    pub(super) fn remove(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
         let _names = lock(&self.names);
-        if !is_linked(from)? {
-            return disk.rename(from, to);
+        self.count.fetch_sub(1, Relaxed);
+        if !is_linked(path)? && self.spares.push(path) {
+            return Ok(());
         }
-        disk.delete(from)?;
-        disk.create(to).map(drop)
+        disk.delete(path)
     }
 }
 
-fn is_linked(path: &Path) -> io::Result<bool> {
+/// Whether the log and the block store both have a name for the file.
+pub(crate) fn is_linked(path: &Path) -> io::Result<bool> {
     Ok(std::fs::metadata(path)?.nlink() > 1)
 }
 
@@ -94,7 +112,7 @@ impl LogFile {
         self.payload_bytes.load(Relaxed) * 100 >= len * PAYLOAD_PERCENT_MIN
     }
 
-    /// Creates a hard link. Fails with `NotFound` if the file has been recycled.
+    /// Creates a hard link. Fails with `NotFound` if the file has been purged.
     pub(crate) fn link(&self, disk: &dyn Disk, to: &Path) -> io::Result<()> {
         let _names = lock(&self.names);
         disk.link(&self.path, to)?;

@@ -23,6 +23,7 @@ mod memory;
 mod open;
 mod pace;
 mod rewrite;
+mod spares;
 mod stats;
 mod tail;
 mod threads;
@@ -123,8 +124,8 @@ pub struct LogOptions {
     pub file_bytes: u64,
     /// Bytes of log from which files are recycled as soon as nothing in them is needed.
     pub purge_threshold_bytes: u64,
-    /// Bytes of log files to write full of zeros at first start, so that syncs needn't wait for the file
-    /// system to find room. Zero to let the log warm up by itself.
+    /// Bytes of spare files to fill with zeros at startup, so that syncs do not wait for the file system to allocate
+    /// space. Ignored if disk space is low.
     pub prefill_bytes: u64,
     /// Bytes of the newest entries that stay in memory, all partitions together.
     pub cache_bytes: usize,
@@ -155,7 +156,7 @@ impl Default for LogOptions {
             // More than checkpoints leave in the log at full load, which is twice what one of them covers. With a lower
             // threshold raft-engine would rewrite entries that are about to be purged.
             purge_threshold_bytes: 384 << 20,
-            prefill_bytes: 64 << 20,
+            prefill_bytes: 96 << 20,
             cache_bytes: 64 << 20,
             fatal: abort_process(),
             disk: Arc::new(RealDisk),
@@ -176,6 +177,9 @@ struct Shared {
     engine: Engine<EngineDisk>,
     files: Arc<LogFiles>,
     front: Mutex<Front>,
+    purge_threshold_bytes: u64,
+    /// Makes the next purge ignore the threshold.
+    must_shrink: AtomicBool,
     /// Held while old entries are rewritten and their files purged; by the reader; and by the writer for a batch
     /// that overwrites or removes entries, as raft-engine asserts that this doesn't happen during a rewrite.
     rewriting: Mutex<()>,
@@ -233,6 +237,8 @@ enum What {
         value: Bytes,
     },
     Remove,
+    /// See [`LogStore::shrink`].
+    Shrink,
     /// Nothing to write. The callback is called when everything before it is written.
     Nothing,
 }
@@ -319,6 +325,23 @@ impl LogStore {
             let purged = memory.purge_through(partition, index);
             Ok(purged.map_or(What::Nothing, What::Purge))
         });
+    }
+
+    /// The number of files in the append queue, including spares.
+    pub fn file_count(&self) -> u64 {
+        let files = &self.shared.files;
+        files.count.load(Ordering::Relaxed) + files.spares.count()
+    }
+
+    /// Deletes the spare files. Blocks the thread.
+    pub fn delete_spares(&self) {
+        self.shared.files.spares.clear();
+    }
+
+    /// Deletes in the background the files that earlier purges have emptied, however small the log is. A few remaining
+    /// entries of a partition are copied out of them first. The newest file stays.
+    pub fn shrink(&self) {
+        self.submit(NODE_STATE, 0, None, |_, _| Ok(What::Shrink));
     }
 
     /// Frees the memory of the entries up to and including `index`, as far as they are on the disk. They can still be read.

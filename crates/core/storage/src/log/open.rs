@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use super::error::LogOpenError;
 use super::location::LogFiles;
 use super::memory::{Memory, PartitionLog};
 use super::rewrite::SyncedLength;
+use super::spares::Spares;
 use crate::fatal::panic_text;
 use crate::is_system_error;
 
@@ -46,13 +47,17 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         // uncompressed entries (`location`).
         batch_compression_threshold: ReadableSize(0),
         target_file_size: ReadableSize(options.file_bytes),
-        purge_threshold: ReadableSize(options.purge_threshold_bytes.max(options.file_bytes)),
-        enable_log_recycle: true,
-        prefill_for_recycle: options.prefill_bytes >= options.file_bytes,
-        prefill_limit: Some(ReadableSize(options.prefill_bytes)),
+        // `threads` applies the real threshold, which a shrink ignores.
+        purge_threshold: ReadableSize(options.file_bytes),
+        purge_rewrite_threshold: Some(ReadableSize(options.file_bytes)),
+        // See `spares`.
+        enable_log_recycle: false,
         ..Config::default()
     };
-    let files = Arc::new(LogFiles::new(options.file_bytes));
+    let files = Arc::new(LogFiles::new(
+        options.file_bytes,
+        Spares::new(dir, &options),
+    ));
     let disk = Arc::new(EngineDisk {
         files: files.clone(),
         disk: options.disk.clone(),
@@ -64,11 +69,14 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         recover_all(dir, config, disk, &options)
     }));
     let (engine, memory) = recovered.map_err(|panic| classify(dir, panic_text(&*panic)))??;
+    load_files(dir, &files, &options).map_err(|source| LogOpenError::Io {
+        path: dir.to_owned(),
+        source,
+    })?;
     let stats = LogStats::default();
-    stats.disk_bytes.store(
-        engine.get_used_size() as u64,
-        std::sync::atomic::Ordering::Relaxed,
-    );
+    stats
+        .disk_bytes
+        .store(engine.get_used_size() as u64, Ordering::Relaxed);
     Ok(Shared {
         engine,
         files,
@@ -80,6 +88,8 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
             next_seq: 1,
             closed: false,
         }),
+        purge_threshold_bytes: options.purge_threshold_bytes,
+        must_shrink: AtomicBool::new(false),
         rewriting: Mutex::new(()),
         work: Condvar::new(),
         room: Condvar::new(),
@@ -90,6 +100,13 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         writes: std::sync::OnceLock::new(),
         dead: AtomicBool::new(false),
     })
+}
+
+fn load_files(dir: &Path, log_files: &LogFiles, options: &LogOptions) -> io::Result<()> {
+    files::delete_left_over(dir, &*options.disk)?;
+    let count = files::numbered(dir)?.len() as u64;
+    log_files.count.store(count, Ordering::Relaxed);
+    log_files.spares.load(options)
 }
 
 fn recover_all(
@@ -110,10 +127,6 @@ fn recover_all(
         let log = recover(&engine, region).map_err(|reason| classify(dir, reason))?;
         memory.insert(PartitionId(partition), log);
     }
-    files::delete_left_over(dir, &*options.disk).map_err(|source| LogOpenError::Io {
-        path: dir.to_owned(),
-        source,
-    })?;
     Ok((engine, memory))
 }
 

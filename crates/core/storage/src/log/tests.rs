@@ -387,7 +387,7 @@ fn kills_do_not_fill_the_disk() {
             ..options()
         };
         let log = LogStore::open(&at(life).join("log"), options).unwrap();
-        // More files at once than raft-engine keeps to recycle, so that the numbers have a gap.
+        // More files at once than the log keeps as spares.
         for _ in 0..20 {
             let (done, written) = waiter();
             log.append(P0, entries(next..next + 10, 16 << 10), done);

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -209,6 +210,30 @@ fn read_error(e: raft_engine::Error) -> io::Error {
     }
 }
 
+/// Returns the regions whose old entries retain files.
+fn purge(shared: &Shared) -> raft_engine::Result<Vec<u64>> {
+    let must_shrink = shared.must_shrink.swap(false, Ordering::AcqRel);
+    if !must_shrink && shared.files.bytes() <= shared.purge_threshold_bytes {
+        return Ok(Vec::new());
+    }
+    let _guard = shared
+        .rewriting
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    loop {
+        // One call empties at most the oldest 70 % of the files.
+        let before = shared.files.bytes();
+        let regions = shared.engine.purge_expired_files()?;
+        if !must_shrink {
+            return Ok(regions);
+        }
+        shared.files.spares.clear();
+        if shared.files.bytes() >= before {
+            return Ok(regions);
+        }
+    }
+}
+
 fn serve_purges(
     shared: &Shared,
     signals: &Receiver<()>,
@@ -216,13 +241,7 @@ fn serve_purges(
     done: &SyncSender<()>,
 ) {
     while signals.recv().is_ok() {
-        let guard = shared
-            .rewriting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let purge = catch_unwind(AssertUnwindSafe(|| shared.engine.purge_expired_files()));
-        drop(guard);
-        match purge {
+        match catch_unwind(AssertUnwindSafe(|| purge(shared))) {
             Ok(Ok(regions)) => {
                 let partitions = regions
                     .into_iter()

@@ -101,7 +101,7 @@ impl Writer {
         }
         let purged = operations
             .iter()
-            .any(|op| matches!(op.what, What::Purge(_)));
+            .any(|op| matches!(op.what, What::Purge(_) | What::Shrink));
         let took = match write(shared, &mut self.batch, operations) {
             Ok(took) => took,
             Err(reason) => {
@@ -275,6 +275,7 @@ fn add(
         }
         What::Put { key, value } => batch.put(region, vec![*key], value.to_vec())?,
         What::Remove => batch.add_command(region, Command::Clean),
+        What::Shrink => shared.must_shrink.store(true, Release),
         What::Nothing => {}
     }
     Ok(())

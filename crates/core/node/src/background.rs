@@ -14,7 +14,8 @@ use levada_cluster::{
 };
 use levada_replica::{Blocking, Group};
 use levada_router::{
-    Router, compact_blocks, measure_loads, recover_paused_replicas, watch_health, watch_space,
+    Router, compact_blocks, measure_loads, reclaim_space, recover_paused_replicas, watch_health,
+    watch_space,
 };
 
 use crate::environment::Environment;
@@ -99,6 +100,7 @@ pub(crate) fn start(
     router.supervise("disk-space", &router, move |router| {
         watch_space(router, dir.clone(), space.clone())
     });
+    router.supervise("space-reclamation", &disk, reclaim_space);
     router.supervise("paused-replicas", &router, recover_paused_replicas);
     let own = Own {
         http_address: options.http_address.clone(),

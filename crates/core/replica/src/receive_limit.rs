@@ -73,11 +73,6 @@ impl ReceiveLimit {
         self.space.send_replace(limit);
     }
 
-    /// See [`SpaceLimit::is_exhausted`].
-    pub fn is_out_of_space(&self) -> bool {
-        self.space.borrow().is_exhausted
-    }
-
     /// Returns false if the entries are still rejected after a delay, which limits the leader's retries.
     async fn wait_for_space(&self, partition: PartitionId, is_catching_up: bool) -> bool {
         if !self.space.borrow().rejects(partition, is_catching_up) {

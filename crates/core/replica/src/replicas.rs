@@ -235,6 +235,11 @@ impl Replicas {
         wishes.into_iter().filter_map(|p| self.group(p)).collect()
     }
 
+    /// See [`CheckpointStore::reclaim`]. Blocks the thread.
+    pub fn reclaim_checkpoints(&self) -> io::Result<()> {
+        self.checkpoints.reclaim()
+    }
+
     /// This node's view of cluster time.
     pub fn clock(&self) -> &Arc<ClusterClock> {
         &self.clock

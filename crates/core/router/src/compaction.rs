@@ -2,57 +2,113 @@
 //!
 //! Each node compacts its own blocks. A block keeps its ID, and every version of it has all records that are still live.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
 use levada_engine::BlockRef;
 use levada_engine::proto::Record;
-use levada_replica::{Group, block_id};
+use levada_replica::block_id;
+use levada_storage::blocks::StoredBlock;
+use levada_storage::space::Pressure;
+use levada_types::PartitionId;
 use prost::Message as _;
+use tokio::time::Instant;
 
 use crate::Router;
 
 /// A block is compacted once it has not changed for this long. Consumers that are still deleting will probably empty it.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Blocks that one round reads: about 50 MiB/s.
+/// The interval while disk space is low.
+const URGENT_INTERVAL: Duration = Duration::from_secs(1);
+/// Blocks that one round reads: about 500 MiB.
 const ROUND_BLOCKS_MAX: usize = 2_048;
-/// Bytes that one round writes before any space is released. It fits in the reserve of a full disk.
-pub(crate) const ROUND_BYTES_MAX: usize = 32 << 20;
+/// Bytes that one round writes before any space is released.
+const ROUND_BYTES_MAX: u64 = 32 << 20;
+
+/// A stored block with deleted records. Compacting in this order empties one segment after another.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Candidate {
+    stored: StoredBlock,
+    partition: PartitionId,
+    block: BlockRef,
+    live: u32,
+}
+
+impl Candidate {
+    fn is_half_empty(self) -> bool {
+        self.live <= self.stored.records / 2
+    }
+}
 
 /// Runs until the node stops.
 pub async fn compact_blocks(router: Router) {
-    let mut previous = BTreeSet::new();
+    // The candidates of the last round, and the pressure at which compacting each was found not to be worthwhile.
+    let mut previous = BTreeMap::<Candidate, Option<Pressure>>::new();
+    let mut last_round = Instant::now();
     loop {
-        tokio::time::sleep(INTERVAL).await;
-        let mut sparse = BTreeSet::new();
-        for group in router.hosted() {
-            for (block, live) in group.read(|state| state.sparse_blocks()) {
-                let stored = router.records().blocks.stored(block_id(group.id(), block));
-                sparse.extend(
-                    stored
-                        .filter(|stored| live <= stored.records / 2)
-                        .map(|stored| (stored, group.id(), block, live)),
-                );
-            }
+        tokio::time::sleep(URGENT_INTERVAL).await;
+        let pressure = router.space_pressure();
+        if pressure == Pressure::None && last_round.elapsed() < INTERVAL {
+            continue;
         }
-        let mut bytes = 0;
-        for (_, partition, block, _) in sparse.intersection(&previous).take(ROUND_BLOCKS_MAX) {
-            if bytes >= ROUND_BYTES_MAX || router.replicas().receive_limit.is_out_of_space() {
-                break;
+        let mut current = BTreeMap::new();
+        let (mut blocks, mut bytes, bytes_max) = (0, 0, round_bytes_max(&router));
+        for candidate in candidates(&router, pressure) {
+            let seen = previous.get(&candidate).copied();
+            let mut rejected_at = seen.flatten();
+            let is_due = seen.is_some() && rejected_at != Some(pressure);
+            if is_due && blocks < ROUND_BLOCKS_MAX && bytes < bytes_max {
+                blocks += 1;
+                match compact(&router, candidate, pressure).await {
+                    Some(0) => rejected_at = Some(pressure),
+                    written => bytes += written.unwrap_or(0),
+                }
             }
-            if let Some(group) = router.replicas().group(*partition) {
-                bytes += compact(&router, &group, *block).await.unwrap_or(0);
-            }
+            current.insert(candidate, rejected_at);
         }
         if bytes > 0 {
             release_old_copies(&router).await;
         }
-        previous = sparse;
+        (previous, last_round) = (current, Instant::now());
     }
 }
 
-/// Returns the block's new size. A damaged block is left for its next reader, who repairs it.
-async fn compact(router: &Router, group: &Group, block: BlockRef) -> Option<usize> {
+/// The bytes that a round may write now.
+pub(crate) fn round_bytes_max(router: &Router) -> u64 {
+    ROUND_BYTES_MAX.min(router.spare_bytes() / 2)
+}
+
+fn candidates(router: &Router, pressure: Pressure) -> BTreeSet<Candidate> {
+    let is_urgent = pressure != Pressure::None;
+    let mut candidates = BTreeSet::new();
+    for group in router.hosted() {
+        let sparse = group.read(|state| state.sparse_blocks(if is_urgent { 100 } else { 50 }));
+        let stored = sparse.into_iter().filter_map(|(block, live)| {
+            Some(Candidate {
+                stored: router
+                    .records()
+                    .blocks
+                    .stored(block_id(group.id(), block))?,
+                partition: group.id(),
+                block,
+                live,
+            })
+        });
+        candidates.extend(
+            stored.filter(|c| c.is_half_empty() || (is_urgent && c.live < c.stored.records)),
+        );
+    }
+    candidates
+}
+
+/// Returns the bytes written, which are 0 if too few would be freed. A damaged block is left for its next reader, who
+/// repairs it.
+async fn compact(router: &Router, candidate: Candidate, pressure: Pressure) -> Option<u64> {
+    let (group, block) = (
+        router.replicas().group(candidate.partition)?,
+        candidate.block,
+    );
     let (records, id) = (router.records(), block_id(group.id(), block));
     let store = records.blocks.clone();
     let stored = records
@@ -68,9 +124,16 @@ async fn compact(router: &Router, group: &Group, block: BlockRef) -> Option<usiz
     let live = group.read(|state| state.live_positions(block, &decoded))?;
     let mut retained = stored.to_vec();
     retained.retain(|(position, _)| live.binary_search(position).is_ok());
-    let bytes = retained.iter().map(|(_, record)| record.len()).sum();
+    let (before, bytes) = (total_bytes(&stored), total_bytes(&retained));
+    if !candidate.is_half_empty() && !pressure.justifies(before - bytes, before) {
+        return Some(0);
+    }
     records.blocks.shrink(id, retained);
     Some(bytes)
+}
+
+pub(crate) fn total_bytes(records: &[(u64, Bytes)]) -> u64 {
+    records.iter().map(|(_, record)| record.len() as u64).sum()
 }
 
 pub(crate) async fn release_old_copies(router: &Router) {

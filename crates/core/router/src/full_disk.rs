@@ -13,7 +13,7 @@ use levada_rpc::RemoteError;
 use levada_types::QueueId;
 use prost::Message as _;
 
-use crate::compaction::{ROUND_BYTES_MAX, release_old_copies};
+use crate::compaction::{release_old_copies, round_bytes_max, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
 use crate::{Question, Route, RouteError, Router, method};
 
@@ -99,7 +99,7 @@ pub async fn recover_paused_replicas(router: Router) {
 }
 
 /// Drops the blocks that the leader has dropped, and copies those that it has compacted.
-async fn trim(router: &Router, route: &Route, written: &mut usize) -> Result<(), RouteError> {
+async fn trim(router: &Router, route: &Route, written: &mut u64) -> Result<(), RouteError> {
     let (partition, records) = (route.partition(), router.records());
     for ids in records.blocks.ids(partition).chunks(PAGE_BLOCKS) {
         let blocks = ids
@@ -122,16 +122,12 @@ async fn trim(router: &Router, route: &Route, written: &mut usize) -> Result<(),
             } else if records
                 .blocks
                 .stored(id)
-                .is_some_and(|local| count <= local.records / 2)
-                && *written < ROUND_BYTES_MAX
-                && !router.replicas().receive_limit.is_out_of_space()
+                .is_some_and(|local| count < local.records)
+                && *written < round_bytes_max(router)
                 && let Some(leader) = route.leader()
                 && let Ok(compacted) = records.fetch(leader, id).await
             {
-                *written += compacted
-                    .iter()
-                    .map(|(_, record)| record.len())
-                    .sum::<usize>();
+                *written += total_bytes(&compacted);
                 records.blocks.shrink(id, compacted);
             }
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_descriptors::is_exhausted;
 use levada_engine::Location;
 use levada_engine::proto::Record;
 use levada_replica::{Blocking, Group, Started, block_id};
@@ -152,7 +151,7 @@ impl Records {
             let Ok(records) = self.fetch(node, id).await else {
                 continue;
             };
-            if matches!(error, BlockError::Io { source, .. } if is_exhausted(source)) {
+            if error.is_out_of_descriptors() {
                 tracing::warn!(%error, from = %node, "read a data block from a peer's replica");
                 return Some(records);
             }

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use levada_storage::Space;
-use levada_storage::space::SpaceWatch;
+use levada_storage::space::{Headroom, LOW_SPACE_BYTES, Pressure, SpaceWatch};
 use levada_types::{NodeId, PartitionId};
 
 use crate::{RouteError, Router};
@@ -21,10 +21,12 @@ pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// How often free space is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The interval below four times the reserve, which a replica that is catching up could use within a second.
+/// The interval below [`LOW_SPACE_BYTES`], which a replica that is catching up could use within a second.
 const LOW_SPACE_INTERVAL: Duration = Duration::from_millis(100);
 /// The part of the reserve that only deletes, checkpoints and the catalog may use.
 const LAST_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
+/// The part of the reserve that compaction leaves to the Raft log and the checkpoints.
+const COMPACTION_MARGIN_BYTES: u64 = 16 * 1024 * 1024;
 /// From this format on, all members stop replicating when they are full.
 const PAUSE_FORMAT: u32 = 6;
 
@@ -35,6 +37,17 @@ impl Router {
     /// Whether this node's free space is below the reserve.
     pub fn is_disk_full(&self) -> bool {
         self.shared.disk_full.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn space_pressure(&self) -> Pressure {
+        self.records().blocks.headroom().pressure
+    }
+
+    /// The bytes that a compaction or a checkpoint may add, after the blocks that are still to be written.
+    pub(crate) fn spare_bytes(&self) -> u64 {
+        let blocks = &self.records().blocks;
+        let unwritten = blocks.unwritten_bytes() as u64;
+        blocks.headroom().bytes.saturating_sub(unwritten)
     }
 
     /// The reachable members whose free space is below the reserve.
@@ -113,7 +126,17 @@ pub async fn watch_space(router: Router, dir: PathBuf, ask: Arc<AskSpace>) {
                 let unwritten = router.records().blocks.unwritten_bytes() as u64;
                 router
                     .limit_replication(!room && found.free_bytes < LAST_RESERVE_BYTES + unwritten);
-                if found.free_bytes < 4 * FREE_SPACE_RESERVE_BYTES {
+                let pressure = match (room, found.free_bytes < LOW_SPACE_BYTES) {
+                    (false, _) => Pressure::Full,
+                    (true, true) => Pressure::Low,
+                    (true, false) => Pressure::None,
+                };
+                let bytes = found.free_bytes.saturating_sub(COMPACTION_MARGIN_BYTES);
+                router
+                    .records()
+                    .blocks
+                    .set_headroom(Headroom { pressure, bytes });
+                if pressure != Pressure::None {
                     interval = LOW_SPACE_INTERVAL;
                 }
                 if was == room {

@@ -84,6 +84,8 @@ pub(crate) struct Shared {
     dropped: DropCounters,
     /// The disk is nearly full: sends are refused.
     pub(crate) disk_full: AtomicBool,
+    /// Set when a block was repaired, because the damaged file may also be part of the log.
+    pub(crate) must_purge_log: AtomicBool,
     /// The node is shutting down, and takes no leadership back.
     leaving: AtomicBool,
     stop: CancellationToken,
@@ -116,6 +118,7 @@ impl Router {
             loads: Loads::default(),
             dropped: DropCounters::default(),
             disk_full: AtomicBool::new(false),
+            must_purge_log: AtomicBool::new(false),
             leaving: AtomicBool::new(false),
             stop: parts.stop,
             tasks: TaskTracker::new(),

@@ -4,6 +4,7 @@
 //! own copy as damaged.
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -139,6 +140,7 @@ impl Router {
         if let Err(error) = synced.await.flatten() {
             return Verdict::Damaged(format!("{damage}; failed to write a good copy: {error}"));
         }
+        self.shared.must_purge_log.store(true, Ordering::Relaxed);
         tracing::warn!(%damage, "the scrubber repaired a data block; check the disk");
         Verdict::Repaired
     }

@@ -29,6 +29,48 @@ impl Space {
     }
 }
 
+/// How urgently space must be reclaimed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Pressure {
+    /// There is enough space.
+    #[default]
+    None,
+    /// Less than [`LOW_SPACE_BYTES`] is free.
+    Low,
+    /// Writes are rejected.
+    Full,
+}
+
+impl Pressure {
+    /// Whether this pressure justifies rewriting `bytes` in order to free `dead_bytes` of them.
+    pub fn justifies(self, dead_bytes: u64, bytes: u64) -> bool {
+        let amplification_max = match self {
+            Self::None => return false,
+            Self::Low => 8,
+            Self::Full => 64,
+        };
+        dead_bytes > 0 && dead_bytes * amplification_max >= bytes
+    }
+}
+
+/// What compaction knows about the free space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Headroom {
+    /// How urgent compaction is.
+    pub pressure: Pressure,
+    /// What one step may write before it frees anything.
+    pub bytes: u64,
+}
+
+impl Default for Headroom {
+    fn default() -> Self {
+        Self {
+            pressure: Pressure::None,
+            bytes: u64::MAX,
+        }
+    }
+}
+
 /// Says whether a file system is above a floor, with some distance between refusing and accepting again, so
 /// that a node at the edge doesn't flap.
 #[derive(Debug)]

@@ -38,6 +38,13 @@ impl Group {
         Ok(())
     }
 
+    /// Purges every entry that has been applied, even if a lagging member then needs a snapshot.
+    #[boxed]
+    pub async fn purge_applied(&self) -> io::Result<()> {
+        let applied = self.applied.last_index();
+        self.save_until(|saved| saved.previous >= applied).await
+    }
+
     /// Purges the start of a long log, so that a new member receives a snapshot. Replaying the log would delay clients:
     /// it shares their Raft connection, and the member writes every message twice.
     pub(super) async fn compact_for_learner(&self) -> io::Result<()> {

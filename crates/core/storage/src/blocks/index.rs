@@ -21,6 +21,7 @@ use super::format::TABLE_ROW_LEN;
 use super::segment::{Place, Segment};
 use super::{BlockId, BlockOptions, BlockRecords, BlockStats};
 use crate::log::Origin;
+use crate::space::Headroom;
 
 /// What a record costs in memory beyond its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 48;
@@ -106,6 +107,7 @@ pub(super) struct Index {
     /// Set when the writer has failed: nothing more will be written.
     pub(super) failed: bool,
     pub(super) closed: bool,
+    pub(super) headroom: Headroom,
 }
 
 fn memory_bytes(records: &BlockRecords) -> usize {
@@ -544,22 +546,6 @@ impl Index {
         self.segments
             .values()
             .any(|s| s.sealed && s.live.is_empty())
-    }
-
-    /// The blocks of a segment that have no newer copy.
-    pub(super) fn live_in(&self, segment: u64) -> Vec<(u64, Place)> {
-        let live = self.segments.get(&segment).map(|s| s.live.iter());
-        live.into_iter()
-            .flatten()
-            .filter_map(|(offset, id)| {
-                let block = self.blocks.get(id)?;
-                let place = block.place.clone()?;
-                let is_current = place
-                    .extents()
-                    .any(|(number, key, _)| (number, key) == (segment, *offset));
-                is_current.then_some((block.put, place))
-            })
-            .collect()
     }
 
     pub(super) fn over_budget(&self, options: &BlockOptions) -> bool {

@@ -47,7 +47,9 @@ use crate::Work;
 use crate::disk::{Disk, RealDisk};
 use crate::fatal::{FatalHook, abort_process};
 use crate::log::Origin;
+use crate::log::location::is_linked;
 use crate::seal::Seal;
+use crate::space::Headroom;
 use index::{Found, Index};
 use linked::EntryCache;
 use open_files::OpenFiles;
@@ -95,6 +97,13 @@ pub enum BlockError {
         /// What the operating system said.
         source: io::Error,
     },
+}
+
+impl BlockError {
+    /// Whether the file could not be opened for lack of descriptors, which says nothing about the block.
+    pub fn is_out_of_descriptors(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if levada_descriptors::is_exhausted(source))
+    }
 }
 
 /// How blocks are kept.
@@ -430,6 +439,28 @@ impl BlockStore {
         self.shared.index().unwritten_bytes()
     }
 
+    /// The last value of [`Self::set_headroom`].
+    pub fn headroom(&self) -> Headroom {
+        self.shared.index().headroom
+    }
+
+    /// Adapts compaction to the free space. It takes effect within a second. No I/O.
+    pub fn set_headroom(&self, headroom: Headroom) {
+        self.shared.index().headroom = headroom;
+    }
+
+    /// Finds the linked files that the Raft log has deleted. Only compacting those frees space at once. Blocks the thread.
+    pub fn find_released_files(&self) {
+        let shared = self.shared.index().shared_files();
+        for (number, path) in shared {
+            if matches!(is_linked(&path), Ok(false))
+                && let Some(segment) = self.shared.index().segments.get_mut(&number)
+            {
+                segment.is_shared = false;
+            }
+        }
+    }
+
     /// What the store counts.
     pub fn stats(&self) -> &BlockStats {
         &self.shared.stats
@@ -481,6 +512,8 @@ impl Drop for PinGuard {
 
 #[cfg(test)]
 mod cache_tests;
+#[cfg(test)]
+mod compaction_tests;
 #[cfg(test)]
 mod fault_tests;
 #[cfg(test)]

@@ -109,9 +109,7 @@ fn newest_intact(id: BlockId, copies: &[Place], seal: Option<&Seal>) -> io::Resu
     for (n, place) in copies.iter().enumerate().rev() {
         match read_block(id, place, seal, &EntryCache::default()) {
             Ok(_) => return Ok(Some(n)),
-            Err(BlockError::Io { source, .. }) if levada_descriptors::is_exhausted(&source) => {
-                return Err(source);
-            }
+            Err(error) if error.is_out_of_descriptors() => return Err(io::Error::other(error)),
             Err(_) => {}
         }
     }

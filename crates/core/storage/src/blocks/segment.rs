@@ -81,8 +81,10 @@ pub(super) struct Segment {
     pub(super) live: BTreeMap<u64, BlockId>,
     /// Whether nothing more is written to it.
     pub(super) sealed: bool,
-    /// Set after its live blocks were copied. If some could not be read, the segment stays, and is not copied again.
-    pub(super) stuck: bool,
+    /// The key in `live` of a block that could not be moved. Compaction continues when that block is replaced or dropped.
+    pub(super) blocked_by: Option<u64>,
+    /// Whether the Raft log may still have this file, so that deleting it would free nothing.
+    pub(super) is_shared: bool,
     /// When it was first found to be sparse.
     pub(super) sparse_since: Option<Instant>,
 }
@@ -90,13 +92,19 @@ pub(super) struct Segment {
 impl Segment {
     pub(super) fn new(file: Arc<SegmentFile>, bytes: u64, sealed: bool) -> Self {
         Self {
+            is_shared: file.is_log,
             file,
             bytes,
             live_bytes: 0,
             live: BTreeMap::new(),
             sealed,
-            stuck: false,
+            blocked_by: None,
             sparse_since: None,
         }
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        self.blocked_by
+            .is_some_and(|key| self.live.contains_key(&key))
     }
 }

@@ -44,6 +44,7 @@ pub fn verify(dir: &Path, seal: Option<&Seal>) -> io::Result<VerifiedBlocks> {
             Ok(_) => {
                 verified.whole.insert(id);
             }
+            Err(error) if error.is_out_of_descriptors() => return Err(io::Error::other(error)),
             Err(error) => verified.damaged.push((id, error.to_string())),
         }
     }

@@ -2,9 +2,10 @@
 //! last blocks out of sparse ones.
 //!
 //! It serves, in this order: callers that wait for a sync, empty segments, blocks beyond the budget, blocks behind a backlog,
-//! sparse segments. A write or a sync that fails calls the fatal hook. A file is deleted only after the blocks that
+//! sparse segments. A write or a sync that fails calls the fatal hook. A file is deleted or truncated only after the blocks that
 //! were copied out of it are synced, and what is synced leaves the page cache unless somebody reads (`readers`).
 
+mod compaction;
 mod links;
 
 use std::collections::BTreeMap;
@@ -178,7 +179,7 @@ impl Writer {
             Job::Delete(segments) => self.delete(&segments),
             Job::WriteBehind => self.write_behind(),
             Job::Write(block) => self.write(&[block]),
-            Job::Copy(segment) => self.copy(segment),
+            Job::Copy(segment) => self.compact(segment),
         };
         if let Err(e) = result {
             fail(&self.shared, &e, std::mem::take(&mut self.waiting));
@@ -383,53 +384,6 @@ impl Writer {
             if let Err(e) = self.shared.options.disk.delete(path) {
                 tracing::warn!(path = %path.display(), error = %e, "failed to delete a segment file");
             }
-        }
-        Ok(())
-    }
-
-    /// Writes the live blocks of a segment again. One that can't be read stays where it is, so that its readers get
-    /// the error.
-    fn copy(&mut self, segment: u64) -> io::Result<()> {
-        if let Some(current) = self.current.take_if(|current| current.number == segment) {
-            self.shared
-                .index()
-                .extend_segment(segment, current.offset, true);
-        }
-        let live = self.shared.index().live_in(segment);
-        for (put, place) in live {
-            let id = place.header.id;
-            let seal = self.shared.options.seal.as_deref();
-            // A block stays linked unless its log file is the sparse segment.
-            let linked = place.linked.clone().filter(|(log, _)| *log != segment);
-            let read = match linked {
-                Some(_) => scan::read_stored(id, &place, seal),
-                None => scan::read_block(id, &place, seal, &self.shared.decrypted),
-            };
-            match read {
-                Ok(records) => {
-                    let form = StoredForm {
-                        records: records.clone(),
-                        link: linked.as_ref().and(place.header.link),
-                        linked,
-                    };
-                    self.write_forms(
-                        &[ToWrite {
-                            id,
-                            put,
-                            records,
-                            origins: Arc::default(),
-                        }],
-                        vec![form],
-                    )?;
-                    self.shared.stats.copied_blocks.fetch_add(1, Relaxed);
-                }
-                Err(e) => {
-                    tracing::warn!(error = %e, "failed to move a data block during compaction")
-                }
-            }
-        }
-        if let Some(segment) = self.shared.index().segments.get_mut(&segment) {
-            segment.stuck = true;
         }
         Ok(())
     }

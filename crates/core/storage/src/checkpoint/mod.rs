@@ -181,6 +181,8 @@ pub struct CheckpointStore {
     failure: Mutex<String>,
     /// One save at a time: they share one disk, and sled.
     saving: Mutex<()>,
+    /// Held while the directory for a temporary copy is in use.
+    scratch: Mutex<()>,
     files: Mutex<DirectorySync>,
     /// What rows are encrypted with, if they are. Manifests are not: they hold numbers and members' addresses.
     seal: Option<Arc<Seal>>,
@@ -232,6 +234,7 @@ impl CheckpointStore {
             db: RwLock::new(Some(db)),
             failure: Mutex::new(String::new()),
             saving: Mutex::new(()),
+            scratch: Mutex::new(()),
             files: Mutex::new(files),
             seal: None,
             damaged: Mutex::default(),
@@ -309,6 +312,8 @@ impl CheckpointStore {
 
     /// The newest checkpoint that is whole, or nothing if the partition has none.
     pub fn load(&self, partition: PartitionId) -> Result<Option<Checkpoint>, CheckpointError> {
+        // The database must not be replaced while its trees are in use.
+        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
         let generations = self.guard(|db| {
             let known: BTreeSet<_> = db.tree_names().into_iter().collect();
             let mut generations = Vec::new();

@@ -1,9 +1,11 @@
-//! Removes corrupt generations and sled's unused space at startup, by copying the other rows to a new database.
+//! Removes corrupt generations and sled's unused space, by copying the other rows to a new database.
 //!
 //! sled never shrinks its main file, and leaks the blobs whose removal was pending when the process ended.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::PoisonError;
 use std::{fs, io};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -17,6 +19,8 @@ use crate::disk::{remove_dir, sync_dir};
 /// The size of the blobs and of the main file below which a copy is not worth the time.
 const BLOB_BYTES_MIN: u64 = 4 << 20;
 const FILE_BYTES_MIN: u64 = 64 << 20;
+/// The size of the whole database below which it is not rewritten while it is in use.
+const OPEN_BYTES_MIN: u64 = 32 << 20;
 /// The main file is normally up to this many times as large as its rows.
 const AMPLIFICATION_MAX: u64 = 8;
 /// Rows are copied at some tens of MiB per second, and must not delay a start for long.
@@ -39,6 +43,26 @@ impl CheckpointStore {
         Self::open(dir)
     }
 
+    /// Rewrites an open database that is large and mostly unused space. Saves wait for it. Does nothing during a scrub.
+    pub fn reclaim(&self) -> io::Result<()> {
+        let Ok(_scratch) = self.scratch.try_lock() else {
+            return Ok(());
+        };
+        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        levada_descriptors::check_available()?;
+        let parent = self.path.join("..");
+        let is_mount_point = fs::metadata(parent)?.dev() != fs::metadata(&self.path)?.dev();
+        if is_mount_point || !self.is_wasteful(OPEN_BYTES_MIN)? {
+            return Ok(());
+        }
+        tracing::info!("reclaiming the unused space of the checkpoints");
+        let (copy, newest) = (scratch_dir(&self.path), self.newest().clone());
+        remove_dir(&copy)?;
+        let copied = self.copy_except(&BTreeSet::new(), &copy);
+        let replaced = copied.and_then(|()| self.switch_to(&copy, newest));
+        replaced.and(remove_dir(&copy))
+    }
+
     fn copy_if_needed(&self, to: &Path) -> io::Result<bool> {
         let corrupt = self
             .guard(discardable_corrupt_trees)
@@ -48,7 +72,7 @@ impl CheckpointStore {
                 count = corrupt.len(),
                 "discarding corrupt checkpoints; each affected partition has another checkpoint. Check the disk"
             );
-        } else if self.is_wasteful()? {
+        } else if self.is_wasteful(0)? {
             tracing::info!("reclaiming the unused space of the checkpoints");
         } else {
             return Ok(false);
@@ -56,7 +80,7 @@ impl CheckpointStore {
         self.copy_except(&corrupt, to).map(|()| true)
     }
 
-    fn is_wasteful(&self) -> io::Result<bool> {
+    fn is_wasteful(&self, bytes_min: u64) -> io::Result<bool> {
         // sled removes blobs in the background.
         let blobs =
             fs::read_dir(self.path.join("blobs"))?.filter_map(|entry| entry.ok()?.metadata().ok());
@@ -74,7 +98,7 @@ impl CheckpointStore {
             .max(file_bytes / AMPLIFICATION_MAX)
             .min(free_bytes / AMPLIFICATION_MAX)
             .min(COPIED_BYTES_MAX);
-        if limit == 0 {
+        if limit == 0 || blob_bytes + file_bytes < bytes_min {
             return Ok(false);
         }
         self.guard(|db| has_fewer_bytes(db, limit))
@@ -131,6 +155,41 @@ mod tests {
 
     use super::*;
     use crate::checkpoint::CheckpointMeta;
+
+    #[test]
+    fn an_open_store_releases_its_unused_space() {
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("checkpoints");
+        let store = CheckpointStore::open(&dir).unwrap();
+        let save = |applied_index| {
+            let opaque = Bytes::new();
+            let meta = CheckpointMeta {
+                applied_index,
+                opaque,
+            };
+            let rows = [("key".into(), "value".into())];
+            store.save(PartitionId(1), meta, &rows).unwrap();
+        };
+        let loaded = || {
+            store
+                .load(PartitionId(1))
+                .unwrap()
+                .unwrap()
+                .meta
+                .applied_index
+        };
+        save(1);
+        let orphan = dir.join("blobs/1");
+        fs::File::create(&orphan)
+            .unwrap()
+            .set_len(64 << 20)
+            .unwrap();
+        store.reclaim().unwrap();
+        assert!(!orphan.exists() && !scratch_dir(&dir).exists());
+        assert_eq!(loaded(), 1);
+        save(2);
+        assert_eq!(loaded(), 2);
+    }
 
     #[test]
     fn orphaned_blobs_are_removed_and_the_checkpoint_is_retained() {

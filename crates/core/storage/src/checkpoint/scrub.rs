@@ -96,7 +96,11 @@ impl CheckpointStore {
         })
     }
 
-    fn switch_to(&self, scratch: &Path, newest: BTreeMap<PartitionId, Age>) -> io::Result<()> {
+    pub(super) fn switch_to(
+        &self,
+        scratch: &Path,
+        newest: BTreeMap<PartitionId, Age>,
+    ) -> io::Result<()> {
         let mut db = self.db.write().unwrap_or_else(PoisonError::into_inner);
         super::close(db.take());
         let exchanged = exchange(&self.path, scratch);
@@ -123,6 +127,7 @@ impl CheckpointStore {
         reserve_bytes: u64,
         work: impl FnOnce(&Path) -> io::Result<T>,
     ) -> io::Result<T> {
+        let _scratch = self.scratch.lock().unwrap_or_else(PoisonError::into_inner);
         let scratch = scratch_dir(&self.path);
         remove_dir(&scratch)?;
         let mut needed = reserve_bytes;

@@ -135,7 +135,7 @@ fn partition_with_a_block() -> (Partition, Vec<Record>) {
 #[test]
 fn compaction_retains_the_chunks_of_remaining_and_renamed_blobs() {
     let (mut partition, records) = partition_with_a_block();
-    assert_eq!(partition.sparse_blocks(), []);
+    assert_eq!(partition.sparse_blocks(100), []);
     let renamed = BlobWrite {
         sources: vec!["1".into()],
         ..BlobWrite::put("renamed", "")
@@ -149,7 +149,8 @@ fn compaction_retains_the_chunks_of_remaining_and_renamed_blobs() {
     let restored = Partition::restore(partition.id(), partition.snapshot()).unwrap();
     for partition in [partition, restored] {
         let block = partition.blocks()[0];
-        assert_eq!(partition.sparse_blocks(), [(block, 3)]);
+        assert_eq!(partition.sparse_blocks(30), []);
+        assert_eq!(partition.sparse_blocks(50), [(block, 3)]);
         assert_eq!(
             partition.live_positions(block, &records),
             Some(vec![1, 2, 9])

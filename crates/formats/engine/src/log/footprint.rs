@@ -40,11 +40,17 @@ impl<'a> Footprint<'a> {
 }
 
 impl Log {
-    /// The blocks in which at most half of the positions are live, with the number of live records.
-    pub(crate) fn sparse_blocks(&self) -> impl Iterator<Item = (BlockRef, u32)> {
+    /// See `Partition::sparse_blocks`.
+    pub(crate) fn sparse_blocks(
+        &self,
+        live_percent_max: u64,
+    ) -> impl Iterator<Item = (BlockRef, u32)> {
         self.blocks
             .iter()
-            .filter(|(first, meta)| 2 * u64::from(meta.live) <= meta.last - **first + 1)
+            .filter(move |(first, meta)| {
+                let (live, positions) = (u64::from(meta.live), meta.last - **first + 1);
+                live < positions && 100 * live <= positions.saturating_mul(live_percent_max)
+            })
             .map(|(first, meta)| (self.block(*first), meta.live))
     }
 

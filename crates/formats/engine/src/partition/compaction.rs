@@ -3,16 +3,16 @@
 use super::Partition;
 use super::queue::{Index, index};
 use crate::BlockRef;
-use crate::log::Log;
 use crate::proto::Record;
 
 impl Partition {
-    /// The blocks of queues and blob stores in which at most half of the positions are live, with the number of live records.
-    pub fn sparse_blocks(&self) -> Vec<(BlockRef, u32)> {
+    /// The blocks of queues and blob stores that have a deleted record, and in which at most this share of the positions is
+    /// live. Each comes with its number of live records.
+    pub fn sparse_blocks(&self, live_percent_max: u64) -> Vec<(BlockRef, u32)> {
         let queues = self.queues.values().map(|queue| &queue.log);
         queues
             .chain(self.tables.values().map(|table| &table.blobs.log))
-            .flat_map(Log::sparse_blocks)
+            .flat_map(|log| log.sparse_blocks(live_percent_max))
             .collect()
     }
 

@@ -1,9 +1,11 @@
 //! Finds the blocks and segments whose space can be reclaimed by rewriting them.
 
+use std::path::PathBuf;
 use std::time::Instant;
 
 use super::{BlockId, BlockOptions, Index};
 use crate::blocks::StoredBlock;
+use crate::blocks::segment::{Place, Segment};
 
 /// A segment is sparse if less than one in this many of its bytes is live.
 const SPARSE_DIVISOR: u64 = 4;
@@ -13,6 +15,8 @@ const LOG_LIVE_PERCENT_MIN: u64 = 60;
 const SMALL_SEGMENTS_MAX: usize = 32;
 /// The segment that is being written can be sparse once it has this size.
 const OPEN_SEGMENT_BYTES_MIN: u64 = 1 << 20;
+/// A full segment is compacted in this many steps, of 4 MiB each.
+const STEPS_PER_SEGMENT: u64 = 16;
 
 impl Index {
     pub(in crate::blocks) fn stored(&self, id: BlockId) -> Option<StoredBlock> {
@@ -24,30 +28,35 @@ impl Index {
         })
     }
 
-    /// The segment that is most worth copying, if any is.
+    /// The segment that is most worth compacting, among those whose next step fits in the free space.
     pub(in crate::blocks) fn sparse(&mut self, options: &BlockOptions) -> Option<u64> {
         let now = Instant::now();
         for segment in self.segments.values_mut() {
-            let is_sparse = if segment.file.is_log {
-                segment.live_bytes * 100 < segment.bytes * LOG_LIVE_PERCENT_MIN
-            } else {
-                segment.live_bytes.saturating_mul(SPARSE_DIVISOR) < segment.bytes
-            };
-            if (segment.sealed || segment.bytes >= OPEN_SEGMENT_BYTES_MIN) && is_sparse {
+            if is_sparse(segment) {
                 segment.sparse_since.get_or_insert(now);
             } else {
                 segment.sparse_since = None;
             }
         }
+        let (headroom, segment_bytes) = (self.headroom, options.segment_bytes);
+        let movable = || {
+            let fits = |s: &Segment| s.live_bytes.min(step_bytes(s, options)) <= headroom.bytes;
+            let segments = self.segments.iter();
+            segments.filter(move |(_, s)| !s.is_blocked() && fits(s))
+        };
         let is_due = |since| now.duration_since(since) >= options.copy_delay;
-        let movable = || self.segments.iter().filter(|(_, s)| !s.stuck);
+        let is_urgent = |s: &Segment| {
+            // The open segment is small at first, and would be replaced again and again.
+            let bytes = if s.sealed { s.bytes } else { segment_bytes };
+            let dead_bytes = s.bytes.saturating_sub(s.live_bytes);
+            !s.is_shared && headroom.pressure.justifies(dead_bytes, bytes)
+        };
         let sparse = movable()
-            .filter(|(_, s)| s.sparse_since.is_some_and(is_due))
-            .min_by_key(|(_, s)| s.live_bytes);
+            .filter(|(_, s)| s.sparse_since.is_some_and(is_due) || is_urgent(s))
+            .min_by_key(|(_, s)| s.live_bytes * 1_000 / s.bytes.max(1));
         if let Some((number, _)) = sparse {
             return Some(*number);
         }
-        let segment_bytes = options.segment_bytes;
         let small = || {
             movable()
                 .filter(|(_, s)| s.sealed && s.bytes.saturating_mul(SPARSE_DIVISOR) < segment_bytes)
@@ -59,4 +68,74 @@ impl Index {
             .min_by_key(|(_, s)| s.bytes)
             .map(|(number, _)| *number)
     }
+
+    /// The last blocks of a segment, in the order of their keys.
+    pub(in crate::blocks) fn next_step(&self, number: u64, options: &BlockOptions) -> Step {
+        let mut step = Step::default();
+        let Some(segment) = self.segments.get(&number) else {
+            return step;
+        };
+        let mut bytes = 0;
+        for (key, id) in segment.live.iter().rev() {
+            let block = self.blocks.get(id);
+            let current = block.and_then(|block| Some((block.put, block.place.as_ref()?)));
+            // An older copy of a block stays until the new one is durable.
+            let Some((put, place)) = current
+                .filter(|(_, place)| place.extents().any(|at| (at.0, at.1) == (number, *key)))
+            else {
+                continue;
+            };
+            if bytes >= step_bytes(segment, options) {
+                step.start = key + place.header.footprint();
+                break;
+            }
+            bytes += place.header.footprint();
+            step.blocks.push((put, place.clone()));
+        }
+        step.blocks.reverse();
+        step
+    }
+
+    /// Ends a step whose blocks were copied. Returns the file, if it should be truncated to `start`.
+    pub(in crate::blocks) fn end_step(&mut self, number: u64, start: u64) -> Option<PathBuf> {
+        let segment = self.segments.get_mut(&number)?;
+        segment.blocked_by = segment.live.range(start..).next_back().map(|(key, _)| *key);
+        if segment.blocked_by.is_some() || start == 0 {
+            return None;
+        }
+        self.disk_bytes -= segment.bytes.saturating_sub(start);
+        segment.bytes = segment.bytes.min(start);
+        Some(segment.file.path.clone())
+    }
+
+    /// The linked files that the Raft log may still have.
+    pub(in crate::blocks) fn shared_files(&self) -> Vec<(u64, PathBuf)> {
+        let shared = self.segments.iter().filter(|(_, s)| s.is_shared);
+        shared.map(|(n, s)| (*n, s.file.path.clone())).collect()
+    }
+}
+
+/// The blocks that one step of a compaction moves.
+#[derive(Default)]
+pub(in crate::blocks) struct Step {
+    /// With the number of each block's `put`.
+    pub(in crate::blocks) blocks: Vec<(u64, Place)>,
+    /// The offset from which the segment is unused afterwards.
+    pub(in crate::blocks) start: u64,
+}
+
+/// The offsets of a linked file's blocks are not in the index, so such a file is copied in one step.
+fn step_bytes(segment: &Segment, options: &BlockOptions) -> u64 {
+    if segment.file.is_log {
+        return u64::MAX;
+    }
+    options.segment_bytes.div_ceil(STEPS_PER_SEGMENT)
+}
+
+fn is_sparse(segment: &Segment) -> bool {
+    if segment.file.is_log {
+        return segment.live_bytes * 100 < segment.bytes * LOG_LIVE_PERCENT_MIN;
+    }
+    (segment.sealed || segment.bytes >= OPEN_SEGMENT_BYTES_MIN)
+        && segment.live_bytes.saturating_mul(SPARSE_DIVISOR) < segment.bytes
 }

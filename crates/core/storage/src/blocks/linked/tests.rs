@@ -9,6 +9,7 @@ use bytes::Bytes;
 use levada_types::PartitionId;
 
 use crate::fault::{Fault, FaultDisk, flip_bit, seeds};
+use crate::space::{Headroom, Pressure};
 use crate::{
     BlockError, BlockId, BlockOptions, BlockStore, LogEntry, LogOptions, LogStore, Seal, Work,
 };
@@ -195,6 +196,29 @@ fn sparse_log_files_are_released() {
         assert_eq!(linked_files(dir.path()).len(), 1);
         stores.check(live);
     }
+}
+
+#[test]
+fn a_full_disk_compacts_linked_files_once_the_log_has_released_them() {
+    let (dir, disk) = (tempfile::tempdir().unwrap(), FaultDisk::new(0));
+    let stores = Stores::open(dir.path(), &disk, false, NEVER);
+    // Three log files, which is below the purge threshold.
+    assert!((0..12).all(|block| stores.store(block, 10)));
+    for block in [0, 4, 8] {
+        stores.blocks.drop_block(id(block));
+    }
+    let compact = || {
+        let (pressure, bytes) = (Pressure::Full, 60_000);
+        stores.blocks.set_headroom(Headroom { pressure, bytes });
+        stores.blocks.find_released_files();
+        while stores.blocks.work() {}
+        linked_files(dir.path()).len()
+    };
+    assert_eq!(compact(), 3);
+    stores.log.shrink();
+    stores.log.work();
+    assert_eq!((stores.log.file_count(), compact()), (1, 0));
+    stores.check((0..12).filter(|block| block % 4 != 0));
 }
 
 #[test]

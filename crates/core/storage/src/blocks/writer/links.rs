@@ -63,7 +63,7 @@ impl Writer {
             .iter()
             .rfind(|(_, segment)| segment.file.salt == log.id)
         {
-            return Ok((!segment.stuck).then(|| (*number, segment.file.clone())));
+            return Ok((!segment.is_blocked()).then(|| (*number, segment.file.clone())));
         }
         let (disk, number) = (&*shared.options.disk, self.next_segment);
         self.next_segment += 1;

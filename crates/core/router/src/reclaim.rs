@@ -1,0 +1,105 @@
+//! Keeps the Raft log and the checkpoints small while disk space is low.
+//!
+//! The log normally retains hundreds of MiB of applied entries. Their files also hold stream payloads, so deleting a stream
+//! frees nothing until the log has deleted them.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use levada_storage::LogStore;
+use levada_storage::space::Pressure;
+use tokio::time::{Instant, sleep};
+
+use crate::Router;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// A purge writes checkpoints of all partitions, so purges are at least this far apart.
+const PURGE_INTERVAL: Duration = Duration::from_secs(4);
+/// The interval at which the checkpoints are examined. A full node first renews them, which removes the deleted rows.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(20);
+/// Raft purges in the background, after the checkpoint has returned.
+const PURGE_DELAY: Duration = Duration::from_millis(200);
+/// The most that the log may copy out of old files: the entries since the last two checkpoints.
+const COPIED_BYTES_MAX: u64 = 128 << 20;
+/// A replica with more unapplied entries than this is still replaying its log.
+const UNAPPLIED_ENTRIES_MAX: u64 = 32;
+
+/// Runs until the node stops.
+pub async fn reclaim_space((router, log): (Router, Arc<LogStore>)) {
+    let (mut next_purge, mut next_review) = (Instant::now(), Instant::now());
+    loop {
+        sleep(INTERVAL).await;
+        let (pressure, now) = (router.space_pressure(), Instant::now());
+        let is_long = log.file_count() > files_max(pressure);
+        let is_review = pressure != Pressure::None && now >= next_review;
+        let is_full = pressure == Pressure::Full;
+        if pressure != Pressure::None {
+            let log = log.clone();
+            run_blocking(&router, move |router| {
+                if is_long {
+                    log.delete_spares();
+                }
+                router.records().blocks.find_released_files();
+                Ok(())
+            })
+            .await;
+        }
+        if now >= next_purge {
+            let is_damaged = router.shared.must_purge_log.swap(false, Ordering::Relaxed);
+            if is_long || is_damaged || (is_full && is_review) {
+                purge_and_shrink(&router, &log, is_full || is_damaged).await;
+                next_purge = Instant::now() + PURGE_INTERVAL;
+            }
+        }
+        if is_review {
+            run_blocking(&router, |router| router.replicas().reclaim_checkpoints()).await;
+            next_review = Instant::now() + REVIEW_INTERVAL;
+        }
+    }
+}
+
+/// The number of files, of 32 MiB each, above which the log is shortened.
+fn files_max(pressure: Pressure) -> u64 {
+    match pressure {
+        Pressure::None => u64::MAX,
+        Pressure::Low => 3,
+        Pressure::Full => 1,
+    }
+}
+
+async fn run_blocking(
+    router: &Router,
+    work: impl FnOnce(&Router) -> io::Result<()> + Send + 'static,
+) {
+    let (blocking, router) = (router.records().blocking, router.clone());
+    if let Err(error) = blocking.run(move || work(&router)).await.flatten() {
+        tracing::warn!(%error, "failed to reclaim disk space");
+    }
+}
+
+/// With `is_urgent`, the entries that a lagging member lacks are purged too.
+async fn purge_and_shrink(router: &Router, log: &LogStore, is_urgent: bool) {
+    let mut is_purged = is_urgent;
+    for group in router.replicas().groups() {
+        if router.spare_bytes() == 0 {
+            return;
+        }
+        let purged = if is_urgent {
+            group.purge_applied().await
+        } else {
+            group.release_log().await
+        };
+        if let Err(error) = &purged {
+            tracing::error!(partition = %group.id(), %error, "failed to write a checkpoint");
+        }
+        let status = group.status();
+        let is_applied = status.last_log_index <= status.applied_index + UNAPPLIED_ENTRIES_MAX;
+        is_purged &= purged.is_ok() && is_applied;
+    }
+    sleep(PURGE_DELAY).await;
+    if is_purged || router.spare_bytes() >= COPIED_BYTES_MAX {
+        log.shrink();
+    }
+}

@@ -1,0 +1,73 @@
+//! Compacts a segment in steps: its last blocks are copied to the open segment, and the file is truncated.
+//!
+//! A step therefore needs only a few MiB of free space, and delays a sync request only briefly.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::Writer;
+use super::links::StoredForm;
+use crate::blocks::index::ToWrite;
+use crate::blocks::segment::Place;
+use crate::blocks::{BlockError, scan};
+
+impl Writer {
+    /// Performs one step. A block that cannot be read stays where it is, so that its readers get the error.
+    pub(super) fn compact(&mut self, segment: u64) -> io::Result<()> {
+        if let Some(current) = self.current.take_if(|current| current.number == segment) {
+            let mut index = self.shared.index();
+            index.extend_segment(segment, current.offset, true);
+        }
+        // Releases the old copies of replaced blocks.
+        self.sync_dirty()?;
+        let step = self.shared.index().next_step(segment, &self.shared.options);
+        for (put, place) in step.blocks {
+            match self.read_for_move(segment, &place) {
+                Ok(form) => {
+                    let block = ToWrite {
+                        id: place.header.id,
+                        put,
+                        records: form.records.clone(),
+                        origins: Arc::default(),
+                    };
+                    self.write_forms(&[block], vec![form])?;
+                    self.shared.stats.copied_blocks.fetch_add(1, Relaxed);
+                }
+                Err(error) if error.is_out_of_descriptors() => {
+                    levada_descriptors::wait_until_available();
+                    return Ok(());
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to move a data block during compaction")
+                }
+            }
+        }
+        self.sync_dirty()?;
+        let Some(path) = self.shared.index().end_step(segment, step.start) else {
+            return Ok(());
+        };
+        self.shared.index().publish(&self.shared.stats);
+        let file = self.shared.options.disk.open(&path, true);
+        // The space is then freed by a later step, or after the next start.
+        if let Err(error) = file.and_then(|file| file.truncate(step.start)) {
+            tracing::warn!(path = %path.display(), %error, "failed to truncate a segment file");
+        }
+        Ok(())
+    }
+
+    /// A block stays linked, unless `segment` is its log file.
+    fn read_for_move(&self, segment: u64, place: &Place) -> Result<StoredForm, BlockError> {
+        let (id, seal) = (place.header.id, self.shared.options.seal.as_deref());
+        let linked = place.linked.clone().filter(|(log, _)| *log != segment);
+        let records = match linked {
+            Some(_) => scan::read_stored(id, place, seal),
+            None => scan::read_block(id, place, seal, &self.shared.decrypted),
+        }?;
+        Ok(StoredForm {
+            records,
+            link: linked.as_ref().and(place.header.link),
+            linked,
+        })
+    }
+}

@@ -4,6 +4,7 @@
 
 mod files;
 mod stores;
+mod volume;
 
 use std::io;
 use std::path::PathBuf;
@@ -125,6 +126,8 @@ pub(crate) struct Machine {
     /// By how much the wall clock is wrong.
     skew_ms: Arc<AtomicI64>,
     free_bytes: Arc<AtomicU64>,
+    /// Whether its free space depends on its files; see [`volume`].
+    pub(crate) has_small_volume: bool,
     pub(crate) repair: levada_node::RepairOptions,
     pub(crate) scrub: levada_broker::ScrubOptions,
     pub(crate) tier: Option<levada_broker::tier::TierOptions>,
@@ -175,6 +178,7 @@ impl Machine {
             checkpoints: Arc::default(),
             skew_ms: Arc::default(),
             free_bytes: Arc::new(AtomicU64::new(DISK_BYTES)),
+            has_small_volume: false,
             repair: levada_node::RepairOptions::default(),
             scrub: levada_broker::ScrubOptions::default(),
             tier: None,
@@ -277,8 +281,11 @@ impl Machine {
             let right = true_time().as_millis();
             Timestamp::from_millis(right.saturating_add_signed(skew.load(Ordering::Relaxed)))
         };
-        let free = self.free_bytes.clone();
-        let space = move |_: &std::path::Path| {
+        let (free, has_small_volume) = (self.free_bytes.clone(), self.has_small_volume);
+        let space = move |dir: &std::path::Path| {
+            if has_small_volume {
+                return Ok(volume::space(dir));
+            }
             Ok(Space {
                 free_bytes: free.load(Ordering::Relaxed),
                 total_bytes: DISK_BYTES,

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use crate::changes::Changes;
 use crate::nemesis::{Canary, Kind, Nemesis};
 use crate::services::scenario::Scenario;
-use crate::services::{scale, stacks};
+use crate::services::{scale, space, stacks};
 use crate::standstill::Standstill;
 use crate::trace::event;
 use crate::world::{FIRST_MEMBERS, Failure, World};
@@ -38,6 +38,8 @@ pub(crate) enum Workload {
     Stacks,
     /// A bulk stream, a busy queue and a large topic on four nodes.
     Scale,
+    /// Streams and queues fill every disk, and half of their data is deleted.
+    Space,
     /// No clients: faults interrupt the creation of the cluster.
     Creation,
     /// Consumers that cancel receives, on queues whose messages become dead letters after one receive.
@@ -46,7 +48,10 @@ pub(crate) enum Workload {
 
 impl Workload {
     pub(crate) fn has_services(self) -> bool {
-        matches!(self, Self::Services | Self::Stacks | Self::Scale)
+        matches!(
+            self,
+            Self::Services | Self::Stacks | Self::Scale | Self::Space
+        )
     }
 }
 
@@ -120,11 +125,16 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
             .skip(1)
             .for_each(|machine| machine.keep_blocks_linked());
     }
+    let fills = options.workload == Workload::Space;
+    for machine in &mut world.machines {
+        machine.has_small_volume = fills;
+    }
     let mut nemesis = match options.canary {
         Some(canary) if options.faults.is_empty() => Nemesis::of_canary(options.seed, canary),
         None if has_stacks && options.faults.is_empty() => {
             Nemesis::new(options.seed, &stacks::FAULTS)
         }
+        None if fills && options.faults.is_empty() => Nemesis::new(options.seed, &space::FAULTS),
         None if has_services && options.faults.is_empty() => {
             Nemesis::new(options.seed, &[]).with(Kind::CatalogFirst)
         }
@@ -165,7 +175,7 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         tiering::scenario::enable(&mut world, options.canary);
     }
     let mut changes = Changes::new(options.seed);
-    if options.canary.is_some() || repairs || scrubs || has_stacks || scales {
+    if options.canary.is_some() || repairs || scrubs || has_stacks || scales || fills {
         changes.end();
     }
     let ran = live(&mut world, &mut nemesis, &mut changes, options);
@@ -211,6 +221,9 @@ fn live(
     }
     if options.workload == Workload::Receives {
         return receives::run(world, nemesis, fault_ms);
+    }
+    if options.workload == Workload::Space {
+        return space::run(world, nemesis, fault_ms);
     }
     let destinations = world.destinations.clone();
     let scenario = destinations.map(|destinations| Scenario::start(world, destinations, fault_ms));

@@ -19,6 +19,7 @@ SIMULATIONS = {
     "core": (4, ()),
     "services": (4, ("--workload", "services")),
     "scale": (1, ("--workload", "scale")),
+    "space": (1, ("--workload", "space")),
     "stacks": (4, ("--workload", "stacks")),
     "creation": (40, ("--workload", "creation")),
     "receives": (1, ("--workload", "receives")),

@@ -11,4 +11,5 @@ mod pipes;
 mod resources;
 pub(crate) mod scale;
 pub(crate) mod scenario;
+pub(crate) mod space;
 pub(crate) mod stacks;

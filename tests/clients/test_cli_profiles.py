@@ -79,6 +79,7 @@ COMMANDS = {
     "streams peek clicks": "home",
     "streams show clicks": "shardId-",
     "reset": "serve --dev",
+    "scrub status": "last pass",
     "tiering status": "Tiered storage is off",
     "topics list": "news",
     "topics show news": "news",
@@ -91,7 +92,7 @@ COMMANDS = {
 }
 # Each of these has a test named after it.
 WITH_OWN_TEST = {"agent", "functions host", "functions run", "kubernetes members", "outbox follow", "restore", "video put"}
-OFFLINE = {"agent check", "certs create", "completions", "recover", "serve", "stacks check", "version"}
+OFFLINE = {"agent check", "certs create", "cluster readdress", "completions", "recover", "serve", "stacks check", "version"}
 
 
 def aws(node, service):

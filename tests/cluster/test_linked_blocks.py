@@ -61,7 +61,9 @@ def test_a_copy_without_hard_links_can_be_read_and_encrypted(tmp_path):
         shutil.copytree(node.data_dir, tmp_path / "copy")
         node.wipe()
         shutil.move(tmp_path / "copy", node.data_dir)
-        levada("doctor", "--data", node.data_dir)
+        # A busy disk causes a warning about its latency.
+        doctor = levada("doctor", "--data", node.data_dir, check=False)
+        assert doctor.returncode in (0, 3) and "blocks are intact" in doctor.stdout, doctor.stdout
         check(node.start(), count)
         assert node.stop()
         node.environment |= KEY

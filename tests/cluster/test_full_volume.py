@@ -171,13 +171,13 @@ def test_deleting_half_of_the_data_unblocks_full_volumes(tmp_path, count, kinds)
         fill(resources)
         assert is_full(first)
 
+        deleted_at = time.monotonic()
         for resource in resources:
             resource.delete()
-        deleted_at = time.monotonic()
         probe = Queues(first)
         eventually(lambda: not is_full(first) and probe.add(), 180, free_mib)
         deleted_mib = sum(len(resource.doomed) for resource in resources) * BODY_BYTES // MIB
-        print(f"sends resumed {time.monotonic() - deleted_at:.1f} s after deleting {deleted_mib} MiB")
+        print(f"sends resumed {time.monotonic() - deleted_at:.1f} s after the deletion of {deleted_mib} MiB began")
         eventually(lambda: min(free_mib()) > RESERVE_MIB + deleted_mib * 2 // 3, 180, free_mib)
 
         for node in cluster.nodes:

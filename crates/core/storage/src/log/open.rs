@@ -54,10 +54,9 @@ pub(super) fn open(dir: &Path, options: LogOptions) -> Result<Shared, LogOpenErr
         enable_log_recycle: false,
         ..Config::default()
     };
-    let files = Arc::new(LogFiles::new(
-        options.file_bytes,
-        Spares::new(dir, &options),
-    ));
+    let spares_max = options.purge_threshold_bytes / options.file_bytes;
+    let spares = Spares::new(dir, options.disk.clone(), spares_max);
+    let files = Arc::new(LogFiles::new(options.file_bytes, spares));
     let disk = Arc::new(EngineDisk {
         files: files.clone(),
         disk: options.disk.clone(),
@@ -106,7 +105,9 @@ fn load_files(dir: &Path, log_files: &LogFiles, options: &LogOptions) -> io::Res
     files::delete_left_over(dir, &*options.disk)?;
     let count = files::numbered(dir)?.len() as u64;
     log_files.count.store(count, Ordering::Relaxed);
-    log_files.spares.load(options)
+    log_files
+        .spares
+        .load(options.prefill_bytes, options.file_bytes)
 }
 
 fn recover_all(

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::appender::Appender;
-use super::{LogOptions, files, tail};
+use super::{files, tail};
 use crate::disk::Disk;
 use crate::space::{LOW_SPACE_BYTES, Space};
 
@@ -25,12 +25,12 @@ pub(super) struct Spares {
 
 impl Spares {
     /// An empty stack. See [`Self::load`].
-    pub(super) fn new(dir: &Path, options: &LogOptions) -> Self {
+    pub(super) fn new(dir: &Path, disk: Arc<dyn Disk>, count_max: u64) -> Self {
         Self {
             dir: dir.to_owned(),
-            disk: options.disk.clone(),
+            disk,
             count: Mutex::new(0),
-            count_max: options.purge_threshold_bytes / options.file_bytes,
+            count_max,
         }
     }
 
@@ -47,7 +47,7 @@ impl Spares {
     }
 
     /// Adopts the spares in the directory. Adds zero-filled ones up to `prefill_bytes`, unless disk space is low.
-    pub(super) fn load(&self, options: &LogOptions) -> io::Result<()> {
+    pub(super) fn load(&self, prefill_bytes: u64, file_bytes: u64) -> io::Result<()> {
         let mut count = self.lock();
         for path in files::with_suffix(&self.dir, files::SPARE)?.into_values() {
             *count += 1;
@@ -55,12 +55,10 @@ impl Spares {
                 self.disk.rename(&path, &self.path(*count))?;
             }
         }
-        let wanted = (options.prefill_bytes / options.file_bytes).min(self.count_max);
-        while *count < wanted
-            && Space::of(&self.dir)?.free_bytes >= LOW_SPACE_BYTES + options.file_bytes
-        {
+        let wanted = (prefill_bytes / file_bytes).min(self.count_max);
+        while *count < wanted && Space::of(&self.dir)?.free_bytes >= LOW_SPACE_BYTES + file_bytes {
             let path = self.path(*count + 1);
-            if let Err(error) = self.fill(&path, options.file_bytes) {
+            if let Err(error) = self.fill(&path, file_bytes) {
                 tracing::warn!(%error, "failed to preallocate a Raft log file");
                 drop(self.disk.delete(&path));
                 break;
@@ -121,8 +119,8 @@ impl Spares {
 mod tests {
     use std::os::unix::fs::MetadataExt as _;
 
-    use super::super::LogStore;
     use super::super::tests::{P0, entry, options};
+    use super::super::{LogOptions, LogStore};
     use super::*;
     use crate::Work;
 

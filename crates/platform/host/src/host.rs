@@ -13,7 +13,7 @@ use crate::admin::{AdminCall, AdminOperation, AdminResult};
 use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
-use crate::delivery::Status;
+use crate::delivery::{RouteMemory, Status};
 use crate::encryption::{Encryption, KeyProblem, KeyRefusal, KeyUse};
 use crate::expressions::Expressions;
 use crate::failure::Failure;
@@ -96,6 +96,8 @@ pub struct Host {
     pub outbound: Transports,
     /// The results of deliveries.
     pub deliveries: Status,
+    /// The memory that routes may hold.
+    pub memory: RouteMemory,
     /// The history of traced messages.
     pub tracer: Tracer,
     /// Memory budgets and the shutdown signal.
@@ -134,6 +136,7 @@ impl Host {
             access: Access::new(broker.clock(), condition_keys),
             quotas: Quotas::new(&broker),
             deliveries: Status::new(&broker),
+            memory: RouteMemory::default(),
             expressions: Expressions::new(),
             ports,
             outbound,

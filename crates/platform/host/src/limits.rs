@@ -56,3 +56,9 @@ pub const PUBLISH_ATTEMPTS_MAX: usize = 16;
 
 /// How long the body of a rejected streaming request is still read.
 pub const LINGER_MAX: Duration = Duration::from_secs(2);
+
+/// Estimated bytes of source records that routes hold on a node. One account gets about half.
+pub const ROUTE_INPUT_BYTES_MAX: usize = 512 * 1024 * 1024;
+
+/// The same for the output of templates and transformations.
+pub const ROUTE_OUTPUT_BYTES_MAX: usize = 256 * 1024 * 1024;

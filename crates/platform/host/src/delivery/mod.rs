@@ -7,7 +7,9 @@ mod authorization;
 mod deliver;
 mod error;
 mod http;
+mod kind;
 pub mod lineage;
+mod memory;
 mod policy;
 mod record;
 mod route;
@@ -16,6 +18,8 @@ mod status;
 mod target;
 
 pub use error::{DeliveryError, DeliveryResult, ErrorKind};
+pub use kind::{Owner, RouteKind};
+pub use memory::{Buffer, MemoryBudget, MemoryUsage, Permit, RouteMemory};
 pub use record::{BusEvent, HttpParameters, Parameters, Record};
 pub use route::{AuthorizationCache, Grant, Grantee, Route, Sender, TargetInfo, unqualified};
 pub use source::Source;

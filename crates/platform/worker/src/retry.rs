@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use levada_broker::DropReason;
+use levada_host::delivery::DeliveryError;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::commit::Settled;
@@ -29,15 +30,28 @@ pub struct Failures {
     pub age: Duration,
     /// Whether the last error rules out a retry.
     pub is_permanent: bool,
+    /// The delay that the target requested.
+    pub retry_after: Option<Duration>,
 }
 
 impl Failures {
-    /// Failures that a retry may overcome.
+    /// Failed deliveries, the last of which ended with `error`.
+    pub fn of(count: u32, age: Duration, error: &DeliveryError) -> Self {
+        Self {
+            count,
+            age,
+            is_permanent: error.is_permanent(),
+            retry_after: error.retry_after(),
+        }
+    }
+
+    /// Failures of another operation than a delivery, which a retry may overcome.
     pub const fn new(count: u32, age: Duration) -> Self {
         Self {
             count,
             age,
             is_permanent: false,
+            retry_after: None,
         }
     }
 }
@@ -104,14 +118,17 @@ impl RetryPolicy {
         }
     }
 
-    /// The delay before the next attempt. It ends no later than the maximum age.
+    fn time_left(self, age: Duration) -> Duration {
+        self.age_max
+            .map_or(Duration::MAX, |max| max.saturating_sub(age))
+    }
+
+    /// The delay before the next attempt. Unless the target requested it, it ends no later than the maximum age.
     ///
     /// # Errors
     /// There must be no further attempt.
     pub fn next(self, failures: Failures) -> Result<Duration, DropReason> {
-        let left = self
-            .age_max
-            .map_or(Duration::MAX, |max| max.saturating_sub(failures.age));
+        let left = self.time_left(failures.age);
         if failures.is_permanent {
             Err(DropReason::Rejected)
         } else if self.retries_max.is_some_and(|max| failures.count > max) {
@@ -119,7 +136,10 @@ impl RetryPolicy {
         } else if left.is_zero() {
             Err(DropReason::Expired)
         } else {
-            Ok(self.delay(failures.count).min(left))
+            Ok(self
+                .delay(failures.count)
+                .min(left)
+                .max(failures.retry_after.unwrap_or_default()))
         }
     }
 
@@ -139,14 +159,14 @@ impl RetryPolicy {
     }
 
     /// Sends items, and resends those with a retryable error until a limit is reached or `stop` completes. Returns the last
-    /// result of each item.
-    pub async fn run_each<I: Clone, T, E, F: Future<Output = Vec<Result<T, E>>>>(
+    /// result of each item. Nothing is resent before a delay that the target requested has elapsed.
+    pub async fn run_each<I: Clone, T, F: Future<Output = Vec<Result<T, DeliveryError>>>>(
         self,
         items: &[I],
         send: impl Fn(Vec<I>) -> F,
-        is_retryable: impl Fn(&E) -> bool,
+        is_retryable: impl Fn(&DeliveryError) -> bool,
         stop: impl Future<Output = ()>,
-    ) -> Vec<Result<T, E>> {
+    ) -> Vec<Result<T, DeliveryError>> {
         let (mut results, since, mut stop) = (
             send(items.to_vec()).await,
             Instant::now(),
@@ -156,13 +176,21 @@ impl RetryPolicy {
             let failed: Vec<_> = (0..results.len())
                 .filter(|index| results[*index].as_ref().is_err_and(&is_retryable))
                 .collect();
-            let (false, Ok(delay)) = (
-                failed.is_empty(),
-                self.next(Failures::new(count, since.elapsed())),
-            ) else {
+            let errors = failed
+                .iter()
+                .filter_map(|index| results[*index].as_ref().err());
+            let Some(error) = errors.max_by_key(|error| error.retry_after()) else {
                 break;
             };
-            if timeout(delay, &mut stop).await.is_ok() {
+            let age = since.elapsed();
+            let Ok(delay) = self.next(Failures {
+                is_permanent: false,
+                ..Failures::of(count, age, error)
+            }) else {
+                break;
+            };
+            let left = self.time_left(age);
+            if timeout(delay.min(left), &mut stop).await.is_ok() || delay > left {
                 break;
             }
             let retried = send(failed.iter().map(|index| items[*index].clone()).collect()).await;
@@ -193,6 +221,7 @@ impl RetryPolicy {
                 count,
                 age: since.get_or_insert_with(Instant::now).elapsed(),
                 is_permanent: !is_retryable(&error),
+                retry_after: None,
             };
             let delay = self.next(failures).map_err(|_| error)?;
             sleep(delay).await;

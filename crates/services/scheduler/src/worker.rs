@@ -111,6 +111,7 @@ impl Schedules {
         };
         progress.failures += 1;
         let failures = Failures {
+            retry_after: error.retry_after(),
             count: progress.failures,
             age: Duration::from_millis(host.now_ms().saturating_sub(progress.since_ms)),
             is_permanent: match error.kind {

@@ -109,7 +109,7 @@ impl Host {
             .and_then(|_| remote::Resource::of(self, route))
         {
             Ok(resource) => resource.send(&records).await,
-            Err(error) => vec![Err(error); records.len()],
+            Err(error) => vec![Err(error.at_remote()); records.len()],
         };
         for (result, span) in results.iter().zip(spans) {
             self.record_result(route, remote::KIND, span, result);

@@ -1,5 +1,7 @@
 //! The result of a delivery, in terms that are the same for every kind of target.
 
+use std::time::Duration;
+
 use levada_broker::RouteError;
 use levada_outbound::{Report, Verdict};
 use levada_wire::AwsError;
@@ -71,6 +73,7 @@ impl ErrorKind {
             message,
             cause: Box::new(cause.into()),
             report: None,
+            is_remote: false,
         }
     }
 
@@ -100,9 +103,40 @@ pub struct DeliveryError {
     pub cause: Box<Failure>,
     /// The status code and the `Retry-After` of an endpoint outside the cluster.
     pub report: Option<Box<Report>>,
+    /// Whether the target is at a [remote endpoint](crate::remote).
+    pub is_remote: bool,
 }
 
 impl DeliveryError {
+    /// How long the endpoint asks not to be called, at most [`levada_outbound::limits::RETRY_AFTER_MAX`].
+    pub fn retry_after(&self) -> Option<Duration> {
+        self.report.as_ref()?.wait
+    }
+
+    /// Whether the target can never accept this record.
+    pub fn is_permanent(&self) -> bool {
+        self.kind == ErrorKind::Invalid
+    }
+
+    /// Whether the error is independent of the record, so that it uses up no retries. Any error of a user's endpoint
+    /// can be caused by the record. The owner of a route cannot repair a remote endpoint's credentials or resources.
+    pub fn is_outage(&self) -> bool {
+        if self.is_remote {
+            !matches!(self.kind, ErrorKind::Invalid | ErrorKind::Failed)
+        } else {
+            self.kind.is_transient() && self.report.is_none()
+        }
+    }
+
+    /// Marks the error of a delivery to a remote endpoint.
+    #[must_use]
+    pub fn at_remote(self) -> Self {
+        Self {
+            is_remote: true,
+            ..self
+        }
+    }
+
     /// The API's error code.
     pub fn code(&self) -> &'static str {
         match &*self.cause {
@@ -142,6 +176,7 @@ impl<E: Into<Failure>> From<E> for DeliveryError {
             kind: ErrorKind::of(&error),
             message: error.message.into_owned(),
             report: None,
+            is_remote: false,
             cause: Box::new(cause),
         }
     }

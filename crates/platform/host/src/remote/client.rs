@@ -51,6 +51,7 @@ impl Resource<'_> {
             self.remote.name,
             message.lines().next().unwrap_or_default()
         ))
+        .at_remote()
     }
 
     pub(super) fn unexpected_response(&self) -> DeliveryError {

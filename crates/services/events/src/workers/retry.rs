@@ -118,6 +118,7 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
                 .saturating_sub((error.code() == ErrorCode::NotAttempted).into()),
             age: Duration::from_millis(self.host.now_ms().saturating_sub(event.ingested_ms)),
             is_permanent: is_permanent(settings, error.code()),
+            retry_after: None,
         };
         if policy(settings, error.code()).next(failures).is_ok() {
             if failures.count > 0 {
@@ -134,8 +135,8 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
             failures.is_permanent = is_permanent(settings, error.code());
         }
         let retries = retries_max(settings).min(failures.count.saturating_sub(1));
-        let requested = Duration::from_millis(error.retry_after_ms.unwrap_or(0));
-        match policy(settings, error.code())
+        failures.retry_after = error.retry_after_ms.map(Duration::from_millis);
+        policy(settings, error.code())
             .retry_or_dead_letter(failures, |reason| {
                 self.give_up(
                     target,
@@ -144,10 +145,6 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
                 )
             })
             .await
-        {
-            Disposition::RetryAfter(delay) => Disposition::RetryAfter(delay.max(requested)),
-            settled => settled,
-        }
     }
 }
 

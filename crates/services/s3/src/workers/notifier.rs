@@ -186,6 +186,7 @@ impl Notifier<'_> {
         };
         self.counts.failed.fetch_add(1, Ordering::Relaxed);
         let failures = Failures {
+            retry_after: error.retry_after(),
             count: 1,
             age: Duration::from_millis(self.host.now_ms().saturating_sub(blob.modified_at)),
             is_permanent: !is_configured && !error.kind.is_transient(),

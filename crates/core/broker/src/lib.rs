@@ -7,6 +7,7 @@
 mod broadcast;
 mod broker;
 mod cached;
+mod catalog_feed;
 mod checkpoints;
 mod counts;
 mod documents;
@@ -34,6 +35,7 @@ mod values;
 
 pub use broadcast::{Channel, Listener};
 pub use broker::{Broker, State, TraceHistory};
+pub use catalog_feed::{CatalogFeed, Changes};
 pub use counts::{Counted, CountedOf, DeliveredTo, Samples};
 pub use documents::{Document, DocumentError, decode_row};
 pub use dropped::{
@@ -41,6 +43,7 @@ pub use dropped::{
 };
 pub use homes::{HomeAnswer, HomeKind};
 pub use levada_engine::Selection;
+pub use levada_replica::{RowKey, RowWatch};
 pub use levada_router::{
     Change, ClaimGuard, DropReason, Dropped, NO_RELEASE_CANARY, RouteError, tier, with_write_expiry,
 };

@@ -101,6 +101,13 @@ impl Broker {
         })
     }
 
+    /// Whether at least `count` values of a kind have a name that begins with `prefix`. It copies none of them.
+    pub fn has_value_count(&self, kind: &str, prefix: &str, count: usize) -> bool {
+        self.router
+            .catalog()
+            .read(|catalog| catalog.values(kind, prefix, None, count).len() >= count)
+    }
+
     /// Reads the membership from the local catalog.
     pub fn membership_view(&self) -> MembershipView {
         self.router.catalog().read(|catalog| MembershipView {

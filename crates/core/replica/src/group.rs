@@ -6,6 +6,7 @@ mod cut;
 mod events;
 mod install;
 mod members;
+mod row_changes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +37,7 @@ use members::LEARNING_STALL;
 
 pub use cut::WriteBarrier;
 pub use events::{Events, Pending};
+pub use row_changes::{RowChanges, RowKey, RowWatch};
 
 /// How a proposal failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

@@ -43,7 +43,10 @@ pub use cluster_clock::{ClockSample, ClusterClock};
 pub use commit_guard::{CommitStatus, KnownCommits};
 pub use config::{ReplicaOptions, TypeConfig};
 pub use detail::GroupDetail;
-pub use group::{Events, Group, GroupStatus, Lead, Pending, ProposeError, WriteBarrier};
+pub use group::{
+    Events, Group, GroupStatus, Lead, Pending, ProposeError, RowChanges, RowKey, RowWatch,
+    WriteBarrier,
+};
 pub use host::{Blocking, Host, Started};
 pub use machine::block_id;
 pub use receive_limit::{ReceiveLimit, SpaceLimit};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_engine::Catalog;
-use levada_replica::Group;
+use levada_replica::{Group, RowChanges};
 use levada_types::{NodeId, PartitionId, QueueId};
 
 /// This node's copy of the catalog. It may be behind: see [`crate::Router::catch_up_catalog`].
@@ -26,6 +26,11 @@ impl CatalogCopy {
     #[inline]
     pub fn generation(&self) -> u64 {
         self.group.events().catalog_generation()
+    }
+
+    /// The subscribers to the changes of its rows.
+    pub fn row_changes(&self) -> &Arc<RowChanges> {
+        self.group.events().row_changes()
     }
 
     /// Reads the catalog. `read` holds its lock: it must be short, and must not read the catalog again.

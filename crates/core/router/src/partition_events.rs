@@ -86,6 +86,7 @@ pub async fn drive(router: Router, route: Arc<Route>, group: Arc<Group>) {
             lead = &mut lead_changed => {
                 if [known.leader, lead.leader].contains(&Some(router.node())) {
                     router.shared.led.send_modify(|led| *led = led.wrapping_add(1));
+                    router.catalog().row_changes().request_rescan();
                     overlap_ends = Instant::now() + ARRIVALS_OVERLAP;
                 }
                 known = lead;

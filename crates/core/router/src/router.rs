@@ -237,6 +237,8 @@ impl Router {
                 let (resolver, task) =
                     Resolver::new(proposer.clone(), catalog, self.shared.releases.clone());
                 self.spawn(task);
+                // The number of partitions determines the owner of each name.
+                self.catalog().row_changes().request_rescan();
                 Arc::new(Route::new(proposer, resolver))
             })
             .clone()

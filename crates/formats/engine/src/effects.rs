@@ -50,6 +50,8 @@ pub struct Effects {
     pub catalog_queues: Vec<QueueId>,
     /// Partitions whose catalog row changed, each once.
     pub catalog_partitions: Vec<PartitionId>,
+    /// The kind and name of each value that was written or deleted.
+    pub catalog_values: Vec<(String, String)>,
     /// Something else in the catalog changed: a member or a move task.
     pub catalog_other: bool,
 }

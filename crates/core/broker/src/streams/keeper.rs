@@ -10,13 +10,13 @@ use futures::future::try_join_all;
 use levada_engine::proto::{ShardRow, StreamQueueRow, StreamQueueStart, StreamRow, StreamStatus};
 use levada_engine::replaced_shards;
 use levada_router::{RouteError, Router};
-use levada_types::{Timestamp, boxed};
+use levada_types::{PartitionId, Timestamp, boxed};
 
 use super::on_demand::Watch;
 use super::reshard::{steps_towards, with_children};
-use crate::{Admission, Broker};
+use crate::{Admission, Broker, Changes};
 
-/// Interval between two rounds while the catalog does not change: closed shards expire.
+/// Interval between two scans of all streams: closed shards expire.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// Pause before a failed round is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -27,36 +27,43 @@ pub async fn keep_streams(broker: Broker, on_demand_window: Duration) {
     // A started resharding must finish. It was charged when it was requested.
     let finisher = broker.with_admission(Admission::Always);
     let router = broker.router.clone();
-    let mut rounds = router.catalog_rounds();
+    let (mut feed, mut pause) = (broker.catalog_feed(), LOOK_EVERY);
     let mut watch = Watch::new(on_demand_window);
     loop {
-        let mut pause = LOOK_EVERY;
-        if rounds.begin() {
-            for row in unfinished(&router) {
+        let due_in = if broker.leads_part(PartitionId::CATALOG) {
+            watch.due_in()
+        } else {
+            LOOK_EVERY
+        };
+        let changes = tokio::time::timeout(due_in, feed.next(pause)).await;
+        let changes = changes.unwrap_or(Changes::Rows(BTreeSet::new()));
+        if changes == Changes::All {
+            pause = LOOK_EVERY;
+        }
+        if broker.leads_part(PartitionId::CATALOG) {
+            for row in unfinished(&router, &changes) {
                 if let Err(error) = step(&finisher, row).await {
                     tracing::warn!(%error, "a step of a stream update failed; will retry");
                     pause = RETRY_PAUSE;
                 }
             }
-            for row in watch.look(&broker).await {
+            for row in watch.look(&broker, &changes).await {
                 // Refused: the row has changed meanwhile, and is checked again in the next round.
                 if let Err(error) = broker.change_stream(row).await {
                     tracing::warn!(%error, "failed to scale an on-demand stream; will retry");
                 }
             }
-            pause = pause.min(watch.due_in());
         } else {
             watch.forget();
         }
-        rounds.next(pause).await;
     }
 }
 
-/// Streams with an unfinished change.
-fn unfinished(router: &Router) -> Vec<StreamRow> {
+/// The changed streams that have an unfinished update.
+fn unfinished(router: &Router, changes: &Changes) -> Vec<StreamRow> {
     let now_ms = router.catalog().group().now().as_millis();
     router.catalog().read(|catalog| {
-        let rows = catalog.streams().filter(|row| {
+        let rows = changes.streams(catalog).into_iter().filter(|row| {
             row.status() != StreamStatus::Active
                 || is_expired_feed(row)
                 || row.consumers.iter().any(|consumer| !consumer.active)

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::reshard::{Resharding, with_children};
 use super::{hash_of, is_open};
-use crate::Broker;
+use crate::{Broker, Changes};
 
 const DAY_MS: u64 = 86_400_000;
 /// Capacity is kept for this many times the load.
@@ -82,16 +82,18 @@ impl Watch {
         })
     }
 
-    /// Measures every stream in on-demand mode if the window is over. Returns the rows that have to be written.
-    pub(super) async fn look(&mut self, broker: &Broker) -> Vec<StreamRow> {
+    /// Measures every stream in on-demand mode if the window is over, and otherwise checks only the changed ones.
+    /// Returns the rows that have to be written.
+    pub(super) async fn look(&mut self, broker: &Broker, changes: &Changes) -> Vec<StreamRow> {
+        let is_over = self.due_in().is_zero();
+        let changes = if is_over { &Changes::All } else { changes };
         let rows: Vec<StreamRow> = broker.router.catalog().read(|catalog| {
-            let streams = catalog.streams();
+            let streams = changes.streams(catalog).into_iter();
             let streams = streams.filter(|s| s.on_demand && s.status() == StreamStatus::Active);
             streams.cloned().collect()
         });
         let day = broker.router.catalog().group().now().as_millis() / DAY_MS;
         let mut rates = HashMap::new();
-        let is_over = self.due_in().is_zero();
         if is_over {
             self.looked_at = Some(Instant::now());
             rates = self.measure(broker, &rows).await;

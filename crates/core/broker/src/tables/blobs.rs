@@ -94,11 +94,19 @@ impl Broker {
     /// The stores whose name starts with `prefix`, in order of creation, according to the local catalog.
     pub fn blob_stores(&self, prefix: &str) -> Vec<BlobStore> {
         let prefix = format!(":{prefix}");
+        let account = AccountId::DEFAULT.to_string();
         self.router.catalog().read(|catalog| {
-            let rows = catalog
-                .tables()
-                .filter(|row| !row.blob_owner.is_empty() && row.name.starts_with(&prefix));
-            rows.filter_map(BlobStore::from_row).collect()
+            let mut rows = catalog.tables_after(&account, REGION, None, usize::MAX);
+            rows.retain(|row| !row.blob_owner.is_empty() && row.name.starts_with(&prefix));
+            rows.sort_by_key(|row| row.table);
+            rows.into_iter().filter_map(BlobStore::from_row).collect()
+        })
+    }
+
+    /// The store with this ID, according to the local catalog.
+    pub fn blob_store_with_id(&self, id: u64) -> Option<BlobStore> {
+        self.router.catalog().read(|catalog| {
+            BlobStore::from_row(catalog.table(id).filter(|row| !row.blob_owner.is_empty())?)
         })
     }
 

@@ -1,13 +1,15 @@
 //! What applied entries leave for the leader to do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
 use levada_engine::{Arrival, Effects};
 use levada_storage::blocks::BlockId;
 use levada_types::{PartitionId, QueueId, Timestamp, boxed};
 use tokio::sync::Notify;
+
+use super::row_changes::{RowChanges, RowKey};
 
 /// Blocks that could not be read and wait to be fetched from a peer. Any others are found again at their next read.
 const UNREADABLE_MAX: usize = 64;
@@ -20,6 +22,7 @@ pub struct Events {
     pending: Mutex<Pending>,
     notify: Notify,
     catalog_generation: AtomicU64,
+    row_changes: Arc<RowChanges>,
     /// When the listener wakes by itself, in milliseconds of the partition's time.
     armed_ms: AtomicU64,
 }
@@ -39,7 +42,7 @@ pub struct Pending {
     pub catalog_queues: BTreeSet<QueueId>,
     /// Partitions whose catalog row changed.
     pub catalog_partitions: BTreeSet<PartitionId>,
-    /// Whether something else in the catalog changed.
+    /// Whether a member or a move task changed.
     pub catalog_other: bool,
     /// Whether the whole state was replaced by a snapshot.
     pub replaced: bool,
@@ -53,6 +56,7 @@ impl Default for Events {
             pending: Mutex::default(),
             notify: Notify::new(),
             catalog_generation: AtomicU64::new(0),
+            row_changes: Arc::default(),
             armed_ms: AtomicU64::new(u64::MAX),
         }
     }
@@ -74,21 +78,21 @@ impl Events {
     }
 
     pub(crate) fn add(&self, effects: Effects) {
+        let has_catalog_changed = !effects.catalog_queues.is_empty()
+            || !effects.catalog_partitions.is_empty()
+            || !effects.catalog_values.is_empty()
+            || effects.catalog_other;
         let quiet = effects.wake.is_empty()
             && effects.expired.is_empty()
             && effects.arrivals.is_empty()
             && effects.outbox.is_empty()
-            && effects.catalog_queues.is_empty()
-            && effects.catalog_partitions.is_empty()
-            && !effects.catalog_other;
+            && !has_catalog_changed;
         if quiet {
             return;
         }
-        if !effects.catalog_queues.is_empty()
-            || !effects.catalog_partitions.is_empty()
-            || effects.catalog_other
-        {
+        if has_catalog_changed {
             self.catalog_generation.fetch_add(1, Ordering::Release);
+            self.publish_rows(&effects);
         }
         let mut pending = self.pending.lock().unwrap_or_else(|e| e.into_inner());
         for (queue, count) in effects.wake {
@@ -112,6 +116,23 @@ impl Events {
         self.notify.notify_one();
     }
 
+    fn publish_rows(&self, effects: &Effects) {
+        for id in &effects.catalog_queues {
+            self.row_changes.publish(RowKey::Id(id.0));
+        }
+        for (kind, name) in &effects.catalog_values {
+            self.row_changes.publish(RowKey::value(kind, name));
+        }
+        if !effects.catalog_partitions.is_empty() {
+            self.row_changes.request_rescan();
+        }
+    }
+
+    /// The subscribers to the changes of catalog rows.
+    pub fn row_changes(&self) -> &Arc<RowChanges> {
+        &self.row_changes
+    }
+
     /// Rises with each change of the catalog, before the change is answered.
     pub fn catalog_generation(&self) -> u64 {
         self.catalog_generation.load(Ordering::Acquire)
@@ -119,6 +140,7 @@ impl Events {
 
     pub(crate) fn replaced(&self) {
         self.catalog_generation.fetch_add(1, Ordering::Release);
+        self.row_changes.publish_all();
         self.pending
             .lock()
             .unwrap_or_else(|e| e.into_inner())

@@ -189,6 +189,9 @@ impl Catalog {
         }
         self.values.version += 1;
         for write in command.writes {
+            effects
+                .catalog_values
+                .push((write.kind.clone(), write.name.clone()));
             match write.value {
                 None => self.remove_value(&write.kind, &write.name),
                 Some(value) => self.insert_value(ValueRow {
@@ -199,7 +202,6 @@ impl Catalog {
                 }),
             }
         }
-        effects.catalog_other = true;
         Ok(())
     }
 }

@@ -72,7 +72,7 @@ def tenant(quota_node):
 
 
 def test_the_quota_has_a_default_and_spans_regions(tenant):
-    assert tenant.status("metadata_bytes") == {"limit": 256 << 20, "usage": 0, "overridden": False, "throttled": False}
+    assert tenant.status("metadata_bytes") == {"limit": 384 << 20, "usage": 0, "overridden": False, "throttled": False}
     tenant.limit(metadata_bytes="100kB")
     assert fill(lambda number: tenant("s3", region=f"invented-{number % 3}").create_bucket(Bucket=fresh()), 100) > 10
     assert 90_000 < tenant.status("metadata_bytes")["usage"] <= 100_000

@@ -474,4 +474,4 @@ def test_the_documented_commands():
         commands = [shlex.split(line, comments=True) for line in re.findall(r"^levada (.*)", page, re.MULTILINE)]
         outputs = [levada(*command, endpoint=cluster.nodes[0].endpoint).stdout for command in commands]
     assert re.search(r"```text\n(.*?)```", page, re.DOTALL)[1] in outputs
-    assert all(("256 MiB" if "metadata" in line else "unlimited") in line for line in outputs[-1].splitlines()[1:])
+    assert all(("384 MiB" if "metadata" in line else "unlimited") in line for line in outputs[-1].splitlines()[1:])

@@ -53,8 +53,8 @@ pub const LIST_RESULTS_MAX: u32 = 1_000;
 pub const MOVE_TASK_RATE_MAX: u32 = 500;
 /// Queues of one account, in all regions, where callers must prove who they are. AWS has no such limit; here every node holds them all.
 pub const ACCOUNT_QUEUES_MAX: usize = 100_000;
-/// The default `metadata_bytes` quota of an account: an eighth of the memory that the Helm chart gives a node.
-pub const METADATA_BYTES_DEFAULT: u64 = 256 * 1_024 * 1_024;
+/// The default `metadata_bytes` quota of an account: enough for AWS's limit of 100,000 topics.
+pub const METADATA_BYTES_DEFAULT: u64 = 384 * 1_024 * 1_024;
 /// Characters in a tag's key.
 pub const TAG_KEY_LEN_MAX: usize = 128;
 /// Characters in a tag's value.

@@ -14,7 +14,7 @@ use self::state::{Admission, ConfiguredQuota, State};
 use crate::Broker;
 
 /// When all accounts together use this much, the built-in quota drops to [`REDUCED_BYTES`].
-const SHARED_BYTES_MAX: u64 = 3 * METADATA_BYTES_DEFAULT;
+const SHARED_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
 const REDUCED_BYTES: u64 = 16 * 1024 * 1024;
 /// An update that adds at most this much may use the reserve. Disabling or stopping a resource can enlarge its row.
 const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;

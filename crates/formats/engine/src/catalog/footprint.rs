@@ -13,8 +13,14 @@ use crate::proto::{CreateQueue, QueueRow, StreamRow, SubscriptionRow, TableRow, 
 const ROW_BYTES: u64 = 1_024;
 /// An attribute or tag, without its text.
 const ENTRY_BYTES: u64 = 128;
-/// The state of an empty queue, shard, table or topic in one partition.
+/// The state of an empty queue, shard or table in one partition.
 const PART_BYTES: u64 = 2_048;
+/// The state of a topic in one partition. With three parts, a topic takes about 3.4 KiB in total.
+const TOPIC_PART_BYTES: u64 = 768;
+/// The idle worker of a route.
+const WORKER_BYTES: u64 = 24 * 1_024;
+/// The kinds of values that have a worker.
+const ROUTE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
 const ACCOUNT_DIGITS: usize = 12;
 /// The kinds of values that belong to no account: the cluster's settings, and small index rows whose number other limits bound.
 pub(super) const CLUSTER_KINDS: [&str; 8] = [
@@ -103,7 +109,9 @@ impl Footprint {
         };
         let configs = row.indexes.iter().filter_map(|index| index.config.as_ref());
         let indexes = configs.map(|config| of_text(prost::Message::encode_to_vec(config)));
-        let content = of_entries(&row.tags) + indexes.sum::<u64>();
+        let destinations = row.feeds.iter().filter(|feed| !feed.destination.is_empty());
+        let workers = destinations.count() as u64 * WORKER_BYTES;
+        let content = of_entries(&row.tags) + indexes.sum::<u64>() + workers;
         Self::new(
             owner,
             &row.name,
@@ -113,8 +121,9 @@ impl Footprint {
     }
 
     pub(super) fn of_topic(row: &TopicRow) -> Self {
-        let content = of_entries(&row.attributes) + of_entries(&row.tags);
-        Self::new(&row.account, &row.name, row.partitions.len(), content)
+        let parts = row.partitions.len() as u64 * TOPIC_PART_BYTES;
+        let content = of_entries(&row.attributes) + of_entries(&row.tags) + parts;
+        Self::new(&row.account, &row.name, 0, content)
     }
 
     pub(super) fn of_subscription(row: &SubscriptionRow, queue_parts: usize) -> Self {
@@ -138,7 +147,7 @@ impl Footprint {
             account.map_or("", |(account, _)| account),
             name,
             0,
-            of_text(value),
+            of_text(value) + u64::from(ROUTE_KINDS.contains(&kind)) * WORKER_BYTES,
         )
     }
 }
@@ -148,4 +157,21 @@ fn of_entries(entries: &BTreeMap<String, String>) -> u64 {
         .iter()
         .map(|(key, value)| ENTRY_BYTES + of_text(key) + of_text(value))
         .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use levada_types::limits::METADATA_BYTES_DEFAULT;
+
+    use super::*;
+
+    #[test]
+    fn the_default_quota_admits_100_000_topics() {
+        let topic = TopicRow {
+            name: "n".repeat(128),
+            partitions: vec![1; crate::QUEUE_PARTS],
+            ..TopicRow::default()
+        };
+        assert!(Footprint::of_topic(&topic).bytes * 100_000 <= METADATA_BYTES_DEFAULT);
+    }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_router::RouteError;
-use levada_types::boxed;
+use levada_types::{PartitionId, QueueId, boxed};
 use tokio::time::{Duration, Instant};
 
 use super::Queue;
@@ -11,6 +11,19 @@ use super::messages::{Current, Source as _};
 use crate::Broker;
 
 impl Broker {
+    /// The bytes that these parts of a queue store, if local replicas have all their messages in memory.
+    pub fn resident_bytes(&self, queue: QueueId, parts: &[PartitionId]) -> Option<usize> {
+        let of_part = |partition: &PartitionId| {
+            let route = self.router.route(*partition)?;
+            route.serving_group()?.read(|state| {
+                state.queue_footprint(queue).map_or(Some(0), |log| {
+                    (log.block_count() == 0).then_some(log.tail_bytes() as usize)
+                })
+            })
+        };
+        parts.iter().map(of_part).sum()
+    }
+
     /// Waits until messages of a queue can be claimed, or for so long. With `was_empty` the caller has just found none: a part of which
     /// there is no copy here counts only when its leader tells of a message.
     ///

@@ -16,6 +16,11 @@ impl Partition {
             .map(Footprint)
     }
 
+    /// The log of one queue.
+    pub fn queue_footprint(&self, queue: QueueId) -> Option<Footprint<'_>> {
+        self.queues.get(&queue).map(|queue| Footprint(&queue.log))
+    }
+
     /// The number of records that each queue and topic has ever stored here.
     pub fn appended(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
         let queues = self

@@ -70,6 +70,44 @@ fn invoked_with(node: &Node) -> Vec<String> {
 }
 
 #[test]
+fn a_mapping_follows_its_function_and_its_own_row_at_once() {
+    run_with(WITH_ENDPOINT, async |node| {
+        let queue = Queue::create(node, "jobs").await?;
+        let is_delivered = async |body: &str| {
+            queue.send(body).await?;
+            sleep_secs(3.0).await;
+            TestResult::Ok(invoked_with(node).iter().any(|seen| seen == body))
+        };
+        create_function(node, &json!({})).await?;
+        let mapping = create_mapping(node, &queue.arn, &json!({})).await?;
+        let path = format!(
+            "/2015-03-31/event-source-mappings/{}",
+            text(&mapping["UUID"])
+        );
+        assert!(is_delivered("created").await?);
+
+        node.rest("lambda", "DELETE /2015-03-31/functions/app", json!({}))
+            .await?;
+        assert!(!is_delivered("function deleted").await?);
+        create_function(node, &json!({})).await?;
+        assert!(is_delivered("function recreated").await?);
+
+        for is_enabled in [false, true] {
+            let update = json!({"Enabled": is_enabled});
+            node.rest("lambda", &format!("PUT {path}"), update).await?;
+            assert_eq!(is_delivered(&is_enabled.to_string()).await?, is_enabled);
+        }
+
+        // The index of sources must follow a creation and a deletion.
+        let duplicate = create_mapping(node, &queue.arn, &json!({})).await;
+        assert!(duplicate.is_err_and(|error| error.body.contains("already exists")));
+        node.rest("lambda", &format!("DELETE {path}"), json!({}))
+            .await?;
+        create_mapping(node, &queue.arn, &json!({})).await.map(drop)
+    });
+}
+
+#[test]
 fn an_invocation_is_rejected_if_nothing_runs_the_function() {
     run(async |node| {
         create_function(node, &json!({})).await?;

@@ -1,6 +1,6 @@
 //! What the background workers of all services share. It knows no service and no target.
 //!
-//! A [`Supervisor`] starts a [`Worker`] for each resource that the node owns, and [`run`] drives it. The worker reads a
+//! [`reconcile`] starts a [`Worker`] for each route that the node owns, and [`run`] drives it. The worker reads a
 //! [`QueueSource`] or a [`ShardSource`], follows a [`RetryPolicy`], and needs a [`Settled`] to delete a message or advance a checkpoint.
 //!
 //! [`drain_queue`], [`drain_batches`], [`StreamReader`] and [`run_timers`] are complete workers that need only a handler.
@@ -11,7 +11,9 @@ mod commit;
 mod lease;
 mod limits;
 mod ordering;
+mod reconciler;
 mod retry;
+mod route_watch;
 mod source;
 mod supervisor;
 mod worker;
@@ -23,7 +25,9 @@ pub use lease::{LEASE, LEASE_RENEWAL, with_lease};
 pub use levada_broker::Shutdown;
 pub use limits::{BatchLimit, Batching};
 pub use ordering::send_in_order;
+pub use reconciler::{Routes, reconcile};
 pub use retry::{Disposition, Failures, RetryPolicy};
+pub use route_watch::{RouteWatch, RowReader};
 pub use source::batches::{BatchQueue, drain_batches};
 pub use source::expiry::ExpiredShards;
 pub use source::internal_queue::InternalQueue;
@@ -31,8 +35,8 @@ pub use source::queue::{QueueHandler, QueueSource, drain_queue};
 pub use source::shard::{ClosedShards, STALE_READ_CANARY, ShardSource};
 pub use source::stream::{Pending, StreamHandler, StreamReader};
 pub use source::timers::{NextTimer, Timer, TimerHandler, Timers, run_timers};
-pub use supervisor::{Supervisor, Updater, publish, reconcile};
-pub use worker::{CatalogWatch, ConfigSource, Worker, run};
+pub use supervisor::{Supervisor, publish};
+pub use worker::{ConfigSource, Worker, run};
 
 /// Makes [`compute`] run jobs on the calling thread. Only the simulator, which has one thread, sets it.
 pub static COMPUTE_INLINE: AtomicBool = AtomicBool::new(false);

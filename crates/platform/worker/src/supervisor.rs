@@ -1,36 +1,10 @@
 //! Runs at most one worker for each resource that this node owns.
 
 use std::collections::{BTreeMap, HashMap};
-use std::convert::Infallible;
-use std::time::Duration;
 
 use levada_broker::Broker;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
-
-/// Limits the work that a frequently changing catalog causes.
-const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// The interval while the catalog and the leaders are unchanged.
-const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(5);
-
-/// Calls `start_missing` whenever the catalog or this node's leaderships change, or a worker has exited.
-pub async fn reconcile<K: Ord + Clone>(
-    broker: &Broker,
-    name: &'static str,
-    mut start_missing: impl FnMut(&mut Supervisor<K>),
-) -> Infallible {
-    let (mut rounds, mut workers) = (broker.catalog_rounds(), Supervisor::new(broker, name));
-    loop {
-        rounds.begin();
-        workers.reap();
-        start_missing(&mut workers);
-        tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
-        tokio::select! {
-            () = rounds.next(RECONCILE_INTERVAL_MAX) => {}
-            Some(_) = workers.exited() => {}
-        }
-    }
-}
 
 /// Workers by key. `H` is the owner's handle on one, such as the channel for its updates.
 ///
@@ -63,6 +37,17 @@ impl<K: Ord + Clone, H> Supervisor<K, H> {
     /// The handles of all running workers.
     pub fn handles(&self) -> impl ExactSizeIterator<Item = &H> {
         self.running.values().map(|(handle, _)| handle)
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &K> {
+        self.running.keys()
+    }
+
+    /// Frees a key at once, while its worker finishes in the background.
+    pub(crate) fn detach(&mut self, key: &K) {
+        if let Some((_, task)) = self.running.remove(key) {
+            self.keys.remove(&task.id());
+        }
     }
 
     /// Starts `worker` with a clone of `input`, unless the key has one.
@@ -121,25 +106,6 @@ impl<K: Ord + Clone, H> Supervisor<K, H> {
             .remove(&result.map_or_else(|error| error.id(), |(id, ())| id))?;
         self.running.remove(&key);
         Some(key)
-    }
-}
-
-/// Sends configuration updates to a worker. `None` tells it to finish its deliveries in flight and exit.
-pub type Updater<C> = watch::Sender<Option<C>>;
-
-impl<K: Ord + Clone, C: Clone + PartialEq> Supervisor<K, Updater<C>> {
-    /// Gives each worker its current configuration. A worker without one hands over: it finishes in the background, and its key is free at once.
-    pub fn update(&mut self, mut current: impl FnMut(&K, C) -> Option<C>) {
-        self.running.retain(|key, (updater, task)| {
-            let previous = updater.borrow().clone();
-            let config = previous.and_then(|previous| current(key, previous));
-            let is_wanted = config.is_some();
-            publish(updater, config);
-            if !is_wanted {
-                self.keys.remove(&task.id());
-            }
-            is_wanted
-        });
     }
 }
 

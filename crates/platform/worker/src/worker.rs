@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
-use levada_broker::{Broker, Shutdown};
+use levada_broker::Shutdown;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::retry::RetryPolicy;
-
-const WATCH_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// Provides a worker's configuration.
 pub trait ConfigSource: Sync {
@@ -43,30 +41,6 @@ impl<T: Clone + PartialEq + Send + Sync> ConfigSource for watch::Receiver<Option
             .clone()
             .wait_for(|current| current.as_ref() != Some(config))
             .await;
-    }
-}
-
-/// A configuration that depends only on the local catalog and on which partitions this node leads.
-pub struct CatalogWatch<F>(pub Broker, pub F);
-
-impl<C: PartialEq + Send + Sync, F: Fn(&Broker) -> Option<C> + Sync> ConfigSource
-    for CatalogWatch<F>
-{
-    type Config = C;
-
-    fn current(&self) -> Option<C> {
-        self.1(&self.0)
-    }
-
-    async fn changed(&self, config: &C) {
-        let mut rounds = self.0.catalog_rounds();
-        loop {
-            rounds.begin();
-            if self.current().as_ref() != Some(config) {
-                return;
-            }
-            rounds.next(WATCH_INTERVAL_MAX).await;
-        }
     }
 }
 

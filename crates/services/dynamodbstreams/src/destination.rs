@@ -5,15 +5,15 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, DropReason, RouteError};
+use levada_broker::{Changes, DropReason, RouteError, RowKey};
 use levada_engine::proto::{self, ChangeFeed, ShardRow};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, Record, Route};
 use levada_host::table_streams::{Images, SENDER, TableStream};
 use levada_types::PartitionId;
 use levada_worker::{
-    BatchLimit, Batching, CatalogWatch, Pending, Settled, StreamHandler, StreamReader, reconcile,
-    send_in_order,
+    BatchLimit, Batching, Pending, RouteWatch, Routes, RowReader, Settled, StreamHandler,
+    StreamReader, reconcile, send_in_order,
 };
 use serde::Serialize;
 
@@ -44,34 +44,44 @@ struct TimedImages {
     approximate_creation_date_time_precision: &'static str,
 }
 
-fn is_owner(broker: &Broker, stream: &TableStream) -> bool {
-    !stream.is_public() && broker.leads_part(PartitionId(stream.shard.partition))
-}
-
 pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
-    let broker = host.broker();
-    reconcile(broker, "table-destination", |workers| {
-        let streams = broker
-            .streams_where(&|row| row.table.is_some())
-            .map(Arc::new)
-            .filter_map(TableStream::new);
-        for stream in streams.filter(|stream| is_owner(broker, stream)) {
-            workers.start(
-                stream.feed.stream,
-                (),
-                Destination {
-                    host: Arc::clone(host),
-                    table_arn: stream.table_arn(),
-                    stream,
-                },
-                Destination::run,
-            );
-        }
-    })
-    .await
+    reconcile(host.broker(), Destinations(Arc::clone(host))).await
 }
 
-#[derive(Clone)]
+/// One worker for each feed with a destination, by the ID of the feed's stream.
+struct Destinations(Arc<Host>);
+
+impl Routes for Destinations {
+    type Key = u64;
+    type Config = ChangeFeed;
+    const NAME: &'static str = "table-destination";
+
+    fn keys(&self, changes: &Changes) -> Vec<u64> {
+        self.0.broker().changed_streams(changes, &|row| {
+            let feed = row.table.as_ref().and_then(|table| table.feed.as_ref());
+            feed.is_some_and(|feed| !feed.destination.is_empty())
+        })
+    }
+
+    fn load(&self, id: &u64, rows: &mut RowReader<'_>) -> Result<Option<ChangeFeed>, RouteError> {
+        rows.track(RowKey::Id(*id));
+        Ok(TableStream::with_id(rows.broker, *id)
+            .filter(|stream| rows.leads(PartitionId(stream.shard.partition)))
+            .map(|stream| stream.feed))
+    }
+
+    async fn run(&self, id: u64, _: ChangeFeed, feed: RouteWatch<ChangeFeed>) {
+        if let Some(stream) = TableStream::with_id(self.0.broker(), id) {
+            let destination = Destination {
+                host: Arc::clone(&self.0),
+                table_arn: stream.table_arn(),
+                stream,
+            };
+            destination.run(feed).await;
+        }
+    }
+}
+
 struct Destination {
     host: Arc<Host>,
     stream: TableStream,
@@ -79,7 +89,7 @@ struct Destination {
 }
 
 impl Destination {
-    async fn run(self) {
+    async fn run(self, feed: RouteWatch<ChangeFeed>) {
         let (broker, stream) = (self.host.broker(), self.stream.feed.stream);
         let reader = StreamReader {
             broker,
@@ -89,11 +99,6 @@ impl Destination {
             starts: &BTreeMap::new(),
             created_ms: 0,
         };
-        let feed = CatalogWatch(broker.clone(), |broker: &Broker| {
-            TableStream::with_id(broker, stream)
-                .filter(|stream| is_owner(broker, stream))
-                .map(|stream| stream.feed)
-        });
         reader.drain(&feed, &self).await;
         if TableStream::with_id(broker, stream).is_none() {
             // A failure leaves only a few bytes behind.

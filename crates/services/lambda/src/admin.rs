@@ -19,6 +19,7 @@ use crate::model::name::ResourceKey;
 use crate::model::rows_in;
 use crate::recursion;
 use crate::workers::checkpoint::Checkpoint;
+use crate::workers::context::mapping_problem;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
 
@@ -186,7 +187,8 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
             filters: mapping.filters.clone(),
             waiting,
             lag_ms: behind_ms.flatten(),
-            result: results.get(&mapping.uuid).cloned(),
+            result: mapping_problem(host, function, mapping)
+                .or_else(|| results.get(&mapping.uuid).cloned()),
         }
     });
     model::Function {

@@ -14,8 +14,6 @@ pub(crate) const FUNCTION_RECORD_BYTES_MAX: usize = 2 * ASYNC_PAYLOAD_BYTES_MAX 
 pub(crate) const WINDOW_STATE_BYTES_MAX: usize = 300 * 1024;
 /// Bytes of source data at which a mapping stops reading ahead.
 pub(crate) const MAPPING_BYTES_MAX: usize = 128 << 20;
-/// The same for all mappings of a node, which share it equally. Each can always read one batch of messages, or one record per shard.
-pub(crate) const NODE_BYTES_MAX: usize = 256 << 20;
 /// Filters of a mapping. AWS allows five, and ten on request.
 pub(crate) const FILTERS_MAX: usize = 10;
 /// How long a worker's poll waits for a job.

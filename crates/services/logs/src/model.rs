@@ -207,6 +207,11 @@ impl Group {
         Ok(groups)
     }
 
+    /// Whether a stream can be a group with a subscription filter. It does not decode the settings.
+    pub(crate) fn may_have_filters(row: &StreamRow) -> bool {
+        row.region.ends_with(REGION_SUFFIX) && row.policy.contains("\"destination\"")
+    }
+
     /// The groups of all accounts whose rows `is_selected` accepts.
     pub(crate) fn all(
         broker: &Broker,

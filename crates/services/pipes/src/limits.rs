@@ -10,5 +10,3 @@ pub(crate) const RENDERED_BYTES_MAX: usize = 1 << 20;
 pub(crate) const ENRICHED_EVENTS_MAX: usize = 10_000;
 /// Source data in flight for one pipe.
 pub(crate) const PIPE_BYTES_MAX: usize = 32 << 20;
-/// Source data in flight on a node. Its pipes get equal shares, and at least one record each.
-pub(crate) const NODE_BYTES_MAX: usize = 256 << 20;

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use levada_broker::Broker;
 use levada_policy::pattern::{Pattern, PatternIndex};
-use levada_worker::CatalogWatch;
+use levada_worker::RouteWatch;
 
 use crate::model::PipeRow;
 use crate::shapes::{KinesisStreamStartPosition as Start, PipeTargetParameters};
 use crate::stage::{Kind, Stage};
 
 /// The current version of a pipe, while it is running on this node.
-pub(crate) type PipeWatch = CatalogWatch<Box<dyn Fn(&Broker) -> Option<Arc<Pipe>> + Send + Sync>>;
+pub(crate) type PipeWatch = RouteWatch<Arc<Pipe>>;
 
 pub(crate) struct Pipe {
     pub(crate) row: PipeRow,

@@ -9,16 +9,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use levada_broker::{BlobStore, Broker, RouteError};
+use levada_broker::{BlobStore, Broker, Changes, RouteError, RowKey};
 use levada_engine::partition_of_group;
 use levada_engine::proto::{Blob, BlobCondition, BlobWrite, ListBlobs};
 use levada_types::{AccountId, Region, boxed};
 use tokio::time::sleep;
 
 use crate::limits::BatchLimit;
+use crate::reconciler::{Routes, reconcile};
 use crate::retry::RetryPolicy;
-use crate::supervisor::reconcile;
-use crate::worker::{CatalogWatch, Worker, run};
+use crate::route_watch::{RouteWatch, RowReader};
+use crate::worker::{Worker, run};
 
 /// The stores over which an account's timers in one region are spread. Changing them would hide stored timers.
 const STORES: [u32; 4] = [0, 1, 2, 3];
@@ -165,28 +166,52 @@ pub trait TimerHandler: Clone + Send + Sync + 'static {
 
 /// Fires the timers in the partitions that this node leads.
 pub async fn run_timers<H: TimerHandler>(broker: &Broker, handler: H) -> Infallible {
-    reconcile(broker, H::KIND, |workers| {
-        for store in broker.blob_stores(&format!("{}:", H::KIND)) {
-            if let Some(region) = region_of(&store).filter(|_| broker.leads_part(store.partition()))
-            {
-                workers.start(
-                    store.id(),
-                    (),
-                    StoreWorker {
-                        broker: broker.clone(),
-                        handler: handler.clone(),
-                        store,
-                        region,
-                    },
-                    StoreWorker::run,
-                );
-            }
-        }
-    })
-    .await
+    reconcile(broker, Stores(broker.clone(), handler)).await
 }
 
-#[derive(Clone)]
+/// One worker for each store, by its ID.
+struct Stores<H>(Broker, H);
+
+impl<H: TimerHandler> Routes for Stores<H> {
+    type Key = u64;
+    type Config = ();
+    const NAME: &'static str = H::KIND;
+
+    fn keys(&self, changes: &Changes) -> Vec<u64> {
+        let prefix = format!("{}:", H::KIND);
+        let stores = match changes {
+            Changes::All => self.0.blob_stores(&prefix),
+            Changes::Rows(rows) => rows
+                .iter()
+                .filter_map(|row| self.0.blob_store_with_id(row.id()?))
+                .filter(|store| store.name().starts_with(&prefix))
+                .collect(),
+        };
+        stores.iter().map(BlobStore::id).collect()
+    }
+
+    fn load(&self, id: &u64, rows: &mut RowReader<'_>) -> Result<Option<()>, RouteError> {
+        rows.track(RowKey::Id(*id));
+        let store = self.0.blob_store_with_id(*id);
+        Ok(store.and_then(|store| rows.leads(store.partition()).then_some(())))
+    }
+
+    async fn run(&self, id: u64, (): (), watch: RouteWatch<()>) {
+        if let Some(store) = self.0.blob_store_with_id(id)
+            && let Some(region) = region_of(&store)
+        {
+            let mut worker = StoreWorker {
+                broker: self.0.clone(),
+                handler: self.1.clone(),
+                store,
+                region,
+            };
+            // `report` never returns an error.
+            let _ = run(self.0.shutdown(), &watch, &mut worker).await;
+        }
+    }
+}
+
 struct StoreWorker<H> {
     broker: Broker,
     handler: H,
@@ -195,15 +220,6 @@ struct StoreWorker<H> {
 }
 
 impl<H: TimerHandler> StoreWorker<H> {
-    async fn run(mut self) {
-        let partition = self.store.partition();
-        let leadership = CatalogWatch(self.broker.clone(), |broker: &Broker| {
-            broker.leads_part(partition).then_some(())
-        });
-        // `report` never returns an error.
-        let _ = run(leadership.0.shutdown(), &leadership, &mut self).await;
-    }
-
     /// Returns the new version, or `None` if the timer has changed.
     async fn write(
         &self,

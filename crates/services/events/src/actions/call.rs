@@ -135,7 +135,7 @@ impl<'a> Call<'a> {
 
     /// Fails if `max` rows of a kind already have names that start with `prefix`.
     pub(super) fn check_count(self, kind: &str, prefix: &str, max: usize) -> Result<(), AwsError> {
-        if self.broker().values(kind, prefix, None, max).len() >= max {
+        if self.broker().has_value_count(kind, prefix, max) {
             return Err(limit_exceeded());
         }
         Ok(())

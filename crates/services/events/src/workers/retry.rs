@@ -6,15 +6,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, DropReason, Queue, ReceivedMessage};
+use levada_broker::{DropReason, Queue, ReceivedMessage};
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
 use levada_host::delivery::Record;
 use levada_host::trace::{SpanContext, StepKind};
-use levada_types::PartitionId;
 use levada_wire::message::MessageAttributeValue;
 use levada_worker::{
-    ConfigSource, Disposition, Failures, QueueHandler, RetryPolicy, Settled, drain_queue,
+    ConfigSource as _, Disposition, Failures, QueueHandler, RetryPolicy, RouteWatch, Settled,
+    drain_queue,
 };
 use prost::Message as _;
 
@@ -24,7 +24,7 @@ use crate::delivery::retry_queue::FailedDelivery;
 use crate::event::Event;
 use crate::limits::{EVENT_AGE_SECS_MAX, RETRIES_MAX};
 use crate::metrics::Counter;
-use crate::model::{RuleKey, SERVICE};
+use crate::model::SERVICE;
 use crate::rules::target::{CompiledTarget, Destination};
 use crate::shapes::Target;
 
@@ -33,68 +33,27 @@ const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration
 const RATE_LIMIT_WAIT: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(1))
         .with_age(Duration::from_secs(3_600));
-const WAIT_MAX: Duration = Duration::from_secs(60);
-
-/// The partition whose leader runs the queue's worker .
-fn home(queue: &Queue) -> PartitionId {
-    queue
-        .partitions
-        .first()
-        .copied()
-        .unwrap_or(PartitionId::CATALOG)
-}
-
-pub(super) fn is_owner(broker: &Broker, queue: &Queue) -> bool {
-    broker.leads_part(home(queue))
-}
 
 pub(super) async fn run(
     host: Arc<Host>,
     dispatcher: Arc<Dispatcher>,
-    rule: RuleKey,
+    watch: RouteWatch<Arc<CompiledTarget>>,
     queue: Arc<Queue>,
 ) {
     let retries = Retries {
         host,
         dispatcher,
-        rule,
+        watch,
         queue,
     };
-    drain_queue(retries.host.broker(), &retries, &retries).await;
+    drain_queue(retries.host.broker(), &retries.watch, &retries).await;
 }
 
 struct Retries {
     host: Arc<Host>,
     dispatcher: Arc<Dispatcher>,
-    rule: RuleKey,
+    watch: RouteWatch<Arc<CompiledTarget>>,
     queue: Arc<Queue>,
-}
-
-impl ConfigSource for Retries {
-    type Config = Arc<CompiledTarget>;
-
-    fn current(&self) -> Option<Self::Config> {
-        let broker = self.host.broker();
-        let queue = broker
-            .queue(self.queue.id)
-            .filter(|queue| is_owner(broker, queue))?;
-        let rule = self.dispatcher.rules.rule(broker, &self.rule)?;
-        rule.targets()
-            .iter()
-            .find(|target| target.row.uuid == queue.name.as_str())
-            .cloned()
-    }
-
-    async fn changed(&self, config: &Self::Config) {
-        let mut rounds = self.host.broker().catalog_rounds();
-        loop {
-            rounds.begin();
-            if self.current().as_ref() != Some(config) {
-                return;
-            }
-            rounds.next(WAIT_MAX).await;
-        }
-    }
 }
 
 impl QueueHandler<Arc<CompiledTarget>> for Retries {
@@ -158,7 +117,7 @@ impl Retries {
         let should_wait = |error: &DeliveryError| {
             is_rate_limited(target, error)
                 && !self.host.broker().shutdown().has_begun()
-                && self.current().as_ref() == Some(target)
+                && self.watch.current().as_ref() == Some(target)
         };
         RATE_LIMIT_WAIT
             .run(

@@ -61,8 +61,8 @@ impl TimerHandler for RuleTimers {
     }
 }
 
-/// Makes the rule's timer due, and then stays idle. Until an upgraded cluster supports timers, it fires the rule itself.
-pub(super) async fn start(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: RuleKey) {
+/// Makes the rule's timer due. Until an upgraded cluster supports timers, it fires the rule itself.
+pub(super) async fn start(host: &Host, dispatcher: &Dispatcher, key: RuleKey) {
     // The rule was admitted, and must fire even if its account is full.
     let broker = &host.broker().with_admission(Admission::Always);
     let timers = Timers {
@@ -84,7 +84,7 @@ pub(super) async fn start(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: Rul
             }
         }
         if broker.now_ms() >= wake_ms && !host.process.is_draining() {
-            match fire_if_due(&host, &dispatcher, &key).await {
+            match fire_if_due(host, dispatcher, &key).await {
                 Ok(next_ms) => wake_ms = next_ms,
                 Err(error) => {
                     warn!(%error, rule = key.arn(), "failed to run a schedule; it will be retried")
@@ -93,7 +93,6 @@ pub(super) async fn start(host: Arc<Host>, dispatcher: Arc<Dispatcher>, key: Rul
         }
         sleep(TICK).await;
     }
-    std::future::pending().await
 }
 
 /// Fires at most one occurrence, and returns when to check again.

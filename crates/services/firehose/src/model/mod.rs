@@ -10,4 +10,6 @@ pub(crate) mod stream;
 pub(crate) use progress::{
     Backup, ERROR_TYPE_PLACEHOLDER, LastError, Offset, Progress, SealedBatch, Settings,
 };
-pub(crate) use stream::{ChangeError, DeliveryStream, KinesisSource, StreamHeader, StreamKey};
+pub(crate) use stream::{
+    ChangeError, DeliveryStream, KinesisSource, STREAM_KIND, StreamHeader, StreamKey,
+};

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::destination::StoredDestination;
 use crate::shapes::DeliveryStreamEncryptionConfiguration;
 
-const STREAM_KIND: &str = "firehose";
+pub(crate) const STREAM_KIND: &str = "firehose";
 pub(super) const PROGRESS_KIND: &str = "firehose-progress";
 /// Channels are stored under a pseudo-region, which hides them from Firehose's API.
 const CHANNEL_REGION_SUFFIX: &str = "-channel";
@@ -40,7 +40,7 @@ impl StreamKey {
         }
     }
 
-    fn parse(row_name: &str) -> Option<Self> {
+    pub(crate) fn parse(row_name: &str) -> Option<Self> {
         let mut parts = row_name.splitn(3, '/');
         Some(Self {
             account: parts.next()?.parse().ok()?,

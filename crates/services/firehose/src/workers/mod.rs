@@ -12,91 +12,88 @@ pub(crate) mod source;
 mod stream;
 mod trace;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
+use levada_broker::{Changes, RouteError};
 use levada_host::Host;
-use levada_worker::{Supervisor, publish};
+use levada_types::PartitionId;
+use levada_worker::{ConfigSource as _, RouteWatch, Routes, RowReader, publish, reconcile};
 use tokio::sync::watch;
 
-use crate::model::{StreamHeader, StreamKey};
+use crate::model::{STREAM_KIND, StreamHeader, StreamKey};
 use crate::store::Stores;
 use crate::workers::context::WorkerContext;
-
-/// Limits how often rows are reloaded, because each batch changes the catalog twice.
-const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(200);
-const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(60);
 
 /// How long a flush request still applies to a worker that starts after it.
 const FLUSH_TTL_MS: u64 = 60_000;
 
-struct WorkerHandle {
-    created_ms: u64,
-    flushed_ms: watch::Sender<u64>,
-    version: watch::Sender<u64>,
-}
-
-/// Starts and stops workers to match the catalog, and forwards updates and flush requests to them.
 pub(crate) async fn run(host: Arc<Host>, stores: Stores) -> Infallible {
     let context = Arc::new(WorkerContext::new(host, stores));
-    let broker = context.broker.clone();
-    let mut rounds = broker.catalog_rounds();
-    let mut workers = Supervisor::new(&broker, "delivery-stream");
-    let mut seen = None;
-    loop {
-        let (is_owner, has_exited) = (rounds.begin(), workers.reap());
-        // Taken before the rows are read, so that no change in between is missed.
-        let version = is_owner.then(|| broker.values_version());
-        if std::mem::replace(&mut seen, version) != version || has_exited {
-            let rows = if is_owner {
-                StreamHeader::all(&broker)
-            } else {
-                BTreeMap::new()
-            };
-            workers.retain(|key, handle: &WorkerHandle| {
-                rows.get(key)
-                    .is_some_and(|row| row.created_ms == handle.created_ms)
-            });
-            for (key, row) in rows {
-                match workers.get(&key) {
-                    Some(handle) => {
-                        publish(&handle.version, row.version);
-                        publish(&handle.flushed_ms, row.flushed_ms);
-                    }
-                    None => start(&mut workers, &context, key, &row),
-                }
-            }
-        }
-        rounds.next(RECONCILE_INTERVAL_MAX).await;
-        tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
-    }
+    reconcile(&context.broker.clone(), DeliveryStreams(context)).await
 }
 
-fn start(
-    workers: &mut Supervisor<StreamKey, WorkerHandle>,
-    context: &Arc<WorkerContext>,
-    key: StreamKey,
-    row: &StreamHeader,
-) {
-    let (flushed_ms, mut flushes) = watch::channel(row.flushed_ms);
-    // The previous leader may not have completed a recent flush.
-    if row.flushed_ms + FLUSH_TTL_MS >= context.broker.now_ms() {
-        flushes.mark_changed();
+struct DeliveryStreams(Arc<WorkerContext>);
+
+/// The parts of a row whose changes wake its worker.
+#[derive(Clone, Copy, PartialEq)]
+struct Revision {
+    created_ms: u64,
+    version: u64,
+    flushed_ms: u64,
+}
+
+impl Routes for DeliveryStreams {
+    type Key = StreamKey;
+    type Config = Revision;
+    const NAME: &'static str = "delivery-stream";
+
+    fn keys(&self, changes: &Changes) -> Vec<StreamKey> {
+        let names = self.0.broker.changed_values(changes, STREAM_KIND);
+        names
+            .iter()
+            .filter_map(|name| StreamKey::parse(name))
+            .collect()
     }
-    let ((version, versions), created_ms) = (watch::channel(row.version), row.created_ms);
-    let input = (Arc::clone(context), key.clone(), flushes, versions);
-    workers.start(
-        key,
-        WorkerHandle {
-            created_ms,
-            flushed_ms,
-            version,
-        },
-        input,
-        move |(context, key, flushes, versions)| {
-            stream::run(context, key, created_ms, flushes, versions)
-        },
-    );
+
+    fn load(
+        &self,
+        key: &StreamKey,
+        rows: &mut RowReader<'_>,
+    ) -> Result<Option<Revision>, RouteError> {
+        if !rows.leads(PartitionId::CATALOG) {
+            return Ok(None);
+        }
+        let stored = rows.value::<StreamHeader>(STREAM_KIND, &key.to_string())?;
+        Ok(stored.map(|(row, _)| Revision {
+            created_ms: row.created_ms,
+            version: row.version,
+            flushed_ms: row.flushed_ms,
+        }))
+    }
+
+    fn can_update(previous: &Revision, current: &Revision) -> bool {
+        previous.created_ms == current.created_ms
+    }
+
+    async fn run(&self, key: StreamKey, first: Revision, revisions: RouteWatch<Revision>) {
+        let (flushed_ms, mut flushes) = watch::channel(first.flushed_ms);
+        // The previous leader may not have completed a recent flush.
+        if first.flushed_ms + FLUSH_TTL_MS >= self.0.broker.now_ms() {
+            flushes.mark_changed();
+        }
+        let (version, versions) = watch::channel(first.version);
+        let forward = async {
+            while let Some(revision) = revisions.current() {
+                publish(&version, revision.version);
+                publish(&flushed_ms, revision.flushed_ms);
+                revisions.changed(&revision).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = forward => {}
+            () = stream::run(Arc::clone(&self.0), key, first.created_ms, flushes, versions) => {}
+        }
+    }
 }

@@ -89,10 +89,7 @@ pub(super) async fn create(
 /// Stores a new function, or completes one that a supervisor has registered.
 async fn insert(call: &Call<'_>, key: &ResourceKey, function: &Function) -> Result<(), Failure> {
     let prefix = call.key("").to_string();
-    let count = call
-        .broker
-        .values(Function::KIND, &prefix, None, FUNCTIONS_MAX)
-        .len();
+    let is_full = (call.broker).has_value_count(Function::KIND, &prefix, FUNCTIONS_MAX);
     call.write::<Function>(key.to_string(), &|row| {
         *row = Some(match row.take() {
             Some(registered) if registered.code_sha256.is_empty() => Function {
@@ -104,7 +101,7 @@ async fn insert(call: &Call<'_>, key: &ResourceKey, function: &Function) -> Resu
                 ..function.clone()
             },
             Some(_) => return Err(conflict(format!("Function already exist: {}", key.name))),
-            None if count >= FUNCTIONS_MAX => {
+            None if is_full => {
                 let message =
                     format!("The limit is {FUNCTIONS_MAX} functions. Delete unused ones.");
                 return Err(ErrorKind::CodeStorageExceeded.error(message).into());

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use levada_broker::Admission;
+use levada_broker::{Admission, CatalogFeed, Changes, Document as _, RowKey};
 use levada_host::Failure;
 use levada_identity::AuthMode;
-use tokio::time::{Instant, sleep};
+use levada_types::AccountId;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actions::call::Call;
 use crate::actions::process_config::{WorkerKind, registration};
@@ -45,9 +46,9 @@ pub(super) async fn list(
         call.replace::<HostLease>(account.to_string(), None).await?;
         return Ok(HostedFunctionList::default());
     }
-    let (mut rounds, deadline) = (call.broker.catalog_rounds(), Instant::now() + POLL_TIMEOUT);
+    let (mut feed, deadline) = (call.broker.catalog_feed(), Instant::now() + POLL_TIMEOUT);
     loop {
-        rounds.begin();
+        feed.take();
         if HostLease::remaining_ms(call.broker, account) < LEASE_REMAINING_MS_MIN {
             let lease = HostLease {
                 expires_ms: call.host.now_ms() + LEASE_MS,
@@ -63,10 +64,22 @@ pub(super) async fn list(
         }
         sleep(LIST_INTERVAL_MIN).await;
         tokio::select! {
-            () = rounds.next(deadline.saturating_duration_since(Instant::now())) => {}
+            _ = timeout_at(deadline, account_changed(&mut feed, account)) => {}
             () = call.host.process.drained() => return Err(levada_wire::AwsError::service_unavailable().into()),
         }
     }
+}
+
+/// Waits until a function or the host lease of an account may have changed.
+async fn account_changed(feed: &mut CatalogFeed, account: AccountId) {
+    let account = account.to_string();
+    let is_relevant = |row: &RowKey| {
+        let name = row.name_of(Function::KIND).or(row.name_of(HostLease::KIND));
+        name.is_some_and(|name| name.starts_with(&account))
+    };
+    while let Changes::Rows(rows) = feed.next(POLL_TIMEOUT).await
+        && !rows.iter().any(is_relevant)
+    {}
 }
 
 fn current_list(call: &Call<'_>) -> HostedFunctionList {

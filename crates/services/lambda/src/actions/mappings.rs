@@ -26,7 +26,7 @@ use crate::shapes::{
     EventSourceMappingConfiguration, GetEventSourceMappingRequest, ListEventSourceMappingsRequest,
     ListEventSourceMappingsResponse, UpdateEventSourceMappingRequest,
 };
-use crate::workers::context::check_mapping;
+use crate::workers::context::mapping_problem;
 
 const RESOURCE_TYPE: &str = "event-source-mapping";
 const PAGE_MAX: u32 = 100;
@@ -135,11 +135,14 @@ fn check_unique(
     is_exclusive: bool,
 ) -> Result<(), Failure> {
     let (arn, name) = (&mapping.source_arn, &target.key.name);
-    let duplicate = Mapping::of_function(call.broker, &target.key)
+    let duplicate = call
+        .dispatcher
+        .mappings()
+        .of_source(call.broker, arn)
         .into_iter()
         .find(|other| {
             other.uuid != mapping.uuid
-                && other.source_arn == *arn
+                && other.function == target.key.to_string()
                 && (is_exclusive || other.scope() == target.scope())
         });
     let Some(Mapping { uuid, .. }) = duplicate else {
@@ -153,19 +156,6 @@ fn check_unique(
     Err(conflict(format!(
         "{subject} already exists. Please update or delete the existing mapping with UUID {uuid}"
     )))
-}
-
-/// Why an enabled mapping cannot poll, if so.
-fn problem(call: &Call<'_>, mapping: &Mapping) -> Option<String> {
-    let key = ResourceKey::parse(&mapping.function).filter(|_| mapping.is_enabled)?;
-    let error = check_mapping(
-        call.host,
-        &key,
-        &Function::find(call.broker, &key)?,
-        mapping,
-    )
-    .err()?;
-    Some(format!("{PROBLEM}{error}"))
 }
 
 /// `transition` replaces the steady state. `last_result` is that of the mapping's last batch, if known.
@@ -186,10 +176,12 @@ fn describe(
         Some(_) => "PROBLEM: Function call failed",
     };
     let result = (mapping.source != SourceKind::Queue).then(|| result.to_owned());
+    let function = call.broker.document::<Function>(&mapping.function);
+    let problem = function.and_then(|function| mapping_problem(call.host, &function, &mapping));
     EventSourceMappingConfiguration {
         event_source_mapping_arn: Some(call.key(&mapping.uuid).arn_of(RESOURCE_TYPE)),
         state: Some(transition.unwrap_or(steady).to_owned()),
-        last_processing_result: problem(call, &mapping).or(result),
+        last_processing_result: problem.or(result),
         ..mapping_settings::describe(mapping)
     }
 }

@@ -15,6 +15,7 @@ use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
 use crate::model::rows_under;
 use crate::recursion;
+use crate::workers::context::mapping_problem;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
 
@@ -94,8 +95,8 @@ async fn describe(
             continue;
         }
         let (waiting, lag_ms) = backlog(broker, mapping).await.ok().unzip();
-        let error = results
-            .get(&mapping.uuid)
+        let problem = mapping_problem(host, function, mapping);
+        let error = (problem.as_ref().or(results.get(&mapping.uuid)))
             .filter(|result| mapping.is_enabled && !["", OK].contains(&result.as_str()));
         let is_throttled =
             mapping.is_enabled && waiting > Some(0) && function.reserved_concurrency == Some(0);

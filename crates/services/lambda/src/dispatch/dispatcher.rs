@@ -28,6 +28,7 @@ use crate::limits::{
 use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::host_lease::HostLease;
+use crate::model::mapping_index::MappingIndex;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Resolved, preferred_groups};
 use crate::recursion;
@@ -75,6 +76,7 @@ struct Pools {
     host: OnceLock<Weak<Host>>,
     catalog_lease: CatalogLease,
     recent: RecentVersions,
+    mappings: MappingIndex,
 }
 
 impl std::fmt::Debug for Dispatcher {
@@ -126,8 +128,21 @@ impl Dispatcher {
             })
         });
         let pool = Arc::new(Pool::new(external));
+        self.configure_pool(&pool, key);
         pools.insert(key.to_owned(), Arc::clone(&pool));
         pool
+    }
+
+    /// Applies the settings in the local catalog to a function's pool.
+    pub(crate) fn configure_pool(&self, pool: &Pool, key: &str) {
+        pool.maintain(self.broker.format() >= levada_engine::RENEWAL_FORMAT);
+        if let Some(function) = self.broker.document::<Function>(key) {
+            pool.limit(function.reserved_concurrency.map(|max| max as usize));
+        }
+    }
+
+    pub(crate) fn mappings(&self) -> &MappingIndex {
+        &self.pools.mappings
     }
 
     /// Provides the host, which is created after its services.

@@ -167,8 +167,6 @@ struct State {
     log_bytes: usize,
     /// The error of each mapping's last batch, or `None` if it succeeded.
     results: BTreeMap<String, Option<String>>,
-    /// Why mappings may not read their sources. These take precedence over `results`.
-    denials: BTreeMap<String, String>,
     /// The number of running tasks, by mapping id.
     mappings: BTreeMap<String, usize>,
     is_closed: bool,

@@ -7,6 +7,7 @@ pub(crate) mod function;
 pub(crate) mod host_lease;
 pub(crate) mod layer;
 pub(crate) mod mapping;
+pub(crate) mod mapping_index;
 pub(crate) mod name;
 pub(crate) mod policy;
 pub(crate) mod signing;

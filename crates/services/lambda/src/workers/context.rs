@@ -1,27 +1,26 @@
 //! The context and the configuration that workers run with.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Document, DropReason};
+use levada_broker::{Broker, Document, DropReason, RouteError};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, INVOCATION};
 use levada_host::expressions::Budget;
 use levada_host::table_streams::TableStream;
 use levada_host::trace::{Rejection, SpanContext};
 use levada_wire::kinesis::ShardId;
-use levada_worker::{ConfigSource, Settled};
+use levada_worker::{ConfigSource, RouteWatch, RowReader, Settled};
 use serde_json::Value;
 use tokio::sync::watch;
 
 use crate::destination::SENDER;
 use crate::dispatch::dispatcher::{WorkerLost, follow};
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Job, Pool, Reservation};
+use crate::dispatch::pool::{Job, PROBLEM, Pool, Reservation};
 use crate::format::new_id;
-use crate::limits::{MAPPING_BYTES_MAX, NODE_BYTES_MAX};
+use crate::limits::MAPPING_BYTES_MAX;
 use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
@@ -48,8 +47,6 @@ pub(crate) struct MappingConfig {
     pub(crate) table: Option<TableStream>,
     /// The execution role of the mapped version, or else the account's root.
     pub(crate) identity_arn: String,
-    /// The name of the mapping's catalog row.
-    row: String,
     /// The versions of the mapping's row and of the function's row.
     versions: (u64, u64),
 }
@@ -61,7 +58,34 @@ impl PartialEq for MappingConfig {
 }
 
 /// Configuration updates. `None` tells the worker to finish its batches in flight and exit.
-pub(crate) type Updates = watch::Receiver<Option<Arc<MappingConfig>>>;
+#[derive(Clone)]
+pub(crate) struct Updates {
+    watch: RouteWatch<Arc<MappingConfig>>,
+    receiver: watch::Receiver<Option<Arc<MappingConfig>>>,
+}
+
+impl Updates {
+    pub(crate) fn new(watch: &RouteWatch<Arc<MappingConfig>>) -> Self {
+        Self {
+            watch: watch.clone(),
+            receiver: watch.subscribe(),
+        }
+    }
+}
+
+impl std::ops::Deref for Updates {
+    type Target = watch::Receiver<Option<Arc<MappingConfig>>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.receiver
+    }
+}
+
+impl std::ops::DerefMut for Updates {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.receiver
+    }
+}
 
 /// The dependencies of one function's workers.
 #[derive(Clone)]
@@ -69,8 +93,6 @@ pub(crate) struct WorkerContext {
     pub(crate) broker: Broker,
     pub(crate) host: Arc<Host>,
     pub(crate) pool: Arc<Pool>,
-    /// How many mappings this node runs.
-    pub(crate) mapping_count: Arc<AtomicUsize>,
 }
 
 /// The configuration of one mapping, for the delivery loop.
@@ -80,27 +102,22 @@ impl ConfigSource for ConfigWatch {
     type Config = Arc<MappingConfig>;
 
     fn current(&self) -> Option<Arc<MappingConfig>> {
-        self.0.current(&mut self.1.clone())
+        self.1.watch.current()
     }
 
     async fn changed(&self, config: &Arc<MappingConfig>) {
-        let mut updates = self.1.clone();
-        while self.0.current(&mut updates).as_ref() == Some(config) {
-            updated(&mut updates).await;
-        }
+        self.1.watch.changed(config).await;
     }
 }
 
-/// Waits for an update after the last call of [`WorkerContext::current`] with this receiver.
+/// Waits for an update that this receiver has not seen.
 pub(crate) async fn updated(updates: &mut Updates) {
-    // The reconciler sends `None` before it closes the channel, unless the node is stopping.
-    if updates.changed().await.is_err() {
-        std::future::pending::<()>().await;
-    }
+    // `updates` owns the sender.
+    let _ = watch::Receiver::changed(updates).await;
 }
 
 /// Checks that a mapping's version or alias exists, and that its source's policy admits it.
-pub(crate) fn check_mapping(
+fn check_mapping(
     host: &Host,
     key: &ResourceKey,
     function: &Function,
@@ -113,6 +130,17 @@ pub(crate) fn check_mapping(
         )),
         _ => authorize_source(host, key, function, mapping),
     }
+}
+
+/// Why an enabled mapping cannot poll, if so. It is evaluated on request, because an idle worker checks nothing.
+pub(crate) fn mapping_problem(
+    host: &Host,
+    function: &Function,
+    mapping: &Mapping,
+) -> Option<String> {
+    let key = ResourceKey::parse(&mapping.function).filter(|_| mapping.is_enabled)?;
+    let error = check_mapping(host, &key, function, mapping).err()?;
+    Some(format!("{PROBLEM}{error}"))
 }
 
 impl WorkerContext {
@@ -169,36 +197,43 @@ impl WorkerContext {
 
     /// Bytes of source data at which this mapping stops reading ahead.
     pub(crate) fn read_ahead_bytes_max(&self) -> usize {
-        let mappings = self.mapping_count.load(Ordering::Relaxed);
-        MAPPING_BYTES_MAX.min(NODE_BYTES_MAX / mappings.max(1))
+        MAPPING_BYTES_MAX
     }
 
-    /// The configuration in the local catalog, which may be ahead of the reconciler. `None` if the worker must stop.
+    /// The configuration in the local catalog. `None` if the worker must stop.
     pub(crate) fn current(&self, updates: &mut Updates) -> Option<Arc<MappingConfig>> {
-        let previous = updates.borrow_and_update().clone()?;
-        previous.refresh(&self.broker)
+        updates.mark_unchanged();
+        updates.watch.current()
     }
 
-    /// Runs [`check_mapping`], and records its error for `levada functions show`.
+    /// Runs [`check_mapping`], and counts a denial.
     pub(crate) fn authorize(&self, config: &MappingConfig) -> Result<(), String> {
         let result = check_mapping(&self.host, &config.key, &config.function, &config.mapping);
-        self.pool
-            .record_denial(&config.mapping.uuid, result.as_ref().err());
         self.count_attempt(config, Some(ErrorKind::Denied), result.is_err().into());
         result
     }
 }
 
 impl MappingConfig {
-    /// Reads an enabled mapping and its function from the local catalog.
-    pub(crate) fn load(broker: &Broker, row: &str) -> Option<Arc<Self>> {
-        let (mapping, mapping_version) = broker.value(Mapping::KIND, row)?;
-        let mapping = serde_json::from_slice::<Mapping>(&mapping)
-            .ok()
-            .filter(|mapping| mapping.is_enabled)?;
-        let (function, function_version) = broker.value(Function::KIND, &mapping.function)?;
-        let function: Function = serde_json::from_slice(&function).ok()?;
-        let key = ResourceKey::parse(&mapping.function)?;
+    /// Reads a mapping and its function, if the mapping is enabled and this node owns the function.
+    pub(crate) fn load(
+        rows: &mut RowReader<'_>,
+        name: &str,
+    ) -> Result<Option<Arc<Self>>, RouteError> {
+        let stored = rows.value::<Mapping>(Mapping::KIND, name)?;
+        let Some((mapping, mapping_version)) =
+            stored.filter(|(mapping, _)| mapping.is_enabled && rows.owns(&mapping.function))
+        else {
+            return Ok(None);
+        };
+        let stored = rows.value::<Function>(Function::KIND, &mapping.function)?;
+        let Some((function, function_version)) = stored else {
+            return Ok(None);
+        };
+        let key = ResourceKey::parse(&mapping.function).ok_or_else(|| {
+            RouteError::Unreadable(format!("the mapping {name} has an invalid function name"))
+        })?;
+        let broker = rows.broker;
         let mapped = Resolved::find(
             broker,
             &FunctionRef::new(&key, mapping.scope()),
@@ -206,26 +241,15 @@ impl MappingConfig {
         );
         let role = mapped.as_ref().map_or(&function, Resolved::snapshot).role();
         let root = || format!("arn:{}:iam::{}:root", key.region.partition(), key.account);
-        Some(Arc::new(Self {
+        Ok(Some(Arc::new(Self {
             identity_arn: role.map_or_else(root, str::to_owned),
             key,
             function,
             filters: Filters::of(&mapping.filters),
             table: TableStream::with_id(broker, mapping.source_id),
             mapping,
-            row: row.to_owned(),
             versions: (mapping_version, function_version),
-        }))
-    }
-
-    /// Reloads changed rows. `None` if the mapping was disabled, deleted or moved to another function.
-    pub(crate) fn refresh(self: Arc<Self>, broker: &Broker) -> Option<Arc<Self>> {
-        let (_, mapping) = broker.value(Mapping::KIND, &self.row)?;
-        let (_, function) = broker.value(Function::KIND, &self.mapping.function)?;
-        if self.versions == (mapping, function) {
-            return Some(self);
-        }
-        Self::load(broker, &self.row).filter(|current| current.key == self.key)
+        })))
     }
 
     pub(crate) fn shard_id(&self, number: u32) -> String {

@@ -1,16 +1,19 @@
-//! Starts, updates and stops the workers of the functions that this node owns.
+//! Runs the pools, mappings and event queues of the functions that this node owns.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures::FutureExt as _;
+use levada_broker::{
+    Changes, Document as _, PENDING_EVENTS_SUFFIX, RouteError, RowKey, UNDELIVERED_EVENTS_SUFFIX,
+};
 use levada_host::Host;
-use levada_worker::{Supervisor, Updater};
-use tokio::sync::watch;
+use levada_types::QueueId;
+use levada_worker::{RouteWatch, Routes, RowReader, reconcile};
 
 use crate::dispatch::dispatcher::Dispatcher;
+use crate::dispatch::pool::Pool;
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
@@ -18,159 +21,173 @@ use crate::workers::context::{MappingConfig, Updates, WorkerContext};
 use crate::workers::event_queue::EventQueue;
 use crate::workers::{destinations, event_poller, queue_poller, stream_poller};
 
-/// Limits the work that a frequently changing catalog causes.
-const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// The interval while the catalog is unchanged.
-const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(60);
-
-/// A cache of the catalog's functions and mappings.
-#[derive(Default)]
-struct Rows {
-    version: Option<u64>,
-    functions: BTreeMap<String, Arc<Function>>,
-    mappings: BTreeMap<String, Mapping>,
-}
-
-struct Tasks {
-    mappings: Supervisor<String, Updater<Arc<MappingConfig>>>,
-    events: Supervisor<(String, EventQueue), Updater<Arc<Function>>>,
-    mapping_count: Arc<AtomicUsize>,
-}
+/// How often all pools are maintained.
+const POOL_INTERVAL: Duration = Duration::from_secs(60);
+/// A longer region has no room for a suffix, and holds its functions' pending events itself.
+const SUFFIXED_REGION_LEN_MAX: usize = 31 - PENDING_EVENTS_SUFFIX.len();
 
 /// Runs on every node.
 pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible {
-    let mut rounds = dispatcher.broker.catalog_rounds();
-    let shutdown = dispatcher.broker.shutdown();
-    let mut rows = Rows::default();
-    let mut tasks = Tasks {
-        mappings: Supervisor::new(&dispatcher.broker, "event-source-mapping"),
-        events: Supervisor::new(&dispatcher.broker, "asynchronous-events"),
-        mapping_count: Arc::default(),
+    let node = || Node {
+        dispatcher: dispatcher.clone(),
+        host: Arc::clone(host),
     };
+    tokio::select! {
+        biased;
+        never = maintain_pools(dispatcher) => never,
+        never = reconcile(host.broker(), Mappings(node())) => never,
+        never = reconcile(host.broker(), EventQueues(node())) => never,
+    }
+}
+
+/// Applies changes of functions to their pools. A stopping node retains its pools for the running invocations.
+async fn maintain_pools(dispatcher: &Dispatcher) -> Infallible {
+    let broker = &dispatcher.broker;
+    let exists = |name: &str| broker.value(Function::KIND, name).is_some();
+    let mut feed = broker.catalog_feed();
     loop {
-        // Only marks the catalog as seen; leadership of the catalog is irrelevant here.
-        rounds.begin();
-        let was_stopping = shutdown.has_begun();
-        rows.read(dispatcher);
-        tasks.reconcile(&rows, dispatcher, host);
-        tasks.mappings.reap();
-        tasks.events.reap();
-        tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
-        tokio::select! {
-            () = rounds.next(RECONCILE_INTERVAL_MAX) => {}
-            () = shutdown.begun(), if !was_stopping => {}
+        let changes = feed.next(POOL_INTERVAL).await;
+        if changes == Changes::All {
+            dispatcher.retain_pools(|name| exists(name) && dispatcher.is_local(name));
+        }
+        for name in broker.changed_values(&changes, Function::KIND) {
+            if !exists(&name) {
+                dispatcher.retain_pools(|other| other != name);
+            } else if dispatcher.is_local(&name) {
+                dispatcher.configure_pool(&dispatcher.pool(&name), &name);
+            }
+            tokio::task::coop::consume_budget().await;
         }
     }
 }
 
-impl Rows {
-    fn read(&mut self, dispatcher: &Dispatcher) {
-        // Taken before the rows are read, so that no change in between is missed.
-        let version = dispatcher.broker.values_version();
-        if self.version == Some(version) {
-            return;
+struct Node {
+    dispatcher: Dispatcher,
+    host: Arc<Host>,
+}
+
+impl Node {
+    fn context(&self, function: &ResourceKey) -> WorkerContext {
+        WorkerContext {
+            broker: self.dispatcher.broker.clone(),
+            host: Arc::clone(&self.host),
+            pool: self.dispatcher.pool(&function.to_string()),
         }
-        self.version = Some(version);
-        let functions = dispatcher.broker.documents::<Function>("").into_iter();
-        self.functions = functions.map(|(name, row)| (name, Arc::new(row))).collect();
-        let mappings = dispatcher.broker.documents::<Mapping>("").into_iter();
-        self.mappings = mappings.collect();
     }
 }
 
-impl Tasks {
-    fn reconcile(&mut self, rows: &Rows, dispatcher: &Dispatcher, host: &Arc<Host>) {
-        let is_local = |key: &str| rows.functions.contains_key(key) && dispatcher.is_local(key);
-        dispatcher.retain_pools(is_local);
-        // A stopping node retains its pools for the running invocations, but stops its workers.
-        let is_local = |key: &str| is_local(key) && !dispatcher.broker.shutdown().has_begun();
-        let mappings = rows.mappings.values();
-        let running = mappings.filter(|row| row.is_enabled && is_local(&row.function));
-        self.mapping_count.store(running.count(), Ordering::Relaxed);
+/// Runs a worker, and replaces it if its pool is closed. The function may have been recreated, or its ownership may have
+/// returned, before the worker's configuration was reloaded.
+async fn run_with_pool<C: Clone + PartialEq + Send + Sync>(
+    pool: &Pool,
+    watch: &RouteWatch<C>,
+    worker: impl Future<Output = ()>,
+) {
+    let restart = async {
+        pool.closed().await;
+        watch.restart();
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = worker => {}
+        () = restart => {}
+    }
+}
 
-        let cx = |key: &str| WorkerContext {
-            broker: dispatcher.broker.clone(),
-            host: Arc::clone(host),
-            pool: dispatcher.pool(key),
-            mapping_count: Arc::clone(&self.mapping_count),
+struct Mappings(Node);
+
+impl Routes for Mappings {
+    type Key = String;
+    type Config = Arc<MappingConfig>;
+    const NAME: &'static str = "event-source-mapping";
+    const HANDS_OVER: bool = true;
+
+    fn keys(&self, changes: &Changes) -> Vec<String> {
+        self.0.host.broker().changed_values(changes, Mapping::KIND)
+    }
+
+    fn load(
+        &self,
+        name: &String,
+        rows: &mut RowReader<'_>,
+    ) -> Result<Option<Self::Config>, RouteError> {
+        MappingConfig::load(rows, name)
+    }
+
+    /// A worker holds its function's pool, so a mapping that moves to another function gets a new worker.
+    fn can_update(previous: &Self::Config, current: &Self::Config) -> bool {
+        previous.key == current.key
+    }
+
+    async fn run(&self, _: String, config: Self::Config, watch: RouteWatch<Self::Config>) {
+        let cx = self.0.context(&config.key);
+        let (pool, uuid) = (Arc::clone(&cx.pool), config.mapping.uuid.clone());
+        let worker = match config.mapping.source {
+            SourceKind::Queue => queue_poller::run(cx, Updates::new(&watch)).boxed(),
+            SourceKind::Stream | SourceKind::Consumer | SourceKind::Table => {
+                stream_poller::run(cx, Updates::new(&watch)).boxed()
+            }
         };
-        for (name, function) in rows.functions.iter().filter(|(name, _)| is_local(name)) {
-            let pool = dispatcher.pool(name);
-            pool.maintain(dispatcher.broker.format() >= levada_engine::RENEWAL_FORMAT);
-            pool.limit(function.reserved_concurrency.map(|max| max as usize));
-        }
-        // A worker holds its function's pool, so a mapping that moves to another function gets a new worker.
-        self.mappings.update(|_, previous| {
-            let config = previous
-                .refresh(&dispatcher.broker)
-                .filter(|config| is_local(&config.mapping.function))?;
-            // Only updates the status of an idle mapping: workers check before each batch.
-            let _ = cx(&config.mapping.function).authorize(&config);
-            Some(config)
-        });
-        for (row, mapping) in &rows.mappings {
-            if !mapping.is_enabled
-                || !is_local(&mapping.function)
-                || self.mappings.get(row).is_some()
-            {
-                continue;
-            }
-            let config = MappingConfig::load(&dispatcher.broker, row);
-            let Some(config) = config.filter(|config| config.mapping.function == mapping.function)
-            else {
-                continue;
-            };
-            let (sender, updates) = watch::channel(Some(config));
-            let cx = cx(&mapping.function);
-            cx.pool.begin_mapping(&mapping.uuid);
-            self.mappings.start(
-                row.clone(),
-                sender,
-                (cx, updates, mapping.uuid.clone(), mapping.source),
-                run_mapping,
-            );
-        }
-        self.events
-            .update(|(name, _), _| rows.functions.get(name).filter(|_| is_local(name)).cloned());
-        for (name, function) in &rows.functions {
-            if !is_local(name) {
-                continue;
-            }
-            let Some(key) = ResourceKey::parse(name) else {
-                continue;
-            };
-            for queue in EventQueue::ALL {
-                let task = (name.clone(), queue);
-                if self.events.get(&task).is_none()
-                    && queue.find(&dispatcher.broker, &key).is_some()
-                {
-                    let (sender, functions) = watch::channel(Some(Arc::clone(function)));
-                    self.events.start(
-                        task,
-                        sender,
-                        (cx(name), key.clone(), functions),
-                        move |(cx, key, functions)| async move {
-                            match queue {
-                                EventQueue::Pending => event_poller::run(cx, key, functions).await,
-                                EventQueue::Undelivered => {
-                                    destinations::run(cx, key, functions).await
-                                }
-                            }
-                        },
-                    );
-                }
-            }
-        }
+        drop(config);
+        let _running = pool.track_mapping(uuid);
+        run_with_pool(&pool, &watch, worker).await;
     }
 }
 
-async fn run_mapping((cx, updates, uuid, source): (WorkerContext, Updates, String, SourceKind)) {
-    let pool = Arc::clone(&cx.pool);
-    match source {
-        SourceKind::Queue => queue_poller::run(cx, updates).await,
-        SourceKind::Stream | SourceKind::Consumer | SourceKind::Table => {
-            stream_poller::run(cx, updates).await
+/// One worker for each internal queue of a function, by the queue's ID.
+struct EventQueues(Node);
+
+impl EventQueues {
+    fn find(&self, id: u64) -> Option<(EventQueue, ResourceKey)> {
+        let broker = self.0.host.broker();
+        let queue = broker.queue(QueueId(id))?;
+        let (region, kind) = split_region(queue.region.as_str())?;
+        let key = ResourceKey::new(queue.account, &region.parse().ok()?, queue.name.as_str());
+        Some((kind, key))
+    }
+}
+
+/// The function's region and the kind of queue, if this is the region of an internal queue.
+fn split_region(region: &str) -> Option<(&str, EventQueue)> {
+    match region.rsplit_once('-') {
+        Some((region, PENDING_EVENTS_SUFFIX)) => Some((region, EventQueue::Pending)),
+        Some((region, UNDELIVERED_EVENTS_SUFFIX)) => Some((region, EventQueue::Undelivered)),
+        _ => (region.len() > SUFFIXED_REGION_LEN_MAX).then_some((region, EventQueue::Pending)),
+    }
+}
+
+impl Routes for EventQueues {
+    type Key = u64;
+    type Config = Arc<Function>;
+    const NAME: &'static str = "asynchronous-events";
+    const HANDS_OVER: bool = true;
+
+    fn keys(&self, changes: &Changes) -> Vec<u64> {
+        (self.0.host.broker()).changed_queues(changes, &|region| split_region(region).is_some())
+    }
+
+    fn load(
+        &self,
+        id: &u64,
+        rows: &mut RowReader<'_>,
+    ) -> Result<Option<Arc<Function>>, RouteError> {
+        rows.track(RowKey::Id(*id));
+        match self.find(*id).map(|(_, key)| key.to_string()) {
+            Some(name) if rows.owns(&name) => Ok(rows.document(&name)?.map(Arc::new)),
+            _ => Ok(None),
         }
     }
-    pool.end_mapping(&uuid);
+
+    async fn run(&self, id: u64, _: Arc<Function>, watch: RouteWatch<Arc<Function>>) {
+        let Some((kind, key)) = self.find(id) else {
+            return;
+        };
+        let cx = self.0.context(&key);
+        let pool = Arc::clone(&cx.pool);
+        let worker = match kind {
+            EventQueue::Pending => event_poller::run(cx, key, watch.subscribe()).boxed(),
+            EventQueue::Undelivered => destinations::run(cx, key, watch.subscribe()).boxed(),
+        };
+        run_with_pool(&pool, &watch, worker).await;
+    }
 }

@@ -63,6 +63,11 @@ impl Progress {
     }
 }
 
+/// Removes the checkpoint of one deleted filter.
+pub(crate) async fn remove(broker: &Broker, filter_id: String) -> Result<(), RouteError> {
+    broker.forget_checkpoints(READER, &[filter_id]).await
+}
+
 /// Removes the checkpoints of deleted filters.
 pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     let mut ids: Vec<String> = Vec::new();

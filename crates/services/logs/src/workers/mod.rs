@@ -3,60 +3,95 @@
 mod batch;
 mod subscription;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use levada_broker::{Broker, Changes, RouteError, RowKey};
 use levada_host::Host;
-use levada_worker::Supervisor;
+use levada_types::PartitionId;
+use levada_worker::{RouteWatch, Routes, RowReader, reconcile};
+use tracing::debug;
 
+use self::subscription::Config;
 use crate::model::Group;
 use crate::store::progress;
 
-/// Limits how often the groups are reloaded while the catalog changes.
-const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(250);
-const RECONCILE_INTERVAL_MAX: Duration = Duration::from_secs(30);
-/// Groups whose versions are remembered, including deleted ones.
-const STARTED_MAX: usize = 100_000;
+/// How often the checkpoints of deleted filters are removed, if their workers have not done so.
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// Starts the missing workers. A worker exits when its filter is deleted.
 pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
-    let broker = host.broker();
-    let mut rounds = broker.catalog_rounds();
-    let mut workers = Supervisor::new(broker, "log-subscription");
-    let mut needs_cleanup = true;
-    // The versions of the groups whose workers have been started, by ID.
-    let mut started = BTreeMap::new();
+    tokio::select! {
+        never = reconcile(host.broker(), Subscriptions(Arc::clone(host))) => never,
+        never = clean_up_periodically(host.broker()) => never,
+    }
+}
+
+async fn clean_up_periodically(broker: &Broker) -> Infallible {
     loop {
-        if workers.reap() {
-            needs_cleanup = true;
-            started.clear();
+        broker.until_leading(PartitionId::CATALOG).await;
+        if let Err(error) = progress::remove_orphans(broker).await {
+            debug!(%error, "failed to delete the checkpoints of removed subscription filters");
         }
-        if rounds.begin() {
-            if started.len() > STARTED_MAX {
-                started.clear();
+        tokio::time::sleep(CLEANUP_INTERVAL).await;
+    }
+}
+
+struct Subscriptions(Arc<Host>);
+
+impl Subscriptions {
+    fn group(&self, id: u64) -> Result<Option<Group>, RouteError> {
+        let stream = self.0.broker().numbered_stream(id);
+        stream.and_then(Group::from_stream).transpose()
+    }
+
+    fn find(&self, (group_id, filter_id): &(u64, String)) -> Result<Option<Config>, RouteError> {
+        Ok(self.group(*group_id)?.and_then(|group| {
+            let mut filters = group.settings.filters.iter();
+            let filter = filters.find(|filter| filter.id == *filter_id)?.clone();
+            Some(Config { group, filter })
+        }))
+    }
+}
+
+impl Routes for Subscriptions {
+    /// The IDs of the group and the filter.
+    type Key = (u64, String);
+    type Config = Config;
+    const NAME: &'static str = "log-subscription";
+
+    fn keys(&self, changes: &Changes) -> Vec<Self::Key> {
+        let (broker, mut keys) = (self.0.broker(), Vec::new());
+        if broker.leads_part(PartitionId::CATALOG) {
+            for id in broker.changed_streams(changes, &Group::may_have_filters) {
+                // An unreadable group has been logged.
+                let groups = self.group(id).into_iter().flatten();
+                let filters = groups.flat_map(|group| group.settings.filters);
+                keys.extend(filters.map(|filter| (id, filter.id)));
             }
-            let changed = Group::all(broker, &|row| {
-                started.get(&row.stream) != Some(&row.version)
-            });
-            for group in changed.flatten() {
-                started.insert(group.id(), group.stream.row.version);
-                tokio::task::yield_now().await;
-                for filter in &group.settings.filters {
-                    let input = (Arc::clone(host), group.id(), filter.id.clone());
-                    workers.start(filter.id.clone(), (), input, |(host, group, filter)| {
-                        subscription::run(host, group, filter)
-                    });
-                }
-            }
-            needs_cleanup = needs_cleanup && progress::remove_orphans(broker).await.is_err();
-        } else {
-            workers.retain(|_, ()| false);
-            started.clear();
-            needs_cleanup = true;
         }
-        rounds.next(RECONCILE_INTERVAL_MAX).await;
-        tokio::time::sleep(RECONCILE_INTERVAL_MIN).await;
+        keys
+    }
+
+    fn load(
+        &self,
+        key: &Self::Key,
+        rows: &mut RowReader<'_>,
+    ) -> Result<Option<Config>, RouteError> {
+        if !rows.leads(PartitionId::CATALOG) {
+            return Ok(None);
+        }
+        rows.track(RowKey::Id(key.0));
+        self.find(key)
+    }
+
+    async fn run(&self, key: Self::Key, _: Config, watch: RouteWatch<Config>) {
+        watch
+            .cancel_on_stop(subscription::run(&self.0, &watch))
+            .await;
+        if matches!(self.find(&key), Ok(None)) {
+            // After a failure, the periodic cleanup removes it.
+            let _ = progress::remove(self.0.broker(), key.1).await;
+        }
     }
 }

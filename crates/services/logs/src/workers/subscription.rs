@@ -4,12 +4,11 @@
 
 use std::collections::VecDeque;
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{Broker, DropReason};
+use levada_broker::DropReason;
 use levada_host::Host;
-use levada_worker::{ConfigSource, RetryPolicy, Settled, ShardSource, Worker, compute};
+use levada_worker::{RetryPolicy, RouteWatch, Settled, ShardSource, Worker, compute};
 use tracing::warn;
 
 use super::batch::{self, Payload};
@@ -28,45 +27,14 @@ const CONCURRENT_STREAMS_MAX: usize = 32;
 type DeliveryError = Box<dyn Error + Send + Sync>;
 
 #[derive(Clone)]
-struct Config {
-    group: Group,
-    filter: Filter,
+pub(super) struct Config {
+    pub(super) group: Group,
+    pub(super) filter: Filter,
 }
 
 impl PartialEq for Config {
     fn eq(&self, other: &Self) -> bool {
         self.filter == other.filter
-    }
-}
-
-struct CatalogSource<'a> {
-    broker: &'a Broker,
-    group_id: u64,
-    filter_id: String,
-}
-
-impl ConfigSource for CatalogSource<'_> {
-    type Config = Config;
-
-    fn current(&self) -> Option<Config> {
-        let group = Group::from_stream(self.broker.numbered_stream(self.group_id)?)?.ok()?;
-        let filter = group
-            .settings
-            .filters
-            .iter()
-            .find(|filter| filter.id == self.filter_id)?
-            .clone();
-        Some(Config { group, filter })
-    }
-
-    async fn changed(&self, config: &Config) {
-        loop {
-            let generation = self.broker.catalog_generation();
-            if self.current().as_ref() != Some(config) {
-                return;
-            }
-            self.broker.catalog_changed(generation).await;
-        }
     }
 }
 
@@ -87,19 +55,14 @@ struct Subscription<'a> {
     failed: Option<Batch>,
 }
 
-pub(super) async fn run(host: Arc<Host>, group_id: u64, filter_id: String) {
-    let source = CatalogSource {
-        broker: host.broker(),
-        group_id,
-        filter_id,
-    };
+pub(super) async fn run(host: &Host, watch: &RouteWatch<Config>) {
     let mut worker = Subscription {
-        host: &host,
+        host,
         progress: None,
         failed: None,
     };
     // `report` never returns an error.
-    let _ = levada_worker::run(host.broker().shutdown(), &source, &mut worker).await;
+    let _ = levada_worker::run(host.broker().shutdown(), watch, &mut worker).await;
 }
 
 impl Subscription<'_> {

@@ -118,11 +118,7 @@ pub(super) async fn create(
     }
     call.change(&name, &|stored| match stored.replace(row.clone()) {
         Some(_) => Err(ErrorKind::Conflict.error(format!("Pipe {name} already exists."))),
-        None if broker
-            .values(PipeRow::KIND, &call.row_name(""), None, PIPES_MAX)
-            .len()
-            >= PIPES_MAX =>
-        {
+        None if broker.has_value_count(PipeRow::KIND, &call.row_name(""), PIPES_MAX) => {
             Err(ErrorKind::ServiceQuotaExceeded.error(format!(
                 "An account can have at most {PIPES_MAX} pipes in a region."
             )))

@@ -6,33 +6,56 @@ mod stream;
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use levada_broker::Document as _;
+use levada_broker::{Changes, Document as _, RouteError};
 use levada_host::Host;
-use levada_worker::{drain_batches, reconcile};
+use levada_worker::{Routes, RowReader, drain_batches, reconcile};
 
-use self::context::{Context, load};
+use self::context::Context;
 use crate::model::PipeRow;
+use crate::pipe::{Pipe, PipeWatch};
 
 pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
-    let (broker, count) = (host.broker(), Arc::new(AtomicUsize::new(0)));
-    reconcile(broker, "pipe", |workers| {
-        for (name, _) in broker.values(PipeRow::KIND, "", None, usize::MAX) {
-            if workers.get(&name).is_none()
-                && let Some(pipe) = load(broker, &name)
-            {
-                let input = (Arc::clone(host), Arc::clone(&count), name.clone(), pipe);
-                workers.start(name, (), input, |(host, count, name, pipe)| async move {
-                    let cx = Context::new(Arc::clone(&host), count, name, Arc::clone(&pipe));
-                    match pipe.row.reader(host.broker()) {
-                        Some(reader) => reader.drain(&cx.watch, &cx).await,
-                        None => drain_batches(host.broker(), cx).await,
-                    }
-                });
-            }
+    reconcile(host.broker(), Pipes(Arc::clone(host))).await
+}
+
+struct Pipes(Arc<Host>);
+
+impl Routes for Pipes {
+    type Key = String;
+    type Config = Arc<Pipe>;
+    const NAME: &'static str = "pipe";
+
+    fn keys(&self, changes: &Changes) -> Vec<String> {
+        self.0.broker().changed_values(changes, PipeRow::KIND)
+    }
+
+    fn load(
+        &self,
+        name: &String,
+        rows: &mut RowReader<'_>,
+    ) -> Result<Option<Arc<Pipe>>, RouteError> {
+        if !rows.owns(name) {
+            return Ok(None);
         }
-        count.store(workers.handles().len(), Ordering::Relaxed);
-    })
-    .await
+        let row = rows.document(name)?.filter(PipeRow::is_running);
+        row.map(|row| Pipe::new(row).map(Arc::new).map_err(RouteError::Unreadable))
+            .transpose()
+    }
+
+    fn can_update(previous: &Arc<Pipe>, current: &Arc<Pipe>) -> bool {
+        previous.row.uuid == current.row.uuid
+    }
+
+    async fn run(&self, _: String, pipe: Arc<Pipe>, watch: PipeWatch) {
+        let host = &self.0;
+        let cx = Context {
+            host: Arc::clone(host),
+            watch,
+        };
+        match pipe.row.reader(host.broker()) {
+            Some(reader) => reader.drain(&cx.watch, &cx).await,
+            None => drain_batches(host.broker(), cx).await,
+        }
+    }
 }

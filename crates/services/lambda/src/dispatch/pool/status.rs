@@ -3,7 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use super::{OK, PROBLEM, Pool, Stats, Status};
+use super::{OK, Pool, Stats, Status};
+
+/// Counts one of a mapping's workers as running until it is dropped.
+pub(crate) struct RunningMapping<'a>(&'a Pool, String);
+
+impl Drop for RunningMapping<'_> {
+    fn drop(&mut self) {
+        let mappings = &mut self.0.lock().mappings;
+        match mappings.get_mut(&self.1) {
+            Some(workers @ 2..) => *workers -= 1,
+            _ => drop(mappings.remove(&self.1)),
+        }
+    }
+}
 
 impl Pool {
     pub(crate) fn stats(&self) -> Stats {
@@ -29,16 +42,9 @@ impl Pool {
     }
 
     /// Marks a mapping as running until [`Self::end_mapping`].
-    pub(crate) fn begin_mapping(&self, mapping: &str) {
-        *self.lock().mappings.entry(mapping.to_owned()).or_default() += 1;
-    }
-
-    pub(crate) fn end_mapping(&self, mapping: &str) {
-        let mut state = self.lock();
-        if let Some(tasks) = state.mappings.get_mut(mapping) {
-            *tasks -= 1;
-        }
-        state.mappings.retain(|_, tasks| *tasks > 0);
+    pub(crate) fn track_mapping(&self, mapping: String) -> RunningMapping<'_> {
+        *self.lock().mappings.entry(mapping.clone()).or_default() += 1;
+        RunningMapping(self, mapping)
     }
 
     /// Records the error of a mapping's last batch, or its success.
@@ -50,15 +56,6 @@ impl Pool {
         }
     }
 
-    /// Records why a mapping may not read its source, or that it may.
-    pub(crate) fn record_denial(&self, mapping: &str, error: Option<&String>) {
-        let denials = &mut self.lock().denials;
-        match error {
-            Some(error) => denials.insert(mapping.to_owned(), format!("{PROBLEM}{error}")),
-            None => denials.remove(mapping),
-        };
-    }
-
     /// The last result, by mapping id.
     pub(crate) fn results(&self) -> BTreeMap<String, String> {
         let state = self.lock();
@@ -67,7 +64,6 @@ impl Pool {
             .results
             .iter()
             .map(|(mapping, error)| (mapping.clone(), describe(error)))
-            .chain(state.denials.clone())
             .collect()
     }
 

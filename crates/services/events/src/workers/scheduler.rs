@@ -16,7 +16,7 @@ use levada_wire::message::deduplication::hash;
 use levada_worker::{NextTimer, Timer, TimerHandler, Timers};
 use prost::Message;
 use tokio::time::sleep;
-use tracing::warn;
+use tracing::{error, warn};
 
 use crate::delivery::dispatcher::Dispatcher;
 use crate::event::{Event, NewEvent};
@@ -104,10 +104,18 @@ async fn fire_if_due(
     let (broker, name) = (host.broker(), key.row_name());
     dispatcher.rules.confirm(broker).await?;
     let stored = broker.get_shared(KIND, &name).await?;
-    let progress = Progress::decode(stored.clone().unwrap_or_default()).unwrap_or_default();
     let Some(rule) = dispatcher.rules.rule(broker, key) else {
         return Ok(u64::MAX);
     };
+    let progress = Progress::decode(stored.clone().unwrap_or_default()).map_err(|error| {
+        error!(kind = KIND, name, %error, "failed to decode a stored metadata record");
+        let message = format!(
+            "The stored progress of {} is damaged, or was written by a newer version of Levada.",
+            rule.arn
+        );
+        report_paused(host, &rule, &message);
+        RouteError::Unreadable(message)
+    })?;
     let next = rule
         .schedule
         .as_ref()
@@ -123,12 +131,7 @@ async fn fire_if_due(
     let _reservation = match admit(host, dispatcher, &rules, event.as_ref()).await {
         Ok(reservation) => reservation,
         Err(error) => {
-            for target in rules[0].targets() {
-                host.deliveries.set(
-                    &target.route(),
-                    Some(&format!("The schedule is paused. {error}")),
-                );
-            }
+            report_paused(host, &rules[0], &error);
             return Ok(now_ms + QUOTA_RETRY_MS);
         }
     };
@@ -167,6 +170,13 @@ async fn fire_if_due(
         sleep(TICK).await;
     }
     Ok(0)
+}
+
+fn report_paused(host: &Host, rule: &CompiledRule, reason: &str) {
+    let message = format!("The schedule is paused. {reason}");
+    for target in rule.targets() {
+        host.deliveries.set(&target.route(), Some(&message));
+    }
 }
 
 /// An occurrence is new data, so the storage quota applies as it does to `PutEvents`.

@@ -60,8 +60,9 @@ pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
 pub use shutdown::{Shutdown, WorkGuard};
 pub use stack_store::{StackStore, StackWrite};
 pub use streams::{
-    Letters, Put, Resharding, ShardEnds, ShardRead, Stream, StreamCounts, StreamQueue,
-    StreamReceipt, StreamRecord, SubscriptionKey, SubscriptionRefused, hash_of, keep_streams,
+    Letters, Put, Resharding, ShardEnd, ShardEnds, ShardRead, Stream, StreamCounts, StreamQueue,
+    StreamReceipt, StreamRecord, StreamView, StreamWatch, SubscriptionKey, SubscriptionRefused,
+    hash_of, keep_streams,
 };
 pub use tables::Table;
 pub use tables::blobs::{BLOB_CHUNK_BYTES_MAX, BlobStore};

@@ -11,6 +11,7 @@ mod queues;
 mod read;
 mod reshard;
 mod subscriptions;
+mod watch;
 mod write;
 
 use std::sync::Arc;
@@ -36,6 +37,7 @@ pub use queues::{Letters, StreamQueue, StreamReceipt};
 pub use read::{ShardEnds, ShardRead};
 pub use reshard::Resharding;
 pub use subscriptions::{SubscriptionKey, SubscriptionRefused};
+pub use watch::{ShardEnd, StreamView, StreamWatch};
 pub use write::{Put, StreamRecord};
 
 /// What this node keeps of streams.
@@ -46,6 +48,7 @@ pub(crate) struct State {
     read_budgets: budget::ReadBudgets,
     /// The subscriptions to shards at this node.
     subscriptions: subscriptions::Subscriptions,
+    watches: watch::Watches,
 }
 
 /// Registers the answers to other nodes.

@@ -60,5 +60,8 @@ pub const LINGER_MAX: Duration = Duration::from_secs(2);
 /// Estimated bytes of source records that routes hold on a node. One account gets about half.
 pub const ROUTE_INPUT_BYTES_MAX: usize = 512 * 1024 * 1024;
 
+/// The same for the responses of enrichments.
+pub const ROUTE_RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
+
 /// The same for the output of templates and transformations.
 pub const ROUTE_OUTPUT_BYTES_MAX: usize = 256 * 1024 * 1024;

@@ -3,8 +3,8 @@
 //! An account can acquire memory only while it would hold no more than is free. One account therefore gets about half of a
 //! budget, and each further account half of the rest, even if no permit is ever released. Requests of an account are served in order.
 //!
-//! To avoid deadlocks, a task never waits for a budget of which it holds a permit, or for [`RouteMemory::input`] while it holds
-//! [`RouteMemory::output`].
+//! To avoid deadlocks, a task waits for the budgets of [`RouteMemory`] only in the order of their declaration, and never for one of
+//! which it holds a permit.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Deref, DerefMut};
@@ -14,12 +14,14 @@ use levada_types::{AccountId, boxed};
 use tokio::sync::{oneshot, watch};
 
 use super::kind::{Owner, RouteKind};
-use crate::limits::{ROUTE_INPUT_BYTES_MAX, ROUTE_OUTPUT_BYTES_MAX};
+use crate::limits::{ROUTE_INPUT_BYTES_MAX, ROUTE_OUTPUT_BYTES_MAX, ROUTE_RESPONSE_BYTES_MAX};
 
 /// The budgets of all routes on a node.
 pub struct RouteMemory {
     /// For records that were read from a source.
     pub input: MemoryBudget,
+    /// For the responses of enrichments.
+    pub responses: MemoryBudget,
     /// For the output of templates and transformations.
     pub output: MemoryBudget,
 }
@@ -28,8 +30,20 @@ impl Default for RouteMemory {
     fn default() -> Self {
         Self {
             input: MemoryBudget::new(ROUTE_INPUT_BYTES_MAX),
+            responses: MemoryBudget::new(ROUTE_RESPONSE_BYTES_MAX),
             output: MemoryBudget::new(ROUTE_OUTPUT_BYTES_MAX),
         }
+    }
+}
+
+impl RouteMemory {
+    /// Each budget with its name in metrics.
+    pub const fn budgets(&self) -> [(&'static str, &MemoryBudget); 3] {
+        [
+            ("input", &self.input),
+            ("responses", &self.responses),
+            ("output", &self.output),
+        ]
     }
 }
 
@@ -195,6 +209,11 @@ impl MemoryBudget {
         }
     }
 
+    /// The size of the budget.
+    pub fn capacity(&self) -> usize {
+        self.lock().capacity
+    }
+
     /// The current use.
     pub fn usage(&self) -> MemoryUsage {
         let state = self.lock();
@@ -230,6 +249,17 @@ impl Permit {
         if bytes <= old {
             self.budget.grant_waiting();
         }
+    }
+
+    /// Whom it is charged to.
+    pub const fn owner(&self) -> Owner {
+        self.owner
+    }
+
+    /// Accounts for further data that already exists. It never waits.
+    pub fn charge(&self, bytes: usize) -> Self {
+        self.budget.lock().replace(self.owner, 0, bytes);
+        self.budget.permit(self.owner, bytes)
     }
 
     /// Moves up to `bytes` into a new permit.
@@ -290,6 +320,11 @@ impl<T> Buffer<T> {
     /// The permit, to resize or split it when the data changes.
     pub const fn permit_mut(&mut self) -> &mut Permit {
         &mut self.permit
+    }
+
+    /// The data and its permit, to borrow both.
+    pub const fn parts_mut(&mut self) -> (&mut T, &Permit) {
+        (&mut self.value, &self.permit)
     }
 
     /// Converts the data, and retains the permit.

@@ -3,7 +3,7 @@
 //! [`reconcile`] starts a [`Worker`] for each route that the node owns, and [`run`] drives it. The worker reads a
 //! [`QueueSource`] or a [`ShardSource`], follows a [`RetryPolicy`], and needs a [`Settled`] to delete a message or advance a checkpoint.
 //!
-//! [`drain_queue`], [`drain_batches`], [`StreamReader`] and [`run_timers`] are complete workers that need only a handler.
+//! [`drain_queue`], [`drain_batches`], [`drain_stream`] and [`run_timers`] are complete workers that need only a handler.
 //!
 //! ADR 61 gives the reasons.
 
@@ -29,11 +29,13 @@ pub use reconciler::{Routes, reconcile};
 pub use retry::{Disposition, Failures, RetryPolicy};
 pub use route_watch::{RouteWatch, RowReader};
 pub use source::batches::{BatchQueue, drain_batches};
-pub use source::expiry::ExpiredShards;
 pub use source::internal_queue::InternalQueue;
 pub use source::queue::{QueueHandler, QueueSource, drain_queue};
-pub use source::shard::{ClosedShards, STALE_READ_CANARY, ShardSource};
-pub use source::stream::{Pending, StreamHandler, StreamReader};
+pub use source::stream::checkpoint::{Checkpoint, Progress, Start};
+pub use source::stream::cursor::{ClosedShards, STALE_READ_CANARY, ShardSource, memory_needed};
+pub use source::stream::handler::{ShardBatch, ShardHandler, Stop, StreamReader, pause_holding};
+pub use source::stream::records::{Pending, Position};
+pub use source::stream::{drain_stream, stream_backlog};
 pub use source::timers::{NextTimer, Timer, TimerHandler, Timers, run_timers};
 pub use supervisor::{Supervisor, publish};
 pub use worker::{ConfigSource, Worker, run};

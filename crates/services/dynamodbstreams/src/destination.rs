@@ -1,6 +1,5 @@
 //! Copies a change feed to its Kinesis destination, in order within each partition key. The table's leader does the work.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,12 +7,13 @@ use std::time::Duration;
 use levada_broker::{Changes, DropReason, RouteError, RowKey};
 use levada_engine::proto::{self, ChangeFeed, ShardRow};
 use levada_host::Host;
-use levada_host::delivery::{ErrorKind, Record, Route};
+use levada_host::delivery::{ErrorKind, Record, Route, RouteKind};
 use levada_host::table_streams::{Images, SENDER, TableStream};
 use levada_types::PartitionId;
 use levada_worker::{
-    BatchLimit, Batching, Pending, RouteWatch, Routes, RowReader, Settled, StreamHandler,
-    StreamReader, reconcile, send_in_order,
+    BatchLimit, ConfigSource, Disposition, Pending, Position, RouteWatch, Routes, RowReader,
+    Settled, ShardBatch, ShardHandler, Start, Stop, StreamReader, drain_stream, reconcile,
+    send_in_order,
 };
 use serde::Serialize;
 
@@ -21,6 +21,8 @@ const BATCH: BatchLimit = BatchLimit {
     records: 500,
     bytes: 256 * 1024,
 };
+/// The memory for each byte of a change: its decoded items and their JSON.
+const EXPANSION: usize = 8;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -90,20 +92,27 @@ struct Destination {
 
 impl Destination {
     async fn run(self, feed: RouteWatch<ChangeFeed>) {
-        let (broker, stream) = (self.host.broker(), self.stream.feed.stream);
+        let (host, stream, id) = (
+            Arc::clone(&self.host),
+            self.stream.feed.stream,
+            self.reader_id(),
+        );
         let reader = StreamReader {
-            broker,
-            id: &format!("table-destination-{stream}"),
+            id: id.clone(),
             stream,
-            owner: (SENDER.service, &self.table_arn),
-            starts: &BTreeMap::new(),
-            created_ms: 0,
+            owner: RouteKind::TableDestination.of(self.stream.stream.account),
+            service: SENDER.service,
+            arn: self.table_arn.clone(),
         };
-        reader.drain(&feed, &self).await;
-        if TableStream::with_id(broker, stream).is_none() {
+        drain_stream(&host, reader, feed, self).await;
+        if TableStream::with_id(host.broker(), stream).is_none() {
             // A failure leaves only a few bytes behind.
-            let _ = broker.remove_checkpoints(reader.id).await;
+            let _ = host.broker().remove_checkpoints(&id).await;
         }
+    }
+
+    fn reader_id(&self) -> String {
+        format!("table-destination-{}", self.stream.feed.stream)
     }
 
     fn route(&self) -> Route<'_> {
@@ -145,21 +154,38 @@ impl Destination {
     }
 }
 
-impl StreamHandler<ChangeFeed> for Destination {
-    fn batching(&self, _: &ChangeFeed) -> Batching {
-        Batching {
-            limit: BATCH,
-            window: Duration::ZERO,
-            in_flight_bytes_max: BATCH.bytes,
-        }
+impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
+    type Progress = Position;
+
+    fn start(&self, _: &ChangeFeed, shard: &ShardRow) -> Option<Start<Position>> {
+        Some(Start {
+            reader: self.reader_id(),
+            name: shard.number.to_string(),
+            progress: Position::new(1, 0),
+        })
     }
 
-    async fn handle(
+    fn batching(&self, _: &ChangeFeed) -> (BatchLimit, Duration) {
+        (BATCH, Duration::ZERO)
+    }
+
+    /// A table's own feed needs no permission.
+    fn may_read(&self, _: &ChangeFeed) -> bool {
+        true
+    }
+
+    async fn process(
         &self,
+        _: &S,
         feed: &ChangeFeed,
-        _: &ShardRow,
-        pending: &mut [Pending],
-    ) -> Vec<Option<Settled>> {
+        batch: ShardBatch<'_, Position>,
+    ) -> Result<Settled, Stop> {
+        let pending = batch.checkpoint.progress.pending(batch.records);
+        let bytes: usize = pending.iter().map(|each| each.record.payload.len()).sum();
+        let output = &self.host.memory.output;
+        let _memory = output
+            .acquire(batch.permit.owner(), EXPANSION * bytes)
+            .await;
         let (route, keys): (_, Vec<_>) = (
             self.route(),
             pending
@@ -176,27 +202,29 @@ impl StreamHandler<ChangeFeed> for Destination {
                     .collect(),
             )
         };
-        let results = send_in_order(&keys, send).await.into_iter().zip(&*pending);
+        let results = send_in_order(&keys, send).await.into_iter().zip(&pending);
         let retention_ms = u64::from(self.stream.stream.row.retention_hours) * 3_600_000;
-        results
-            .map(|(result, Pending { record, .. })| match result? {
-                Ok(_) => Some(Settled::confirmed()),
-                // The owner has half the retention to raise the stream's record size, before later changes are at risk.
-                Err(error)
-                    if error.kind == ErrorKind::Invalid
-                        && self.host.now_ms() > record.sent_at + retention_ms / 2 =>
-                {
-                    Some(Settled::dropped(
-                        self.host.broker(),
-                        SENDER.service,
-                        &self.table_arn,
-                        DropReason::Rejected,
-                        1,
-                    ))
-                }
-                Err(_) => None,
-            })
-            .collect()
+        let results = results.map(|(result, Pending { record, .. })| match result {
+            Some(Ok(_)) => Disposition::Settled(Settled::confirmed()),
+            // The owner has half the retention to raise the stream's record size, before later changes are at risk.
+            Some(Err(error))
+                if error.kind == ErrorKind::Invalid
+                    && self.host.now_ms() > record.sent_at + retention_ms / 2 =>
+            {
+                Disposition::Settled(Settled::dropped(
+                    self.host.broker(),
+                    SENDER.service,
+                    &self.table_arn,
+                    DropReason::Rejected,
+                    1,
+                ))
+            }
+            _ => Disposition::RetryAfter(Duration::ZERO),
+        });
+        Err(batch
+            .checkpoint
+            .progress
+            .settle(&pending, &Vec::from_iter(results)))
     }
 
     fn report(&self, _: &ChangeFeed, error: RouteError) {

@@ -18,7 +18,7 @@ use crate::model::mapping::{Mapping, SourceKind, StartingPosition};
 use crate::model::name::ResourceKey;
 use crate::model::rows_in;
 use crate::recursion;
-use crate::workers::checkpoint::Checkpoint;
+use crate::workers::checkpoint::Progress;
 use crate::workers::context::mapping_problem;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
@@ -228,12 +228,8 @@ async fn backlog(broker: &Broker, mapping: &Mapping) -> Result<(u64, Option<u64>
     let stream = stream.ok_or(RouteError::NoSuchStream)?;
     let (mut waiting, mut behind_ms) = (0, None);
     for shard in stream.shards() {
-        let progress = Checkpoint::find(broker, mapping, shard.number)
-            .await?
-            .progress;
-        if progress.is_over {
-            continue;
-        }
+        let start = Progress::start(mapping, shard.number);
+        let progress = start.load(broker, shard).await?.progress;
         let ends = broker.shard_ends(shard, None).await?;
         let next = progress.next.max(ends.horizon);
         waiting += ends.next.saturating_sub(next);

@@ -70,7 +70,8 @@ async fn add_status(
     filter: &Filter,
     edge: &mut Edge,
 ) -> Result<(), RouteError> {
-    let progress = Progress::load(broker, filter).await?;
+    let checkpoint = Progress::start(filter).load(broker, group.event_shard());
+    let progress = checkpoint.await?.progress;
     let ends = broker.shard_ends(group.event_shard(), None).await?;
     let oldest = broker
         .read_shard(group.event_shard(), progress.next, 1, 1)

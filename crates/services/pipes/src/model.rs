@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use levada_broker::{Broker, Document};
+use levada_broker::Document;
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
 use levada_host::delivery::{DeliveryError, ErrorKind, Route, Sender, Source};
 use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
-use levada_worker::StreamReader;
+use levada_worker::{Position, Start};
 use serde::{Deserialize, Serialize};
 
 use crate::shapes::{CreatePipeRequest, PipeSourceKinesisStreamParameters, RequestedPipeState};
@@ -129,14 +129,13 @@ impl PipeRow {
         .collect()
     }
 
-    pub(crate) fn reader<'a>(&'a self, broker: &'a Broker) -> Option<StreamReader<'a>> {
-        Some(StreamReader {
-            broker,
-            id: &self.uuid,
-            stream: self.stream?,
-            owner: (SERVICE, &self.arn),
-            starts: &self.starts,
-            created_ms: self.created_ms,
-        })
+    /// Where the pipe starts in a shard of its stream.
+    pub(crate) fn start(&self, shard: u32) -> Start<Position> {
+        let first = self.starts.get(&shard).copied().unwrap_or(1);
+        Start {
+            reader: self.uuid.clone(),
+            name: shard.to_string(),
+            progress: Position::new(first, self.created_ms),
+        }
     }
 }

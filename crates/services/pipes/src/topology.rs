@@ -4,6 +4,7 @@ use levada_host::Host;
 use levada_host::admin::ViewError;
 use levada_host::topology::{Edge, Graph, NODES_MAX, Node};
 use levada_types::AccountId;
+use levada_worker::stream_backlog;
 
 use crate::model::PipeRow;
 
@@ -16,8 +17,12 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
         .take(NODES_MAX)
     {
         let (is_disabled, error) = (!row.is_running(), row.source_error(host));
-        let backlog = match row.reader(host.broker()) {
-            Some(reader) if error.is_none() => reader.backlog().await.ok(),
+        let backlog = match row.stream {
+            Some(stream) if error.is_none() => {
+                stream_backlog(host.broker(), stream, |shard| row.start(shard))
+                    .await
+                    .ok()
+            }
             _ => None,
         };
         graph.nodes.push(Node {

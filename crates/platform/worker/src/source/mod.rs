@@ -1,9 +1,7 @@
 //! The places from which workers read: queues, shards and timers.
 
 pub(crate) mod batches;
-pub(crate) mod expiry;
 pub(crate) mod internal_queue;
 pub(crate) mod queue;
-pub(crate) mod shard;
 pub(crate) mod stream;
 pub(crate) mod timers;

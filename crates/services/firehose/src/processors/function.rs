@@ -60,6 +60,7 @@ pub(crate) struct Invoker<'a> {
     /// When the batch was sealed. Record ids begin with it.
     pub(crate) sealed_ms: u64,
     pub(crate) updates: Updates,
+    pub(crate) memory: &'a levada_host::delivery::Permit,
 }
 
 /// An entry of a function's response.
@@ -203,7 +204,7 @@ impl Function {
                     () = tokio::time::sleep(RETRY.delay(attempts)) => {}
                     () = invoker.updates.updated() => {}
                     // A long series of retries must not keep memory from other delivery streams.
-                    () = invoker.context.endpoint_memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),
+                    () = invoker.memory.contended(), if attempts > RETRIES_DEFAULT => return Err(Stop::Uncertain(reason)),
                 }
             }
             // The update may have corrected the function.

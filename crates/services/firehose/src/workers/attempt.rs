@@ -1,8 +1,9 @@
 //! Makes one attempt to deliver a sealed batch: its backup, its processors, then its destination.
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{FutureExt as _, try_join_all};
 use levada_broker::Counted;
+use levada_host::delivery::Permit;
 use levada_host::trace::StepKind;
 use levada_outbound::NO_FUNCTION_HERE;
 
@@ -58,14 +59,12 @@ pub(crate) async fn deliver(
     let calls_endpoint = destination.http_sink.is_some()
         || processors.function.is_some()
         || destination.redshift.is_some();
-    let budget = if calls_endpoint {
-        &context.endpoint_memory
-    } else {
-        &context.bucket_memory
-    };
     let with_origins = source.kinesis_arn.is_some() && destination.reports_origins();
-    let memory = budget.reserve(memory_needed(sealed, destination, &unpacking, with_origins));
-    let _memory = memory.await.map_err(Stop::Uncertain)?;
+    let bytes = memory_needed(sealed, destination, &unpacking, with_origins);
+    let (memory, _oversized) = context
+        .reserve(output.stream_key, calls_endpoint, bytes)
+        .await;
+    attempts.contended = memory.contended().boxed().shared();
     let read = read(
         &context.broker,
         source,
@@ -98,7 +97,14 @@ pub(crate) async fn deliver(
         records.retain(|record| !output.checkpoint.done.contains(record.number));
     }
     if let Some(function) = processors.function.as_ref().filter(|_| !records.is_empty()) {
-        records = transform(output, source, function, &records, &attempts.updates).await?;
+        records = transform(
+            output,
+            source,
+            function,
+            &records,
+            (&attempts.updates, &memory),
+        )
+        .await?;
     }
     match &destination.http_sink {
         _ if records.is_empty() => {}
@@ -199,7 +205,7 @@ async fn transform(
     source: &Source,
     function: &Function,
     records: &[Record],
-    updates: &Updates,
+    (updates, memory): (&Updates, &Permit),
 ) -> Result<Vec<Record>, Stop> {
     let (context, sealed) = (output.context, output.sealed);
     if !context
@@ -215,6 +221,7 @@ async fn transform(
         stream_key: output.stream_key,
         source_arn: source.kinesis_arn.as_deref(),
         sealed_ms: sealed.at_ms,
+        memory,
         updates: Updates {
             version: sealed.version(),
             ..updates.clone()

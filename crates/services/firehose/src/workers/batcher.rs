@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::select_all;
 use levada_broker::{Broker, RouteError};
-use levada_worker::ShardSource;
+use levada_host::delivery::Owner;
+use levada_worker::{ShardSource, memory_needed};
 use rand::seq::SliceRandom as _;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use crate::destination::Destination;
 use crate::model::{Progress, SealedBatch};
@@ -65,6 +65,7 @@ impl Flush {
 /// Returns the range of the next batch, or None if no record arrives for a while.
 pub(super) async fn gather(
     context: &WorkerContext,
+    owner: Owner,
     source: &Source,
     progress: &Progress,
     destination: &Destination,
@@ -89,32 +90,48 @@ pub(super) async fn gather(
     let mut oldest: Option<(u64, Instant)> = None;
     // Shards at an unreadable tiered object are retried with the next batch, so that readable records do not expire.
     let mut unreadable: BTreeMap<u32, String> = BTreeMap::new();
+    let mut watch = broker.watch_stream(source.stream.row.stream);
+    let idle_until = Instant::now() + WAIT_MAX;
     loop {
         flush.begin(broker, source).await?;
         // A flush lasts until its records are committed, because an update can discard this batch.
         if flush.is_complete(|shard| source.next(progress, shard)) {
             flush.until = None;
         }
-        let (mut has_found, mut is_behind) = (false, false);
+        let (mut has_found, mut is_behind, mut is_lagging) = (false, false, false);
+        let (version, shard_ends) = watch.read(|view| {
+            let rows = view.stream.iter().flat_map(|stream| &stream.row.shards);
+            let ends = rows
+                .zip(&view.ends)
+                .map(|(row, end)| (row.number, end.next));
+            let version = view.stream.as_ref().map(|stream| stream.row.version);
+            (version, ends.collect::<BTreeMap<_, _>>())
+        });
         for shard in &shards {
-            let _scan = context.scans.acquire().await;
             let at = ends.get(&shard.number).copied();
             let mut at = at.unwrap_or_else(|| source.next(progress, shard.number));
+            // An end of 0 is unknown.
+            let end = shard_ends.get(&shard.number).copied().unwrap_or(0);
+            if (1..=at).contains(&end) {
+                continue;
+            }
+            let needed = memory_needed(&source.stream, READ_LIMIT);
+            let memory = context.host.memory.input.acquire(owner, needed).await;
             let mut reader = ShardSource::new(broker, shard, at);
-            let read = reader.read_batch(READ_LIMIT, Duration::ZERO, Duration::ZERO);
-            let read = match read.await {
+            let read = match reader.read(memory, READ_LIMIT).await {
                 Err(RouteError::TierUnreadable(cause)) => {
                     unreadable.insert(shard.number, cause);
                     continue;
                 }
                 read => read.map_err(to_message)?,
             };
+            is_lagging |= read.next < end;
             is_behind |= Duration::from_millis(read.behind_ms) > SCAN_INTERVAL;
             if read.records.is_empty() && reader.expired() > 0 {
                 // These positions expired. Delivering the batch counts them.
                 ends.insert(shard.number, read.next);
             }
-            for record in read.records {
+            for record in &read.records {
                 has_found = true;
                 let length = record.payload.len() as u64;
                 if let Some((oldest_ms, _)) = oldest
@@ -135,7 +152,10 @@ pub(super) async fn gather(
                     key_bytes += record.group.len() as u64;
                 }
                 let delivered = progress.delivered_of(shard.number, record.position);
-                records += source.unpacked(record.payload).skip(delivered).count() as u64;
+                records += source
+                    .unpacked(record.payload.clone())
+                    .skip(delivered)
+                    .count() as u64;
                 at = record.position + 1;
                 ends.insert(shard.number, at);
                 if bytes >= destination.bytes_max
@@ -172,38 +192,26 @@ pub(super) async fn gather(
             continue;
         }
         let now = Instant::now();
-        let wait = match oldest {
+        let until = match oldest {
             Some((oldest_ms, due)) if now >= due => {
                 return Ok(Some(gathered(ends, (bytes, records), oldest_ms)));
             }
-            Some((_, due)) => due - now,
-            None => WAIT_MAX,
+            Some((_, due)) => due,
+            None if now >= idle_until
+                || version.is_none_or(|version| version > source.stream.row.version) =>
+            {
+                return Ok(None);
+            }
+            None => idle_until,
         };
-        if has_found {
-            tokio::time::sleep(wait.min(SCAN_INTERVAL)).await;
+        if has_found || is_lagging {
+            sleep_until(until.min(now + SCAN_INTERVAL)).await;
             continue;
         }
-        let mut waits = Vec::with_capacity(shards.len());
-        for shard in source.stream.shards() {
-            if !unreadable.contains_key(&shard.number) {
-                let read = broker.await_shard(shard, next(shard.number), 1, 1, wait);
-                waits.push(Box::pin(read));
-            }
-        }
-        let (first, ..) = tokio::select! {
-            first = select_all(waits) => first,
-            () = flush.requested() => continue,
-        };
-        let first = first.map_err(to_message)?;
-        if oldest.is_none() && first.records.is_empty() {
-            if first.at_end {
-                // Waiting on a closed shard returns at once, so pause to avoid spinning.
-                tokio::time::sleep(SCAN_INTERVAL).await;
-            }
-            return Ok(None);
-        }
-        if first.at_end {
-            tokio::time::sleep(wait.min(SCAN_INTERVAL)).await;
+        tokio::select! {
+            () = watch.changed() => {}
+            () = flush.requested() => {}
+            () = sleep_until(until) => {}
         }
     }
 }

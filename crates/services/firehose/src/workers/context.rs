@@ -1,65 +1,86 @@
-//! The clients and the memory budgets that all workers share.
+//! The clients and the limits that all workers share.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_broker::Broker;
 use levada_host::Host;
-use levada_host::delivery::{ErrorKind, Grant, Grantee, Route, Sender, unqualified};
+use levada_host::delivery::{
+    ErrorKind, Grant, Grantee, Permit, Route, RouteKind, Sender, unqualified,
+};
 use levada_identity::AuthMode;
 use levada_outbound::Invocation;
 use levada_worker::{BatchLimit, compute};
-use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Duration, sleep};
+use tokio::sync::{Mutex, MutexGuard, Semaphore};
 
 use crate::model::{StreamHeader, StreamKey};
 use crate::store::Stores;
 
 pub(crate) const SENDER: Sender = Sender::with_role("firehose");
 pub(crate) const MIB: u64 = 1 << 20;
-/// The size of each memory budget. A batch that needs more runs alone.
-const IN_FLIGHT_MIB_MAX: u32 = 384;
 /// Records in a batch, after de-aggregation. It bounds the memory of tiny records and the size of a checkpoint.
 pub(crate) const BATCH_RECORDS_MAX: usize = 500_000;
 /// Bytes of Kinesis partition keys in a batch whose records keep them.
 pub(crate) const BATCH_KEY_BYTES_MAX: u64 = 32 * MIB;
 /// Concurrent jobs that parse JSON. Each can need about 100 MiB for one record.
 const COMPUTE_JOBS_MAX: usize = 3;
-/// Concurrent reads by workers that are sizing their next batch.
-const SCANS_MAX: usize = 16;
-/// How often a batch that waits for a retry checks whether others need its memory.
-const CONTENTION_CHECK: Duration = Duration::from_millis(500);
 /// The smallest reservation.
-const BATCH_MIB_MIN: u32 = 4;
+const BATCH_BYTES_MIN: usize = 1 << 20;
 /// The size of one read from a shard.
 pub(crate) const READ_LIMIT: BatchLimit = BatchLimit {
     records: 10_000,
-    bytes: 8 << 20,
+    bytes: 4 << 20,
 };
 
 pub(crate) struct WorkerContext {
     pub(crate) host: Arc<Host>,
     pub(crate) broker: Broker,
     pub(crate) stores: Stores,
-    pub(crate) bucket_memory: Budget,
-    /// For batches that wait for an endpoint or a function, so that an unresponsive one cannot block deliveries to buckets.
-    pub(crate) endpoint_memory: Budget,
-    pub(crate) scans: Semaphore,
+    /// For each budget that batches use, the right to exceed the largest reservation.
+    oversized: [Mutex<()>; 2],
     compute: Arc<Semaphore>,
 }
 
 impl WorkerContext {
     pub(crate) fn new(host: Arc<Host>, stores: Stores) -> Self {
-        let budget = || Budget(Semaphore::new(IN_FLIGHT_MIB_MAX as usize + 1));
         Self {
             broker: host.broker().clone(),
             host,
             stores,
-            bucket_memory: budget(),
-            endpoint_memory: budget(),
-            scans: Semaphore::new(SCANS_MAX),
+            oversized: Default::default(),
             compute: Arc::new(Semaphore::new(COMPUTE_JOBS_MAX)),
         }
+    }
+
+    /// Waits for the memory of a batch. Batches that wait for an endpoint or a function use another budget, so that an unresponsive
+    /// one cannot block deliveries to buckets.
+    ///
+    /// A batch that needs more than a quarter of its budget is charged only that much, and excludes other such batches.
+    pub(crate) async fn reserve(
+        &self,
+        key: &StreamKey,
+        calls_endpoint: bool,
+        bytes: u64,
+    ) -> (Permit, Option<MutexGuard<'_, ()>>) {
+        let memory = &self.host.memory;
+        let (budget, oversized) = if calls_endpoint {
+            (&memory.output, &self.oversized[0])
+        } else {
+            (&memory.input, &self.oversized[1])
+        };
+        let (bytes, max) = (
+            usize::try_from(bytes).unwrap_or(usize::MAX),
+            budget.capacity() / 4,
+        );
+        let owner = RouteKind::DeliveryStream.of(key.account);
+        // The permit comes first, so that few batches of one account compete for the lock.
+        let permit = budget
+            .acquire(owner, bytes.clamp(BATCH_BYTES_MIN, max))
+            .await;
+        if bytes <= max {
+            return (permit, None);
+        }
+        (permit, Some(oversized.lock().await))
     }
 
     /// Evaluates a function's current policy for the principal who configured the processor.
@@ -121,26 +142,5 @@ impl WorkerContext {
             job()
         });
         done.await.map_err(|error| error.to_string())?
-    }
-}
-
-/// Memory for batches in flight: a permit for each MiB, and a spare one so that the largest batch alone does not exhaust it.
-pub(crate) struct Budget(Semaphore);
-
-impl Budget {
-    /// Waits until `bytes` are available.
-    pub(crate) async fn reserve(&self, bytes: u64) -> Result<SemaphorePermit<'_>, String> {
-        let mib = u32::try_from(bytes.div_ceil(MIB)).unwrap_or(u32::MAX);
-        let permit = self
-            .0
-            .acquire_many(mib.clamp(BATCH_MIB_MIN, IN_FLIGHT_MIB_MAX));
-        permit.await.map_err(|error| error.to_string())
-    }
-
-    /// Waits until the budget is exhausted. The semaphore assigns all free permits to its first waiter.
-    pub(crate) async fn contended(&self) {
-        while self.0.available_permits() > 0 {
-            sleep(CONTENTION_CHECK).await;
-        }
     }
 }

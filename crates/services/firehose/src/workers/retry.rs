@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::{BoxFuture, FutureExt as _, Shared};
 use levada_worker::{Failures, RetryPolicy};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -67,6 +68,8 @@ pub(crate) struct Attempts {
     pub(crate) retry_ms: u64,
     /// Requests sent with the current records.
     pub(crate) count: u32,
+    /// Completes once another route has needed the memory of the current attempt.
+    pub(crate) contended: Shared<BoxFuture<'static, ()>>,
     failures: u32,
     paused: Duration,
     resume_at: Instant,
@@ -78,6 +81,7 @@ impl Attempts {
             updates,
             retry_ms: 0,
             count: 0,
+            contended: std::future::pending().boxed().shared(),
             failures: 0,
             paused: Duration::ZERO,
             resume_at: Instant::now(),
@@ -87,6 +91,7 @@ impl Attempts {
     pub(crate) fn reset(&mut self) {
         *self = Self {
             retry_ms: self.retry_ms,
+            contended: self.contended.clone(),
             ..Self::new(self.updates.clone())
         };
     }
@@ -120,7 +125,7 @@ impl Attempts {
             self.resume_at = Instant::now() + pause;
             tokio::select! {
                 () = self.finish_pause() => {}
-                () = context.endpoint_memory.contended() => return Err(Stop::Interrupted),
+                () = self.contended.clone() => return Err(Stop::Interrupted),
             }
         }
         if self.updates.is_updated() {

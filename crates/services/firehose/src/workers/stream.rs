@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use levada_broker::{Broker, DropReason, RouteError};
+use levada_host::delivery::RouteKind;
 use levada_host::random;
 use levada_worker::{ConfigSource, RetryPolicy, Settled};
 use tokio::sync::watch;
@@ -154,6 +155,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
                 let destination = Destination::new(&row.destination)?;
                 let batch = gather(
                     self.context,
+                    RouteKind::DeliveryStream.of(stream_key.account),
                     &source,
                     &progress,
                     &destination,

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use levada_broker::{Broker, RouteError, decode_row};
-use levada_worker::Settled;
+use levada_engine::proto::ShardRow;
+use levada_worker::{Settled, Start};
 use serde::{Deserialize, Serialize};
 
 use crate::model::mapping::Mapping;
@@ -23,8 +22,6 @@ pub(crate) struct Progress {
     pub(crate) window: Option<Window>,
     /// The parallelization factor that `lanes` and `failed` refer to.
     pub(crate) lane_count: u32,
-    /// The shard is closed and fully processed.
-    pub(crate) is_over: bool,
     /// The mapping's rewind count. A checkpoint with another count is obsolete.
     pub(crate) rewound: u64,
     /// The time or shard epoch that the positions refer to.
@@ -32,15 +29,57 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
+    /// A mapping's starting position.
+    pub(crate) fn start(mapping: &Mapping, shard: u32) -> Start<Self> {
+        let progress = Self {
+            next: mapping.starts.get(&shard).copied().unwrap_or(0),
+            rewound: mapping.rewound,
+            as_of_ms: match mapping.rewound {
+                0 => mapping.created_ms,
+                _ => mapping.modified_ms,
+            },
+            ..Self::default()
+        };
+        Start {
+            reader: mapping.uuid.clone(),
+            name: format!("{shard:010}"),
+            progress,
+        }
+    }
+
     /// Moves a lane past its records before `end`.
-    pub(crate) fn advance(&mut self, lane: u32, end: u64, _: Settled) {
+    pub(crate) fn advance_lane(&mut self, lane: u32, end: u64, _: Settled) {
         self.lanes.insert(lane, end);
         self.failed.remove(&lane);
     }
+}
 
-    /// Moves all lanes past the records before `end`.
-    pub(crate) const fn advance_all(&mut self, end: u64, _: Settled) {
-        self.next = end;
+impl levada_worker::Progress for Progress {
+    fn next(&self) -> u64 {
+        self.next
+    }
+
+    fn advance(&mut self, next: u64, _: Settled) {
+        self.next = next;
+        self.lanes.retain(|_, position| *position > next);
+        self.failed.retain(|_, batch| batch.to >= next);
+    }
+
+    fn enter_epoch(&mut self, shard: &ShardRow) {
+        let end = shard.resume_position(u64::MAX, self.as_of_ms);
+        for position in self.lanes.values_mut().chain([&mut self.next]) {
+            *position = end.min(*position);
+        }
+        self.failed.retain(|_, batch| batch.to < end);
+        self.as_of_ms = self.as_of_ms.max(shard.epoch());
+    }
+
+    fn is_obsolete(&self, start: &Self) -> bool {
+        self.rewound != start.rewound
+    }
+
+    fn deadline_ms(&self) -> Option<u64> {
+        self.window.as_ref().map(Window::closes_at_ms)
     }
 }
 
@@ -53,67 +92,4 @@ pub(crate) struct Failed {
     /// The position of its last record.
     pub(crate) to: u64,
     pub(crate) attempts: u32,
-}
-
-/// The progress in a shard, with the stored value that the next write is conditional on.
-#[derive(Clone, Debug)]
-pub(crate) struct Checkpoint {
-    reader: String,
-    shard: String,
-    stored: Option<Bytes>,
-    pub(crate) progress: Progress,
-}
-
-impl Checkpoint {
-    /// Loads the checkpoint, or starts at the mapping's starting position.
-    pub(crate) async fn find(
-        broker: &Broker,
-        mapping: &Mapping,
-        shard: u32,
-    ) -> Result<Self, RouteError> {
-        let (reader, name) = (mapping.uuid.clone(), format!("{shard:010}"));
-        let stored = broker.checkpoint(&reader, &name).await?;
-        let found = stored
-            .as_ref()
-            .map(|stored| decode_row::<Progress>("checkpoint of mapping", &reader, stored))
-            .transpose()?;
-        let progress = match found {
-            Some(found) if found.rewound == mapping.rewound => found,
-            _ => Progress {
-                next: mapping.starts.get(&shard).copied().unwrap_or(0),
-                rewound: mapping.rewound,
-                as_of_ms: if mapping.rewound == 0 {
-                    mapping.created_ms
-                } else {
-                    mapping.modified_ms
-                },
-                ..Progress::default()
-            },
-        };
-        Ok(Self {
-            reader,
-            shard: name,
-            stored,
-            progress,
-        })
-    }
-
-    /// Returns false if another worker has changed the stored checkpoint.
-    pub(crate) async fn store(&mut self, broker: &Broker) -> Result<bool, RouteError> {
-        let value = Bytes::from(serde_json::to_vec(&self.progress).unwrap_or_default());
-        if self.stored.as_ref() == Some(&value) {
-            return Ok(true);
-        }
-        let stored = broker.set_checkpoint(
-            &self.reader,
-            &self.shard,
-            value.clone(),
-            self.stored.clone(),
-        );
-        let is_stored = stored.await?;
-        if is_stored {
-            self.stored = Some(value);
-        }
-        Ok(is_stored)
-    }
 }

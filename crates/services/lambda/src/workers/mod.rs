@@ -16,5 +16,4 @@ pub(crate) mod reconciler;
 mod shard;
 mod shard_batch;
 mod stream_event;
-mod stream_poller;
 mod window;

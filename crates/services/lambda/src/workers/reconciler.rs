@@ -19,7 +19,7 @@ use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
 use crate::workers::context::{MappingConfig, Updates, WorkerContext};
 use crate::workers::event_queue::EventQueue;
-use crate::workers::{destinations, event_poller, queue_poller, stream_poller};
+use crate::workers::{destinations, event_poller, queue_poller, shard};
 
 /// How often all pools are maintained.
 const POOL_INTERVAL: Duration = Duration::from_secs(60);
@@ -125,7 +125,7 @@ impl Routes for Mappings {
         let worker = match config.mapping.source {
             SourceKind::Queue => queue_poller::run(cx, Updates::new(&watch)).boxed(),
             SourceKind::Stream | SourceKind::Consumer | SourceKind::Table => {
-                stream_poller::run(cx, Updates::new(&watch)).boxed()
+                shard::run(cx, Updates::new(&watch)).boxed()
             }
         };
         drop(config);

@@ -7,10 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use levada_broker::{DropReason, RouteError, ShardRead};
+use levada_broker::{DropReason, RouteError};
 use levada_engine::proto::{Record, ShardRow};
-use levada_host::delivery;
-use levada_worker::{BatchLimit, ConfigSource as _, Settled, ShardSource, Worker};
+use levada_host::delivery::{self, Permit, RouteKind};
+use levada_worker::{
+    BatchLimit, Checkpoint, ConfigSource as _, Progress as _, Settled, ShardBatch, ShardHandler,
+    Start, Stop, StreamReader, drain_stream, pause_holding,
+};
 use tokio::sync::Mutex;
 use tracing::warn;
 
@@ -20,20 +23,20 @@ use crate::dispatch::pool::{PROBLEM, Reservation};
 use crate::format::to_json;
 use crate::limits::PAYLOAD_BYTES_MAX;
 use crate::metrics::Metric;
-use crate::model::mapping::Mapping;
+use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::version::version_of;
 use crate::trace::InvocationTrace;
 use crate::workers::batch_result::BatchResult;
-use crate::workers::checkpoint::Checkpoint;
+use crate::workers::checkpoint::Progress;
 use crate::workers::context::{
-    AUTHORIZE_INTERVAL, ConfigWatch, MappingConfig, Updates, WorkerContext,
+    AUTHORIZE_INTERVAL, ConfigWatch, MappingConfig, SERVICE, Updates, WorkerContext,
 };
 use crate::workers::shard_batch::{Batch, Batcher};
 use crate::workers::stream_event::{StreamEvent, WindowContext};
 use crate::{bucket_destination, destination};
 
-/// The long-poll timeout.
-const WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long a batch waits for a worker before it releases memory that other routes need.
+const WORKER_WAIT_MIN: Duration = Duration::from_millis(500);
 /// How often a batch that waits for a worker is checked against the maximum record age.
 const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The delay between attempts to send to the failure destination.
@@ -44,77 +47,38 @@ const READ_BYTES_MAX: usize = PAYLOAD_BYTES_MAX / 2;
 pub(crate) const AGE_EXCEEDED: &str = "RecordAgeExceeded";
 pub(crate) const RETRIES_EXHAUSTED: &str = "RetryAttemptsExhausted";
 
-/// Why a shard's worker exits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Exit {
-    /// The shard is closed and fully processed.
-    Finished,
-    /// Another worker took over, the mapping was rewound, or the cluster is unavailable.
-    Interrupted,
-    /// The mapping was disabled, deleted or moved.
-    Stopped,
+/// The delivery of one read from a shard.
+pub(crate) struct Shard<'a> {
+    pub(crate) cx: &'a WorkerContext,
+    pub(crate) watch: &'a ConfigWatch,
+    pub(crate) id: String,
+    row: &'a ShardRow,
+    permit: &'a Permit,
+    pub(crate) checkpoint: Mutex<&'a mut Checkpoint<Progress>>,
 }
 
-impl From<RouteError> for Exit {
-    fn from(_: RouteError) -> Self {
-        Self::Interrupted
-    }
-}
-
-/// The worker of one shard.
-pub(crate) struct Shard {
-    pub(crate) cx: WorkerContext,
-    pub(crate) watch: ConfigWatch,
-    id: String,
-    row: ShardRow,
-    shard_count: usize,
-    pub(crate) checkpoint: Mutex<Checkpoint>,
-}
-
-/// Runs until the shard ends or the mapping stops.
-pub(crate) async fn run(
-    cx: WorkerContext,
-    updates: Updates,
-    row: ShardRow,
-    checkpoint: Checkpoint,
-    shard_count: usize,
-) -> Exit {
-    let Some(id) = updates
-        .borrow()
-        .as_ref()
-        .map(|config| config.shard_id(row.number))
-    else {
-        return Exit::Stopped;
+/// Runs until the mapping stops and its batches in flight have finished.
+pub(crate) async fn run(cx: WorkerContext, updates: Updates) {
+    let watch = ConfigWatch(cx.clone(), updates);
+    let Some(config) = watch.current() else {
+        return;
     };
-    let shard = Shard {
-        id,
-        watch: ConfigWatch(cx.clone(), updates),
-        cx,
-        row,
-        shard_count,
-        checkpoint: Mutex::new(checkpoint),
+    let reader = StreamReader {
+        id: config.mapping.uuid.clone(),
+        stream: config.mapping.source_id,
+        owner: RouteKind::StreamMapping.of(config.key.account),
+        service: SERVICE,
+        arn: config.key.arn(),
     };
-    if let Err(exit) = enter_epoch(&shard).await {
-        return exit;
-    }
-    let result = levada_worker::run(shard.cx.broker.shutdown(), &shard.watch, &mut &shard).await;
-    result.err().unwrap_or(Exit::Stopped)
+    drain_stream(&Arc::clone(&cx.host), reader, watch, cx).await;
 }
 
-/// Rewinds a checkpoint that is ahead of a recovered shard.
-async fn enter_epoch(shard: &Shard) -> Result<(), Exit> {
-    let mut checkpoint = shard.checkpoint.lock().await;
-    let progress = &mut checkpoint.progress;
-    if progress.as_of_ms >= shard.row.epoch() {
-        return Ok(());
+/// A window's state covers the whole shard, so its records are processed in one lane.
+fn lane_count(mapping: &Mapping) -> u32 {
+    match mapping.tumbling_secs {
+        0 => mapping.lanes.max(1),
+        _ => 1,
     }
-    let end = shard.row.resume_position(u64::MAX, progress.as_of_ms);
-    for position in progress.lanes.values_mut().chain([&mut progress.next]) {
-        *position = end.min(*position);
-    }
-    progress.failed.retain(|_, batch| batch.to < end);
-    progress.as_of_ms = shard.row.epoch();
-    shard.store(&mut checkpoint).await
 }
 
 /// The lane of a partition key.
@@ -136,136 +100,118 @@ fn batching(mapping: &Mapping) -> (u32, u32, u32, u64, &[String]) {
     )
 }
 
-impl Worker<Arc<MappingConfig>> for &Shard {
-    /// The next records, and how many expired unread.
-    type Batch = (ShardRead, u64);
-    type Error = Exit;
+impl ShardHandler<ConfigWatch> for WorkerContext {
+    type Progress = Progress;
 
-    async fn read(&mut self, config: &Arc<MappingConfig>) -> Result<Self::Batch, Exit> {
-        let (broker, mapping) = (&self.cx.broker, &config.mapping);
-        while self.cx.authorize(config).is_err() {
-            tokio::time::sleep(AUTHORIZE_INTERVAL).await;
-        }
-        // A window's state covers the whole shard, so its records are processed in one lane.
-        let lanes = match mapping.tumbling_secs {
-            0 => mapping.lanes.max(1),
-            _ => 1,
+    fn start(&self, config: &Arc<MappingConfig>, shard: &ShardRow) -> Option<Start<Progress>> {
+        Some(Progress::start(&config.mapping, shard.number))
+    }
+
+    fn batching(&self, config: &Arc<MappingConfig>) -> (BatchLimit, Duration) {
+        let mapping = &config.mapping;
+        let limit = BatchLimit {
+            records: mapping.batch_size.max(1) as usize * lane_count(mapping) as usize,
+            bytes: READ_BYTES_MAX,
         };
-        let progress = &mut self.checkpoint.lock().await.progress;
-        if mapping.rewound != progress.rewound {
-            return Err(Exit::Interrupted);
-        }
+        (limit, Duration::from_secs(mapping.window_secs.into()))
+    }
+
+    fn may_read(&self, config: &Arc<MappingConfig>) -> bool {
+        self.authorize(config).is_ok()
+    }
+
+    async fn process(
+        &self,
+        watch: &ConfigWatch,
+        config: &Arc<MappingConfig>,
+        batch: ShardBatch<'_, Progress>,
+    ) -> Result<Settled, Stop> {
+        let (lanes, progress) = (lane_count(&config.mapping), &mut batch.checkpoint.progress);
         if progress.lane_count != lanes {
             // Keys move to other lanes, so records after `next` are delivered again.
             progress.lane_count = lanes;
             progress.lanes.clear();
             progress.failed.clear();
         }
-        let wait = progress.window.as_ref().map_or(WAIT_MAX, |window| {
-            Duration::from_millis(window.remaining_ms(broker.now_ms())).min(WAIT_MAX)
-        });
-        let share = self.cx.read_ahead_bytes_max() / self.shard_count.max(1);
-        let limit = BatchLimit {
-            records: mapping.batch_size.max(1) as usize * lanes as usize,
-            bytes: share.clamp(1, READ_BYTES_MAX),
-        };
-        let window = Duration::from_secs(mapping.window_secs.into());
-        let mut reader = ShardSource::new(broker, &self.row, progress.next);
-        let read = reader.read_batch(limit, wait, window).await;
-        if let Err(RouteError::TierUnreadable(cause)) = &read {
-            let message = format!("{PROBLEM}{}: {cause}", self.id());
-            self.cx.pool.record_result(&mapping.uuid, Some(message));
-        }
-        let read = read?;
-        // A removed shard reads as empty forever. The poller counts its unread records once this worker has exited.
-        let is_listed = || {
-            let stream = broker.numbered_stream(mapping.source_id);
-            stream.is_some_and(|stream| stream.shards().any(|row| row.number == self.row.number))
-        };
-        if read.records.is_empty() && !read.at_end && !is_listed() {
-            return Err(Exit::Interrupted);
-        }
-        Ok((read, reader.expired()))
-    }
-
-    async fn deliver(
-        &mut self,
-        config: &Arc<MappingConfig>,
-        (read, expired): Self::Batch,
-    ) -> Result<(), Exit> {
-        if self.cx.authorize(config).is_err() {
-            return Ok(());
-        }
-        let (broker, end) = (&self.cx.broker, read.next);
-        let mut checkpoint = self.checkpoint.lock().await;
-        if expired > 0 {
-            let first = read.records.first().map_or(end, |record| record.position);
-            let settled = self
-                .cx
-                .drop_records(&config.key, DropReason::Expired, expired);
-            checkpoint.progress.advance_all(first, settled);
-            self.store(&mut checkpoint).await?;
-        }
-        let is_over = read.at_end && read.records.is_empty();
-        let (lanes, window) = (
-            checkpoint.progress.lane_count,
-            checkpoint.progress.window.as_ref(),
-        );
-        let ends_window = read.records.is_empty()
-            && window.is_some_and(|window| is_over || window.remaining_ms(broker.now_ms()) == 0);
+        let is_due = |deadline_ms| batch.is_last || deadline_ms <= self.broker.now_ms();
+        let ends_window = batch.records.is_empty() && progress.deadline_ms().is_some_and(is_due);
         let mut by_lane: Vec<Vec<Record>> = vec![Vec::new(); lanes as usize];
-        for record in read.records {
+        for record in batch.records {
             let lane = lane_of(&record.group, lanes);
-            if record.position >= checkpoint.progress.lanes.get(&lane).copied().unwrap_or(0) {
+            if record.position >= progress.lanes.get(&lane).copied().unwrap_or(0) {
                 by_lane[lane as usize].push(record);
             }
         }
-        drop(checkpoint);
+        let shard = Shard {
+            cx: self,
+            watch,
+            id: config.shard_id(batch.shard.number),
+            row: batch.shard,
+            permit: batch.permit,
+            checkpoint: Mutex::new(batch.checkpoint),
+        };
         if ends_window {
-            self.end_window(false).await?;
+            shard.end_window(false).await?;
         }
         let pending = by_lane
             .into_iter()
             .zip(0..)
             .filter(|(records, _)| !records.is_empty());
         let done =
-            join_all(pending.map(|(records, lane)| self.deliver_lane(config, lane, records))).await;
-        let settled = done
-            .into_iter()
-            .try_fold(Settled::skipped(), |_, lane| lane)?;
-        let mut checkpoint = self.checkpoint.lock().await;
-        checkpoint.progress.advance_all(end, settled);
-        checkpoint.progress.lanes.clear();
-        checkpoint.progress.failed.clear();
-        checkpoint.progress.is_over = is_over;
-        self.store(&mut checkpoint).await?;
-        if is_over { Err(Exit::Finished) } else { Ok(()) }
+            join_all(pending.map(|(records, lane)| shard.deliver_lane(config, lane, records)))
+                .await;
+        // A retry retains the progress in memory, which is wrong after any other error.
+        let priority = |result: &Result<_, _>| match result {
+            Ok(_) => (0, Duration::ZERO),
+            Err(Stop::Retry(delay)) => (1, *delay),
+            Err(_) => (2, Duration::ZERO),
+        };
+        let result = done.into_iter().max_by_key(priority);
+        result.unwrap_or(Ok(Settled::skipped()))
     }
 
-    /// A delivery that an update interrupted resumes from the stored checkpoint. Otherwise the worker exits.
-    async fn report(&mut self, config: &Arc<MappingConfig>, end: Exit) -> Result<(), Exit> {
-        let current = self.current()?;
-        if end == Exit::Finished
-            || current == *config
-            || current.mapping.rewound != config.mapping.rewound
-        {
-            return Err(end);
-        }
-        let stored = Checkpoint::find(&self.cx.broker, &current.mapping, self.row.number).await?;
-        *self.checkpoint.lock().await = stored;
-        Ok(())
+    fn report(&self, config: &Arc<MappingConfig>, error: RouteError) {
+        let message = match error {
+            RouteError::NoSuchStream => {
+                format!("the stream {} was deleted", config.mapping.source_arn)
+            }
+            RouteError::TierUnreadable(cause) | RouteError::Unreadable(cause) => {
+                format!("{PROBLEM}{cause}")
+            }
+            _ => return,
+        };
+        self.pool.record_result(&config.mapping.uuid, Some(message));
     }
 }
 
-impl Shard {
-    pub(crate) fn current(&self) -> Result<Arc<MappingConfig>, Exit> {
-        self.watch.current().ok_or(Exit::Stopped)
+impl Shard<'_> {
+    pub(crate) fn current(&self) -> Result<Arc<MappingConfig>, Stop> {
+        self.watch.current().ok_or(Stop::Reload)
     }
 
-    /// Stores the checkpoint, unless another worker has changed it.
-    pub(crate) async fn store(&self, checkpoint: &mut Checkpoint) -> Result<(), Exit> {
-        let is_stored = checkpoint.store(&self.cx.broker).await?;
-        is_stored.then_some(()).ok_or(Exit::Interrupted)
+    /// Waits for a retry of `batch`.
+    async fn pause(
+        &self,
+        config: &Arc<MappingConfig>,
+        batch: &Batch,
+        delay: Duration,
+    ) -> Result<(), Stop> {
+        if batch.is_resumable() {
+            return pause_holding(self.permit, self.watch, config, delay).await;
+        }
+        self.watch.pause(config, delay).await;
+        Ok(())
+    }
+
+    /// Stores the position and the attempts of a lane's unsettled batch.
+    async fn store_failure(&self, lane: u32, batch: &Batch) -> Result<(), Stop> {
+        let mut checkpoint = self.checkpoint.lock().await;
+        if let Some(failed) = batch.failed() {
+            // Earlier records succeeded.
+            checkpoint.progress.lanes.insert(lane, failed.from);
+            checkpoint.progress.failed.insert(lane, failed);
+        }
+        checkpoint.store(&self.cx.broker).await
     }
 
     /// Delivers the records of a lane in batches.
@@ -274,7 +220,7 @@ impl Shard {
         config: &Arc<MappingConfig>,
         lane: u32,
         records: Vec<Record>,
-    ) -> Result<Settled, Exit> {
+    ) -> Result<Settled, Stop> {
         let failed = self
             .checkpoint
             .lock()
@@ -283,7 +229,7 @@ impl Shard {
             .failed
             .get(&lane)
             .cloned();
-        let mut batcher = Batcher::new(config, &self.row, records, failed);
+        let mut batcher = Batcher::new(config, self.row, records, failed);
         let (mut batches, mut last) = (VecDeque::new(), Settled::skipped());
         loop {
             if batches.is_empty() {
@@ -295,12 +241,12 @@ impl Shard {
             let end = batch.records.last().map_or(0, |record| record.position + 1);
             let current = self.current()?;
             if batching(&current.mapping) != batching(&config.mapping) {
-                return Err(Exit::Interrupted);
+                return Err(Stop::Reload);
             }
             let config = current;
             self.enter_window(&config, &batch).await?;
-            match self.attempt(&config, &mut batch).await? {
-                Next::Done(settled) => {
+            match self.attempt(&config, &mut batch).await {
+                Ok(Next::Done(settled)) => {
                     // An aggregated record is complete only after its last user record.
                     let resume_at = batches.front().and_then(|next| next.records.first());
                     let resume_at = resume_at
@@ -308,27 +254,25 @@ impl Shard {
                         .or_else(|| batcher.position());
                     let end = resume_at.map_or(end, |next| end.min(next));
                     let mut checkpoint = self.checkpoint.lock().await;
-                    checkpoint.progress.advance(lane, end, settled);
+                    checkpoint.progress.advance_lane(lane, end, settled);
                     last = settled;
                     // The caller stores the end of a single lane's last batch.
                     if resume_at.is_some() || config.mapping.lanes > 1 {
-                        self.store(&mut checkpoint).await?;
+                        checkpoint.store(&self.cx.broker).await?;
                     }
                 }
-                Next::NotStarted => batches.push_front(batch),
-                Next::Retry => {
-                    let mut checkpoint = self.checkpoint.lock().await;
-                    if let Some(failed) = batch.failed() {
-                        // Earlier records succeeded.
-                        checkpoint.progress.lanes.insert(lane, failed.from);
-                        checkpoint.progress.failed.insert(lane, failed);
-                    }
-                    self.store(&mut checkpoint).await?;
-                    drop(checkpoint);
-                    self.watch.pause(&config, batch.pause()).await;
+                Ok(Next::NotStarted) => batches.push_front(batch),
+                Ok(Next::Retry) => {
+                    self.store_failure(lane, &batch).await?;
+                    self.pause(&config, &batch, batch.pause()).await?;
                     batches.push_front(batch);
                 }
-                Next::Bisect => {
+                Err(stop @ Stop::Retry(_)) => {
+                    self.store_failure(lane, &batch).await?;
+                    return Err(stop);
+                }
+                Err(stop) => return Err(stop),
+                Ok(Next::Bisect) => {
                     let rest = batch.records.split_off(batch.records.len() / 2);
                     batches.push_front(Batch {
                         records: rest,
@@ -340,12 +284,8 @@ impl Shard {
         }
     }
 
-    pub(crate) fn id(&self) -> String {
-        self.id.clone()
-    }
-
     /// Runs the function on a batch once.
-    async fn attempt(&self, config: &Arc<MappingConfig>, batch: &mut Batch) -> Result<Next, Exit> {
+    async fn attempt(&self, config: &Arc<MappingConfig>, batch: &mut Batch) -> Result<Next, Stop> {
         let mapping = &config.mapping;
         if let Some(age) = mapping.age_max_secs {
             let since = self
@@ -363,7 +303,23 @@ impl Shard {
                 batch.records = left;
             }
         }
-        let Some(worker) = self.worker(config).await else {
+        // A batch that was read again may have been waiting for its failure destination.
+        if batch.request_id.is_empty() && batch.is_exhausted(mapping.retries_max) {
+            return self
+                .abandon(config, batch, RETRIES_EXHAUSTED)
+                .await
+                .map(Next::Done);
+        }
+        let contended = async {
+            tokio::time::sleep(WORKER_WAIT_MIN).await;
+            self.permit.contended().await;
+        };
+        let worker = tokio::select! {
+            biased;
+            worker = self.worker(config) => worker,
+            () = contended, if batch.is_resumable() => return Err(Stop::Retry(WORKER_WAIT_MIN)),
+        };
+        let Some(worker) = worker else {
             return Ok(Next::NotStarted);
         };
         let window = self.window_context(config).await;
@@ -444,7 +400,7 @@ impl Shard {
             reservation = self.cx.pool.reserve(&groups) => reservation,
             () = self.watch.pause(config, AGE_CHECK_INTERVAL) => return None,
         };
-        if self.current().as_ref() != Ok(config)
+        if self.watch.current().as_ref() != Some(config)
             || config.function.is_throttled()
             || self.cx.authorize(config).is_err()
         {
@@ -468,13 +424,15 @@ impl Shard {
             let age_ms = self.cx.broker.now_ms().saturating_sub(last.at_ms);
             Metric::ITERATOR_AGE.record(&self.cx.host, &config.key, age_ms);
         }
-        let shard = self.id();
         let records = batch
             .records
             .iter()
-            .map(|record| record.to_event(config, &shard))
+            .map(|record| record.to_event(config, &self.id))
             .collect();
         let event = to_json(&StreamEvent { records, window });
+        // The user records of an aggregate can be far larger in an event than in the shard.
+        let is_consumer = config.mapping.source == SourceKind::Consumer;
+        let _memory = is_consumer.then(|| self.permit.charge(event.len()));
         let (id, outcome, trace) = config
             .run(
                 &self.cx.host,
@@ -499,7 +457,7 @@ impl Shard {
         pause: Option<Duration>,
     ) {
         let first = batch.records.first().map_or("", |record| &record.number);
-        let (id, count, attempts) = (self.id(), batch.records.len(), batch.attempts);
+        let (id, count, attempts) = (&self.id, batch.records.len(), batch.attempts);
         let next = pause.map_or_else(String::new, |pause| {
             format!("; next attempt in {:.1} s", pause.as_secs_f32())
         });
@@ -517,13 +475,13 @@ impl Shard {
         config: &MappingConfig,
         batch: &Batch,
         condition: &str,
-    ) -> Result<Settled, Exit> {
-        let (cx, uuid, shard) = (&self.cx, &config.mapping.uuid, self.id());
+    ) -> Result<Settled, Stop> {
+        let (cx, uuid, shard) = (self.cx, &config.mapping.uuid, &*self.id);
         let rewound = config.mapping.rewound;
         let settled = loop {
             let config = self.current()?;
             if config.mapping.rewound != rewound {
-                return Err(Exit::Interrupted);
+                return Err(Stop::Reload);
             }
             let Some(arn) = config
                 .mapping
@@ -541,7 +499,7 @@ impl Shard {
             let bucket = bucket_destination::bucket_name(arn);
             let (window, now_ms) = (self.window_context(&config).await, cx.broker.now_ms());
             let record =
-                batch.failure_record(&config, &shard, condition, window, bucket.is_some(), now_ms);
+                batch.failure_record(&config, shard, condition, window, bucket.is_some(), now_ms);
             let record = match bucket {
                 Some(_) => bucket_destination::object(&format!("{uuid}/{shard}"), record, now_ms),
                 None => delivery::Record::new(record),
@@ -565,7 +523,7 @@ impl Shard {
                 );
             }
             cx.pool.record_result(uuid, Some(problem));
-            self.watch.pause(&config, DESTINATION_RETRY_DELAY).await;
+            self.pause(&config, batch, DESTINATION_RETRY_DELAY).await?;
         };
         if cx
             .pool

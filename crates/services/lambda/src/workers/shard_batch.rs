@@ -50,6 +50,8 @@ pub(crate) struct Record {
     data: Bytes,
     pub(crate) at_ms: u64,
     pub(crate) span: Option<SpanContext>,
+    /// False for the later user records of an aggregate.
+    is_first: bool,
 }
 
 impl Record {
@@ -137,36 +139,36 @@ impl Batcher {
         // As on AWS, only a consumer's mapping deaggregates.
         let is_consumer = config.mapping.source == SourceKind::Consumer;
         let table = config.table.clone();
-        let records = records.into_iter().flat_map(move |record| {
-            let (position, at_ms) = (record.position, record.sent_at);
-            // Only the first user record of an aggregate is traced.
-            let mut span = record.span_context();
-            let number: Arc<str> = match &table {
-                Some(table) => table.sequence_number(position).into(),
-                None => levada_host::sequence_number(&row, position)
-                    .to_string()
-                    .into(),
-            };
-            let parts = is_consumer.then(|| aggregated::user_records(&record.payload));
-            let parts = parts
-                .flatten()
-                .filter(|parts| parts.longest_key() <= KEY_CHARS_MAX);
-            let whole = parts
-                .is_none()
-                .then(|| (record.group.into(), record.payload));
-            parts
-                .into_iter()
-                .flatten()
-                .chain(whole)
-                .map(move |(key, data)| Record {
-                    position,
-                    number: Arc::clone(&number),
-                    key,
-                    data,
-                    at_ms,
-                    span: span.take(),
-                })
-        });
+        let records =
+            records.into_iter().flat_map(move |record| {
+                let (position, at_ms) = (record.position, record.sent_at);
+                // Only the first user record of an aggregate is traced.
+                let mut span = record.span_context();
+                let number: Arc<str> = match &table {
+                    Some(table) => table.sequence_number(position).into(),
+                    None => levada_host::sequence_number(&row, position)
+                        .to_string()
+                        .into(),
+                };
+                let parts = is_consumer.then(|| aggregated::user_records(&record.payload));
+                let parts = parts
+                    .flatten()
+                    .filter(|parts| parts.longest_key() <= KEY_CHARS_MAX);
+                let whole = parts
+                    .is_none()
+                    .then(|| (record.group.into(), record.payload));
+                parts.into_iter().flatten().chain(whole).enumerate().map(
+                    move |(index, (key, data))| Record {
+                        is_first: index == 0,
+                        position,
+                        number: Arc::clone(&number),
+                        key,
+                        data,
+                        at_ms,
+                        span: span.take(),
+                    },
+                )
+            });
         let records: Box<dyn Iterator<Item = Record> + Send> = Box::new(records);
         Self {
             config: Arc::clone(config),
@@ -284,6 +286,11 @@ impl Batch {
             kind,
             &detail,
         );
+    }
+
+    /// Whether a checkpoint can restore the batch, so that its records need not stay in memory.
+    pub(crate) fn is_resumable(&self) -> bool {
+        self.records.first().is_some_and(|record| record.is_first)
     }
 
     pub(crate) fn arrival_ms(&self) -> Option<u64> {

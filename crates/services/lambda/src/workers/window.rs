@@ -2,7 +2,7 @@
 //!
 //! Records are assigned by arrival time. The state is part of the checkpoint, so no record is counted twice.
 
-use levada_worker::{ConfigSource as _, Settled};
+use levada_worker::{ConfigSource as _, Settled, Stop};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -12,7 +12,7 @@ use crate::format::iso_time;
 use crate::limits::WINDOW_STATE_BYTES_MAX;
 use crate::workers::batch_result::BatchResult;
 use crate::workers::context::MappingConfig;
-use crate::workers::shard::{AGE_EXCEEDED, Exit, RETRIES_EXHAUSTED, Shard};
+use crate::workers::shard::{AGE_EXCEEDED, RETRIES_EXHAUSTED, Shard};
 use crate::workers::shard_batch::Batch;
 use crate::workers::stream_event::{WindowBounds, WindowContext};
 
@@ -44,9 +44,9 @@ impl Window {
         self.start_ms == other.start_ms && self.end_ms == other.end_ms
     }
 
-    /// The time until the window can be closed.
-    pub(crate) fn remaining_ms(&self, now_ms: u64) -> u64 {
-        (self.end_ms + CLOCK_SKEW_MS).saturating_sub(now_ms)
+    /// The time at which the window can be closed.
+    pub(crate) const fn closes_at_ms(&self) -> u64 {
+        self.end_ms + CLOCK_SKEW_MS
     }
 
     /// The start and the end. AWS writes them without fractions.
@@ -68,13 +68,13 @@ fn state_of(outcome: &Outcome) -> Option<Map<String, Value>> {
     }
 }
 
-impl Shard {
+impl Shard<'_> {
     /// Opens the batch's window, after ending the previous one.
     pub(crate) async fn enter_window(
         &self,
         config: &MappingConfig,
         batch: &Batch,
-    ) -> Result<(), Exit> {
+    ) -> Result<(), Stop> {
         let wanted = batch
             .arrival_ms()
             .and_then(|ms| Window::of(ms, config.mapping.tumbling_secs));
@@ -100,7 +100,7 @@ impl Shard {
         Some(WindowContext {
             window: window.bounds(),
             state: window.state,
-            shard_id: self.id(),
+            shard_id: self.id.clone(),
             event_source_arn: config.mapping.source_arn.clone(),
             is_final_invoke_for_window: false,
             is_window_terminated_early: false,
@@ -129,7 +129,7 @@ impl Shard {
 
     /// Makes the open window's last invocation, within the mapping's retry and age limits. A window that ends early
     /// continues with an empty state.
-    pub(crate) async fn end_window(&self, is_early: bool) -> Result<(), Exit> {
+    pub(crate) async fn end_window(&self, is_early: bool) -> Result<(), Stop> {
         let mut batch = Batch::default();
         let end_ms = self
             .checkpoint
@@ -183,11 +183,11 @@ impl Shard {
             Some(window) if is_early => window.state = Map::new(),
             window => *window = None,
         }
-        self.store(&mut checkpoint).await
+        checkpoint.store(&self.cx.broker).await
     }
 
     /// Ends the open window early if its state is too large.
-    pub(crate) async fn end_full_window(&self) -> Result<(), Exit> {
+    pub(crate) async fn end_full_window(&self) -> Result<(), Stop> {
         if self.is_full().await {
             self.end_window(true).await?;
         }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
-use levada_worker::Settled;
+use levada_engine::proto::ShardRow;
+use levada_worker::{Settled, Start};
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Filter, Group};
@@ -22,44 +22,34 @@ pub(crate) struct Progress {
     pub(crate) as_of_ms: u64,
     /// The last error, while deliveries fail.
     pub(crate) error: Option<String>,
-    /// The stored value, which is the condition for the next write.
-    #[serde(skip)]
-    stored: Option<Bytes>,
 }
 
 impl Progress {
-    pub(crate) async fn load(broker: &Broker, filter: &Filter) -> Result<Self, RouteError> {
-        let Some(stored) = broker.checkpoint(READER, &filter.id).await? else {
-            return Ok(Self {
+    pub(crate) fn start(filter: &Filter) -> Start<Self> {
+        Start {
+            reader: READER.to_owned(),
+            name: filter.id.clone(),
+            progress: Self {
                 next: filter.start,
                 as_of_ms: filter.created_ms,
-                ..Self::default()
-            });
-        };
-        let progress = serde_json::from_slice(&stored)
-            .map_err(|error| RouteError::Unreadable(format!("subscription checkpoint: {error}")))?;
-        Ok(Self {
-            stored: Some(stored),
-            ..progress
-        })
+                error: None,
+            },
+        }
+    }
+}
+
+impl levada_worker::Progress for Progress {
+    fn next(&self) -> u64 {
+        self.next
     }
 
-    pub(crate) fn advance(&mut self, next: u64, _: Settled) {
+    fn advance(&mut self, next: u64, _: Settled) {
         (self.next, self.error) = (next, None);
     }
 
-    /// Returns `None` if another worker has changed the checkpoint.
-    pub(crate) async fn store(
-        mut self,
-        broker: &Broker,
-        filter: &Filter,
-    ) -> Result<Option<Self>, RouteError> {
-        let value = Bytes::from(serde_json::to_vec(&self).unwrap_or_default());
-        let expected = self.stored.replace(value.clone());
-        Ok(broker
-            .set_checkpoint(READER, &filter.id, value, expected)
-            .await?
-            .then_some(self))
+    fn enter_epoch(&mut self, shard: &ShardRow) {
+        self.next = shard.resume_position(self.next, self.as_of_ms);
+        self.as_of_ms = self.as_of_ms.max(shard.epoch());
     }
 }
 

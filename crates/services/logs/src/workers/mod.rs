@@ -85,9 +85,9 @@ impl Routes for Subscriptions {
         self.find(key)
     }
 
-    async fn run(&self, key: Self::Key, _: Config, watch: RouteWatch<Config>) {
+    async fn run(&self, key: Self::Key, config: Config, watch: RouteWatch<Config>) {
         watch
-            .cancel_on_stop(subscription::run(&self.0, &watch))
+            .cancel_on_stop(subscription::run(&self.0, config, watch.clone()))
             .await;
         if matches!(self.find(&key), Ok(None)) {
             // After a failure, the periodic cleanup removes it.

@@ -3,13 +3,20 @@
 //! The log group is the buffer: a failed delivery is retried until its events expire.
 
 use std::collections::VecDeque;
-use std::error::Error;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use levada_broker::DropReason;
+use levada_broker::RouteError;
+use levada_engine::proto::{Record, ShardRow};
 use levada_host::Host;
-use levada_worker::{RetryPolicy, RouteWatch, Settled, ShardSource, Worker, compute};
-use tracing::warn;
+use levada_host::delivery::{Owner, RouteKind};
+use levada_worker::{
+    BatchLimit, ConfigSource, RetryPolicy, RouteWatch, Settled, ShardBatch, ShardHandler, Start,
+    Stop, StreamReader, compute, drain_stream, pause_holding,
+};
+use tracing::{debug, warn};
 
 use super::batch::{self, Payload};
 use crate::destination::{Destination, route};
@@ -17,14 +24,13 @@ use crate::model::{Filter, Group};
 use crate::store::index::SEGMENT;
 use crate::store::progress::Progress;
 
-/// How long one read waits for a record.
-const IDLE_WAIT: Duration = Duration::from_secs(20);
+const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(200), Duration::from_secs(10));
+/// The memory for each byte of a batch while its events are decoded, matched and compressed.
+const EXPANSION: usize = 16;
 /// How long a batch collects further records.
 const BATCH_WINDOW: Duration = Duration::from_millis(200);
 /// Log streams with a message in flight.
 const CONCURRENT_STREAMS_MAX: usize = 32;
-
-type DeliveryError = Box<dyn Error + Send + Sync>;
 
 #[derive(Clone)]
 pub(super) struct Config {
@@ -38,51 +44,57 @@ impl PartialEq for Config {
     }
 }
 
-struct Batch {
-    /// The version of the filter that the messages were encoded for.
-    filter: Filter,
-    /// The unconfirmed messages of each log stream. No queue is empty.
-    streams: Vec<VecDeque<Payload>>,
-    next: u64,
-    expired: u64,
+/// The unconfirmed messages of each log stream. No queue is empty.
+type Messages = Vec<VecDeque<Payload>>;
+
+struct Subscription {
+    host: Arc<Host>,
+    /// Consecutive failed attempts.
+    failures: AtomicU32,
 }
 
-struct Subscription<'a> {
-    host: &'a Host,
-    /// `None` if it must be loaded.
-    progress: Option<Progress>,
-    /// The rest of a failed batch, so that a retry does not repeat confirmed messages.
-    failed: Option<Batch>,
-}
-
-pub(super) async fn run(host: &Host, watch: &RouteWatch<Config>) {
-    let mut worker = Subscription {
-        host,
-        progress: None,
-        failed: None,
+pub(super) async fn run(
+    host: &Arc<Host>,
+    Config { group, filter }: Config,
+    watch: RouteWatch<Config>,
+) {
+    let reader = StreamReader {
+        id: filter.id,
+        stream: group.id(),
+        owner: RouteKind::LogSubscription.of(group.account()),
+        service: "logs",
+        arn: group.arn(),
     };
-    // `report` never returns an error.
-    let _ = levada_worker::run(host.broker().shutdown(), watch, &mut worker).await;
+    let subscription = Subscription {
+        host: Arc::clone(host),
+        failures: AtomicU32::new(0),
+    };
+    drain_stream(host, reader, watch, subscription).await;
 }
 
-impl Subscription<'_> {
-    /// The position of the first undelivered record.
-    async fn position(&mut self, config: &Config) -> Result<u64, DeliveryError> {
-        if let Some(progress) = &self.progress {
-            return Ok(progress.next);
-        }
-        self.failed = None;
-        let broker = self.host.broker();
-        let mut progress = Progress::load(broker, &config.filter).await?;
-        let shard = config.group.event_shard();
-        progress.next = shard.resume_position(progress.next, progress.as_of_ms);
-        progress.as_of_ms = progress.as_of_ms.max(shard.epoch());
-        Ok(self.progress.insert(progress).next)
+impl Subscription {
+    async fn encode(
+        &self,
+        config: &Config,
+        owner: Owner,
+        records: &[Record],
+    ) -> Result<Messages, String> {
+        let bytes: usize = records.iter().map(|record| record.payload.len()).sum();
+        let _memory = self
+            .host
+            .memory
+            .output
+            .acquire(owner, EXPANSION * bytes)
+            .await;
+        let Config { group, filter } = config.clone();
+        let selected = batch::select(&self.host, &group, &filter, records).await?;
+        let encoded = compute(move || batch::encode(&group, &filter, selected));
+        encoded.await.map_err(|error| error.to_string())?
     }
 
-    /// Sends the messages of a batch, and removes those that the destination confirms.
-    async fn send(&self, config: &Config, batch: &mut Batch) -> Result<(), String> {
-        let (host, group) = (self.host, &config.group);
+    /// Sends messages, and removes those that the destination confirms.
+    async fn send(&self, config: &Config, streams: &mut Messages) -> Result<(), String> {
+        let (host, group) = (&*self.host, &config.group);
         let destination =
             Destination::parse(&config.filter.destination).ok_or("unsupported destination")?;
         let source = format!("{}:*", group.arn());
@@ -93,9 +105,8 @@ impl Subscription<'_> {
             config.filter.role.as_deref(),
         );
         let mut outcome = Ok(());
-        while outcome.is_ok() && !batch.streams.is_empty() {
-            let next = batch
-                .streams
+        while outcome.is_ok() && !streams.is_empty() {
+            let next = streams
                 .iter()
                 .take(CONCURRENT_STREAMS_MAX)
                 .map(|payloads| &payloads[0]);
@@ -103,7 +114,7 @@ impl Subscription<'_> {
                 .map(|payload| destination.record(&payload.partition_key, &payload.data))
                 .collect();
             let results = host.deliver_batch(&route, records).await;
-            for (payloads, result) in batch.streams.iter_mut().zip(results) {
+            for (payloads, result) in streams.iter_mut().zip(results) {
                 if let Err(error) = result {
                     group.record_metric(host, "DeliveryErrors", payloads[0].events);
                     outcome = Err(error.message);
@@ -112,89 +123,70 @@ impl Subscription<'_> {
                     group.record_metric(host, "ForwardedBytes", payload.data.len());
                 }
             }
-            batch.streams.retain(|payloads| !payloads.is_empty());
+            streams.retain(|payloads| !payloads.is_empty());
         }
         outcome
     }
 }
 
-impl Worker<Config> for Subscription<'_> {
-    type Batch = Batch;
-    type Error = DeliveryError;
-    const RETRY: RetryPolicy =
-        RetryPolicy::new(Duration::from_millis(200), Duration::from_secs(10));
+impl<S: ConfigSource<Config = Config>> ShardHandler<S> for Subscription {
+    type Progress = Progress;
 
-    async fn read(&mut self, config: &Config) -> Result<Batch, DeliveryError> {
-        let position = self.position(config).await?;
-        if let Some(batch) = self
-            .failed
-            .take()
-            .filter(|batch| batch.filter == config.filter)
-        {
-            return Ok(batch);
-        }
-        let mut reader = ShardSource::new(self.host.broker(), config.group.event_shard(), position);
-        let read = reader.read_batch(SEGMENT, IDLE_WAIT, BATCH_WINDOW).await?;
+    fn start(&self, config: &Config, shard: &ShardRow) -> Option<Start<Progress>> {
+        (shard.number == config.group.event_shard().number).then(|| Progress::start(&config.filter))
+    }
+
+    fn batching(&self, _: &Config) -> (BatchLimit, Duration) {
+        (SEGMENT, BATCH_WINDOW)
+    }
+
+    /// A filter needs no permission for its own group.
+    fn may_read(&self, _: &Config) -> bool {
+        true
+    }
+
+    async fn process(
+        &self,
+        configs: &S,
+        config: &Config,
+        batch: ShardBatch<'_, Progress>,
+    ) -> Result<Settled, Stop> {
+        let broker = self.host.broker();
         // A replaced leader must not deliver new events with an old pattern or to an old destination.
-        self.host.broker().catch_up_catalog().await?;
-        let (Config { group, filter }, next) = (config.clone(), read.next);
-        let selected = batch::select(self.host, &group, &filter, &read.records).await?;
-        let streams = compute(move || batch::encode(&group, &filter, selected)).await??;
-        Ok(Batch {
-            filter: config.filter.clone(),
-            streams,
-            next,
-            expired: reader.expired(),
-        })
-    }
-
-    async fn deliver(&mut self, config: &Config, mut batch: Batch) -> Result<(), DeliveryError> {
-        if let Err(error) = self.send(config, &mut batch).await {
-            self.failed = Some(batch);
-            return Err(error.into());
-        }
-        let is_outdated =
-            |progress: &mut Progress| progress.next != batch.next || progress.error.is_some();
-        if let Some(mut progress) = self.progress.take_if(is_outdated) {
-            let broker = self.host.broker();
-            let settled = match batch.expired {
-                0 => Settled::confirmed(),
-                count => Settled::dropped(
-                    broker,
-                    "logs",
-                    &config.group.arn(),
-                    DropReason::Expired,
-                    count,
-                ),
+        broker.catch_up_catalog().await?;
+        let mut messages = self
+            .encode(config, batch.permit.owner(), &batch.records)
+            .await;
+        while !broker.shutdown().has_begun() && configs.current().as_ref() == Some(config) {
+            let result = match &mut messages {
+                Ok(messages) => self.send(config, messages).await,
+                Err(error) => Err(error.clone()),
             };
-            progress.advance(batch.next, settled);
-            self.progress = progress.store(broker, &config.filter).await?;
+            let Err(error) = result else {
+                self.failures.store(0, Relaxed);
+                return Ok(Settled::confirmed());
+            };
+            if batch.checkpoint.progress.error.as_ref() != Some(&error) {
+                let (group, filter) = (config.group.arn(), &config.filter.name);
+                warn!(
+                    group,
+                    filter, error, "failed to deliver log events; retrying"
+                );
+                batch.checkpoint.progress.error = Some(error);
+                batch.checkpoint.store(broker).await?;
+            }
+            let delay = RETRY.delay(self.failures.fetch_add(1, Relaxed).saturating_add(1));
+            if messages.is_err() {
+                return Err(Stop::Retry(delay));
+            }
+            pause_holding(batch.permit, configs, config, delay).await?;
         }
-        Ok(())
+        Err(Stop::Reload)
     }
 
-    async fn report(&mut self, config: &Config, error: DeliveryError) -> Result<(), DeliveryError> {
-        let error = Some(error.to_string());
-        if self
-            .progress
-            .as_ref()
-            .is_some_and(|progress| progress.error == error)
-        {
-            return Ok(());
-        }
-        warn!(
-            group = config.group.arn(),
-            filter = config.filter.name,
-            error,
-            "failed to deliver log events; retrying"
-        );
-        if let Some(mut progress) = self.progress.take() {
-            progress.error = error;
-            self.progress = progress
-                .store(self.host.broker(), &config.filter)
-                .await
-                .unwrap_or_default();
-        }
-        Ok(())
+    /// The topology shows such an error when it reads the backlog.
+    fn report(&self, config: &Config, error: RouteError) {
+        let (group, filter) = (config.group.arn(), &config.filter.name);
+        debug!(group, filter, %error, "failed to read log events; retrying");
     }
 }

@@ -8,25 +8,26 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use levada_host::Host;
-use levada_host::delivery::DeliveryError;
+use levada_host::delivery::Permit;
 use levada_host::trace::{Rejection, StepKind};
 use levada_worker::{BatchLimit, Settled, send_in_order};
 
 use self::send::Sender;
 pub(crate) use self::send::Unsettled;
 use crate::event::Event;
-use crate::limits::BATCH_BYTES_MAX;
+use crate::limits::{BATCH_BYTES_MAX, RESPONSE_BYTES_EXPECTED};
 use crate::pipe::{Pipe, PipeWatch};
 use crate::stage::{Kind, Stage};
 
 pub(crate) type Outcome = Result<Settled, Unsettled>;
 
-/// Returns a result for each event. It waits up to `wait_max` for an unavailable destination.
+/// Returns a result for each event. It waits up to `wait_max` for an unavailable destination, unless `permit` is contended.
 pub(crate) async fn process(
     host: &Host,
     watch: &PipeWatch,
     pipe: &std::sync::Arc<Pipe>,
     wait_max: Duration,
+    permit: &Permit,
     events: &[&Event],
 ) -> Vec<Outcome> {
     let (sender, passes) = (
@@ -35,6 +36,7 @@ pub(crate) async fn process(
             watch,
             pipe,
             wait_max,
+            permit,
         },
         filter(host, pipe, events).await,
     );
@@ -152,9 +154,18 @@ async fn enrich_chunk(sender: &Sender<'_>, stage: &Stage, events: &[&Event]) -> 
 
 /// The outputs cannot be attributed to single inputs, so all inputs share the result.
 async fn enrich(sender: &Sender<'_>, stage: &Stage, inputs: Vec<&Event>) -> Outcome {
-    let response = sender.call(stage, &inputs).await?;
-    let outputs =
-        responses::enriched(&response, &inputs).map_err(|error| sender.fail(stage, error))?;
+    let budget = &sender.host.memory.responses;
+    let mut memory = budget
+        .acquire(sender.permit.owner(), RESPONSE_BYTES_EXPECTED)
+        .await;
+    let outputs = responses::enriched(&sender.call(stage, &inputs).await?, &inputs)
+        .map_err(|error| Unsettled::Failed(sender.report(stage, error)))?;
+    memory.resize(
+        outputs
+            .iter()
+            .map(|event| size_of::<Event>() + event.json.len())
+            .sum(),
+    );
     for parent in inputs
         .iter()
         .filter(|_| outputs.is_empty())
@@ -185,7 +196,7 @@ async fn deliver_chunk(sender: &Sender<'_>, events: &[&Event]) -> Vec<Outcome> {
     if stage.kind != Kind::Function {
         return in_order(events, |round| sender.send_each(stage, round)).await;
     }
-    let fail = |error: DeliveryError| sender.fail(stage, error);
+    let fail = |error| Unsettled::Failed(sender.report(stage, error));
     let response = sender.call(stage, events).await;
     response
         .and_then(|response| responses::item_results(&response, events, &fail))

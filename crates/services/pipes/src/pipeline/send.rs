@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use levada_host::Host;
 use levada_host::delivery::{
-    DeliveryError, DeliveryResult, ErrorKind, Record, Route, lineage, unqualified,
+    DeliveryError, DeliveryResult, Permit, Record, Route, lineage, unqualified,
 };
 use levada_host::remote::is_remote;
 use levada_host::trace::StepKind;
@@ -13,6 +13,7 @@ use levada_types::json::compact;
 use levada_worker::{ConfigSource as _, RetryPolicy, Settled};
 
 use crate::event::Event;
+use crate::limits::RENDERED_BYTES_MAX;
 use crate::pipe::{Pipe, PipeWatch};
 use crate::stage::{Kind, Stage};
 
@@ -32,58 +33,17 @@ pub(super) struct Sender<'a> {
     pub(super) watch: &'a PipeWatch,
     pub(super) pipe: &'a Arc<Pipe>,
     pub(super) wait_max: Duration,
-}
-
-/// A record, and the storage that the deletion of its events frees.
-type Outgoing = (Record, usize);
-
-/// Whether the error is independent of the event. An endpoint's own error can be caused by the event.
-fn is_outage(stage: &Stage, error: &DeliveryError) -> bool {
-    if is_remote(&stage.arn) {
-        error.kind != ErrorKind::Invalid
-    } else {
-        error.kind.is_transient() && error.report.is_none()
-    }
+    /// The memory of the events.
+    pub(super) permit: &'a Permit,
 }
 
 impl Sender<'_> {
     /// Reports an error that the delivery path has not seen.
-    pub(super) fn fail(&self, stage: &Stage, error: DeliveryError) -> Unsettled {
+    pub(super) fn report(&self, stage: &Stage, error: DeliveryError) -> DeliveryError {
         self.host
             .deliveries
             .set(&self.pipe.row.route(&stage.arn), Some(&error.message));
-        Unsettled::Failed(error)
-    }
-
-    async fn records(&self, stage: &Stage, events: &[&Event]) -> Vec<Result<Record, Unsettled>> {
-        let (row, now_ms) = (&self.pipe.row, self.host.now_ms());
-        let record = |event: &Event| {
-            stage.record(row, event, now_ms).map_err(|error| {
-                if let Some(parent) = event.span {
-                    self.host
-                        .tracer
-                        .step(parent, StepKind::Failed, &row.arn)
-                        .target(&stage.arn)
-                        .detail(&error.message)
-                        .record();
-                }
-                self.fail(stage, error)
-            })
-        };
-        let scanned = if stage.has_paths() {
-            events
-                .iter()
-                .map(|event| stage.size(event).max(event.json.len()))
-                .sum()
-        } else {
-            0
-        };
-        self.host
-            .expressions
-            .run_sized(row.account(), scanned, || {
-                events.iter().copied().map(record).collect()
-            })
-            .await
+        error
     }
 
     /// Sends a record for each event, in any order.
@@ -92,55 +52,23 @@ impl Sender<'_> {
         stage: &Stage,
         events: Vec<&Event>,
     ) -> Vec<Result<Settled, Unsettled>> {
-        let (mut outgoing, records) = (Vec::new(), self.records(stage, &events).await);
-        let built: Vec<_> = records
+        let results = self.send(stage, &Vec::from_iter(events.chunks(1))).await;
+        results
             .into_iter()
-            .zip(events)
-            .map(|(record, event)| record.map(|record| outgoing.push((record, event.freed_bytes))))
-            .collect();
-        let mut results = self.send(stage, &outgoing).await.into_iter();
-        built
-            .into_iter()
-            .map(|built| {
-                built
-                    .and_then(|()| results.next().ok_or(Unsettled::Deferred)?)
-                    .map(|_| Settled::confirmed())
-            })
+            .map(|result| result.map(|_| Settled::confirmed()))
             .collect()
     }
 
     /// Sends an array of events to a function, or one event to an API destination. Returns the response.
     pub(super) async fn call(&self, stage: &Stage, events: &[&Event]) -> Result<String, Unsettled> {
-        let records = self
-            .records(stage, events)
-            .await
-            .into_iter()
-            .collect::<Result<Vec<_>, _>>()?;
-        // With the longest chain, unrelated events would eventually be mistaken for a loop.
-        let mut record = records
-            .iter()
-            .min_by_key(|record| lineage::hops(&record.trace, unqualified(&stage.arn)))
-            .cloned()
-            .unwrap_or_default();
-        if stage.kind == Kind::Function {
-            let texts = records
-                .iter()
-                .map(|record| String::from_utf8_lossy(&record.body));
-            let values: Vec<_> = texts
-                .map(|text| compact(&text).unwrap_or_else(|_| serde_json::json!(text).to_string()))
-                .collect();
-            record.body = format!("[{}]", values.join(",")).into();
-        }
-        let mut spans = Vec::from_iter(events.iter().filter_map(|event| event.span)).into_iter();
-        record.span = spans.next();
-        let outgoing = [(record, events.iter().map(|event| event.freed_bytes).sum())];
-        let result = self.send(stage, &outgoing).await.remove(0);
+        let result = self.send(stage, &[events]).await.remove(0);
         let error = match &result {
             Ok(_) => None,
             Err(Unsettled::Failed(error)) => Some(error),
             Err(Unsettled::Deferred) => return result,
         };
-        for parent in spans {
+        // The delivery has recorded the first span.
+        for parent in events.iter().filter_map(|event| event.span).skip(1) {
             self.host.trace_delivery(
                 self.host.tracer.child(parent),
                 &self.pipe.row.route(&stage.arn),
@@ -150,54 +78,108 @@ impl Sender<'_> {
         result
     }
 
-    async fn send(&self, stage: &Stage, outgoing: &[Outgoing]) -> Vec<Result<String, Unsettled>> {
+    /// Sends a record for each group of events.
+    async fn send(&self, stage: &Stage, groups: &[&[&Event]]) -> Vec<Result<String, Unsettled>> {
         let stop = async {
             tokio::select! {
                 () = self.watch.changed(self.pipe) => {}
                 () = self.host.broker().shutdown().begun() => {}
+                // A remote queue would count the release as a receive.
+                () = self.permit.contended(), if !is_remote(&self.pipe.row.settings.source) => {}
             }
         };
-        let results = RETRY
-            .with_age(self.wait_max)
-            .run_each(
-                outgoing,
-                |batch| self.attempt(stage, batch),
-                |error| is_outage(stage, error),
-                stop,
-            )
-            .await;
-        let unsettled = |error| {
-            if is_outage(stage, &error) {
+        let attempt = |groups| self.attempt(stage, groups);
+        let retry = RETRY.with_age(self.wait_max);
+        let results = retry.run_each(groups, attempt, DeliveryError::is_outage, stop);
+        let unsettled = |error: DeliveryError| {
+            if error.is_outage() {
                 Unsettled::Deferred
             } else {
                 Unsettled::Failed(error)
             }
         };
         results
+            .await
             .into_iter()
             .map(|result| result.map(Option::unwrap_or_default).map_err(unsettled))
             .collect()
     }
 
-    async fn attempt(&self, stage: &Stage, batch: Vec<Outgoing>) -> Vec<DeliveryResult> {
+    /// Renders the records for each attempt, so that they use no memory between attempts.
+    async fn attempt(&self, stage: &Stage, groups: Vec<&[&Event]>) -> Vec<DeliveryResult> {
+        let (row, events) = (&self.pipe.row, groups.iter().copied().flatten());
+        let (mut scanned, mut rendered) = (0, 0);
+        for event in events {
+            let size = stage.size(event).max(event.json.len());
+            scanned += if stage.has_paths() { size } else { 0 };
+            rendered += size.min(event.json.len().max(RENDERED_BYTES_MAX));
+        }
+        // The output, and the copy in an array of events or in the request to the target.
+        let _memory = self
+            .host
+            .memory
+            .output
+            .acquire(self.permit.owner(), 2 * rendered)
+            .await;
+        let render = || {
+            groups
+                .iter()
+                .map(|events| self.render(stage, events))
+                .collect()
+        };
+        let rendered: Vec<_> = self
+            .host
+            .expressions
+            .run_sized(row.account(), scanned, render)
+            .await;
+        let mut records = Vec::new();
+        let errors: Vec<_> = rendered
+            .into_iter()
+            .map(|record| record.map(|record| records.push(record)).err())
+            .collect();
         let route = Route {
             cache: Some(&stage.authorization),
-            ..self.pipe.row.route(&stage.arn)
+            ..row.route(&stage.arn)
         };
-        let added = batch
-            .iter()
-            .map(|(record, freed)| record.body.len().saturating_sub(*freed))
-            .sum();
-        if stage.stores_locally()
-            && let Err(error) = self.host.admit_copy(&route, added).await
-        {
-            return vec![Err(error); batch.len()];
+        let mut results = self.host.deliver_batch(&route, records).await.into_iter();
+        errors
+            .into_iter()
+            .filter_map(|error| error.map(Err).or_else(|| results.next()))
+            .collect()
+    }
+
+    fn render(&self, stage: &Stage, events: &[&Event]) -> Result<Record, DeliveryError> {
+        let (row, now_ms) = (&self.pipe.row, self.host.now_ms());
+        let record = |event: &&Event| {
+            stage.record(row, event, now_ms).map_err(|error| {
+                if let Some(parent) = event.span {
+                    self.host
+                        .tracer
+                        .step(parent, StepKind::Failed, &row.arn)
+                        .target(&stage.arn)
+                        .detail(&error.message)
+                        .record();
+                }
+                self.report(stage, error)
+            })
+        };
+        let mut records = events.iter().map(record).collect::<Result<Vec<_>, _>>()?;
+        if stage.kind != Kind::Function {
+            return Ok(records.pop().unwrap_or_default());
         }
-        self.host
-            .deliver_batch(
-                &route,
-                batch.into_iter().map(|(record, _)| record).collect(),
-            )
-            .await
+        let texts = records
+            .iter()
+            .map(|record| String::from_utf8_lossy(&record.body));
+        let values: Vec<_> = texts
+            .map(|text| compact(&text).unwrap_or_else(|_| serde_json::json!(text).to_string()))
+            .collect();
+        // With the longest chain, unrelated events would eventually be mistaken for a loop.
+        let hops = |record: &Record| lineage::hops(&record.trace, unqualified(&stage.arn));
+        Ok(Record {
+            body: format!("[{}]", values.join(",")).into(),
+            span: events.iter().find_map(|event| event.span),
+            credit: events.iter().map(|event| event.credit).sum(),
+            ..records.into_iter().min_by_key(hops).unwrap_or_default()
+        })
     }
 }

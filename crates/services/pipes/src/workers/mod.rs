@@ -53,8 +53,8 @@ impl Routes for Pipes {
             host: Arc::clone(host),
             watch,
         };
-        match pipe.row.reader(host.broker()) {
-            Some(reader) => reader.drain(&cx.watch, &cx).await,
+        match pipe.row.stream {
+            Some(id) => stream::run(cx.host, cx.watch, &pipe.row, id).await,
             None => drain_batches(host.broker(), cx).await,
         }
     }

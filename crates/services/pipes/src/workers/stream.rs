@@ -6,18 +6,21 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_broker::{DropReason, RouteError};
 use levada_engine::proto::ShardRow;
-use levada_host::clock;
-use levada_host::delivery::{Record, Source};
+use levada_host::delivery::{DeliveryError, Permit, Record, RouteKind};
 use levada_host::table_streams::TableStream;
 use levada_host::trace::StepKind;
+use levada_host::{Host, clock};
 use levada_wire::kinesis::{HashKey, ShardId};
-use levada_worker::{Batching, Pending, Settled, StreamHandler};
+use levada_worker::{
+    BatchLimit, Disposition, Pending, Position, Settled, ShardBatch, ShardHandler, Start, Stop,
+    StreamReader, drain_stream,
+};
 use serde_json::json;
 
-use super::context::Context;
 use crate::event::Event;
+use crate::limits::BATCH_BYTES_MAX;
 use crate::model::{PipeRow, SERVICE};
-use crate::pipe::Pipe;
+use crate::pipe::{Pipe, PipeWatch};
 use crate::pipeline::{self, Outcome, Unsettled};
 use crate::shapes::PipeSourceKinesisStreamParameters as Parameters;
 
@@ -31,6 +34,9 @@ fn parameters(pipe: &Pipe) -> Parameters {
     pipe.row.stream_parameters().cloned().unwrap_or_default()
 }
 
+/// The failure count of a record that must not be retried.
+const REJECTED: u32 = u32::MAX;
+
 /// The limit that a record has exceeded. Deployment tools send an age of 0 for an unset one.
 fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Option<DropReason> {
     let age_secs = (now_ms.saturating_sub(pending.record.sent_at) / 1_000) as i64;
@@ -38,6 +44,7 @@ fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Op
         parameters.maximum_retry_attempts,
         parameters.maximum_record_age_in_seconds,
     ) {
+        _ if pending.failures == REJECTED => Some(DropReason::Rejected),
         (Some(max @ 0..), _) if i64::from(pending.failures) > max => {
             Some(DropReason::RetriesExhausted)
         }
@@ -46,29 +53,64 @@ fn exceeded_limit(parameters: &Parameters, pending: &Pending, now_ms: u64) -> Op
     }
 }
 
-impl StreamHandler<Arc<Pipe>> for Context {
-    fn batching(&self, pipe: &Arc<Pipe>) -> Batching {
-        let stream = parameters(pipe);
-        self.batching_of(
-            stream.batch_size.unwrap_or(BATCH_SIZE_DEFAULT)
-                * stream.parallelization_factor.unwrap_or(1),
-            stream.maximum_batching_window_in_seconds,
-        )
+/// Whether a permanent error ends the retries at once. With unlimited retries, only a dead-letter destination may take the record.
+fn ends_retries(row: &PipeRow, parameters: &Parameters, error: &DeliveryError) -> bool {
+    error.is_permanent()
+        && match parameters.maximum_retry_attempts {
+            Some(0..) => error.report.is_some(),
+            _ => row.dead_letter_arn().is_some(),
+        }
+}
+
+pub(super) async fn run(host: Arc<Host>, watch: PipeWatch, row: &PipeRow, stream: u64) {
+    let reader = StreamReader {
+        id: row.uuid.clone(),
+        stream,
+        owner: RouteKind::StreamPipe.of(row.account()),
+        service: SERVICE,
+        arn: row.arn.clone(),
+    };
+    drain_stream(&Arc::clone(&host), reader, watch, Handler { host }).await;
+}
+
+struct Handler {
+    host: Arc<Host>,
+}
+
+impl ShardHandler<PipeWatch> for Handler {
+    type Progress = Position;
+
+    fn start(&self, pipe: &Arc<Pipe>, shard: &ShardRow) -> Option<Start<Position>> {
+        Some(pipe.row.start(shard.number))
     }
 
-    async fn handle(
-        &self,
-        pipe: &Arc<Pipe>,
-        shard: &ShardRow,
-        records: &mut [Pending],
-    ) -> Vec<Option<Settled>> {
-        let (row, parameters, mut results) =
-            (&pipe.row, parameters(pipe), vec![None; records.len()]);
-        let Some(Source::Stream(stream)) = row.report_source(&self.host, row.source(&self.host))
-        else {
-            return results;
+    fn batching(&self, pipe: &Arc<Pipe>) -> (BatchLimit, Duration) {
+        let stream = parameters(pipe);
+        let records = stream.batch_size.unwrap_or(BATCH_SIZE_DEFAULT)
+            * stream.parallelization_factor.unwrap_or(1);
+        let limit = BatchLimit {
+            records: records as usize,
+            bytes: BATCH_BYTES_MAX,
         };
-        let table = TableStream::new(stream);
+        let window_secs = stream.maximum_batching_window_in_seconds.unwrap_or(0);
+        (limit, Duration::from_secs(window_secs.into()))
+    }
+
+    fn may_read(&self, pipe: &Arc<Pipe>) -> bool {
+        let source = pipe.row.source(&self.host);
+        pipe.row.report_source(&self.host, source).is_some()
+    }
+
+    async fn process(
+        &self,
+        watch: &PipeWatch,
+        pipe: &Arc<Pipe>,
+        batch: ShardBatch<'_, Position>,
+    ) -> Result<Settled, Stop> {
+        let (row, parameters, shard) = (&pipe.row, parameters(pipe), batch.shard);
+        let mut records = batch.checkpoint.progress.pending(batch.records);
+        let mut results = vec![Disposition::RetryAfter(Duration::ZERO); records.len()];
+        let table = TableStream::new(Arc::clone(batch.stream));
         let shard_id = table.as_ref().map_or_else(
             || ShardId(shard.number.into()).to_string(),
             TableStream::shard_id,
@@ -85,30 +127,31 @@ impl StreamHandler<Arc<Pipe>> for Context {
                     .push(index);
                 continue;
             };
-            results[index] = self
-                .give_up(
-                    row,
-                    &events[index],
-                    (&shard_id, pending.record.sent_at),
-                    reason,
-                )
-                .await;
-            if results[index].is_none() {
+            let origin = (&*shard_id, pending.record.sent_at);
+            let Some(settled) = self.give_up(row, &events[index], origin, reason).await else {
                 break;
-            }
+            };
+            results[index] = Disposition::Settled(settled);
         }
-        for (index, outcome) in join_all(
-            lanes
-                .into_iter()
-                .map(|lane| self.process_lane(pipe, &events, lane)),
-        )
-        .await
-        .concat()
-        {
-            records[index].failures += u32::from(matches!(outcome, Err(Unsettled::Failed(_))));
-            results[index] = outcome.ok();
+        let lanes = lanes
+            .into_iter()
+            .map(|lane| self.process_lane((watch, pipe, batch.permit), &events, lane));
+        for (index, outcome) in join_all(lanes).await.concat() {
+            let failures = &mut records[index].failures;
+            results[index] = match outcome {
+                Ok(settled) => Disposition::Settled(settled),
+                Err(Unsettled::Deferred) => continue,
+                Err(Unsettled::Failed(error)) => {
+                    *failures = if ends_retries(row, &parameters, &error) {
+                        REJECTED
+                    } else {
+                        (*failures + 1).min(REJECTED - 1)
+                    };
+                    Disposition::RetryAfter(error.retry_after().unwrap_or_default())
+                }
+            };
         }
-        results
+        Err(batch.checkpoint.progress.settle(&records, &results))
     }
 
     fn report(&self, pipe: &Arc<Pipe>, error: RouteError) {
@@ -116,11 +159,11 @@ impl StreamHandler<Arc<Pipe>> for Context {
     }
 }
 
-impl Context {
+impl Handler {
     /// Processes the events at the indexes `lane` in batches, up to the first failure. Bisecting does not count as a failure.
     async fn process_lane(
         &self,
-        pipe: &Arc<Pipe>,
+        (watch, pipe, permit): (&PipeWatch, &Arc<Pipe>, &Permit),
         events: &[Event],
         mut lane: Vec<usize>,
     ) -> Vec<(usize, Outcome)> {
@@ -130,7 +173,7 @@ impl Context {
             let indexes: Vec<_> = lane.drain(..size.min(lane.len())).collect();
             let batch: Vec<_> = indexes.iter().map(|index| &events[*index]).collect();
             let outcomes =
-                pipeline::process(&self.host, &self.watch, pipe, OUTAGE_WAIT_MAX, &batch).await;
+                pipeline::process(&self.host, watch, pipe, OUTAGE_WAIT_MAX, permit, &batch).await;
             let failures = outcomes
                 .iter()
                 .filter(|outcome| matches!(outcome, Err(Unsettled::Failed(_))))

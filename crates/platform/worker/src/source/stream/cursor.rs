@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
+use bytes::Bytes;
 use levada_broker::{Broker, RouteError, ShardRead, Stream};
 use levada_engine::proto::{Record, ShardRow};
+use levada_host::delivery::{Buffer, Permit};
 use levada_types::boxed;
+use levada_types::limits::MAX_RECORD_SIZE_KIB_MIN;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
 
 use crate::limits::BatchLimit;
 
@@ -18,6 +19,28 @@ pub static STALE_READ_CANARY: AtomicBool = AtomicBool::new(false);
 /// A longer gap is not a number of records: a shard that was lost in a recovery resumes at a far higher position.
 /// Such a gap counts as one record.
 const EXPIRED_MAX: u64 = 1 << 48;
+
+/// The memory for each byte of a record: the record, its event in base64, and the request that carries the event.
+pub(super) const EXPANSION: usize = 3;
+/// The memory for a record besides its data, mostly the fields of its event.
+const RECORD_OVERHEAD: usize = 1_024;
+/// The memory of the task that processes a batch.
+const BATCH_OVERHEAD: usize = 32 * 1_024;
+/// A smaller batch is copied, because a slice keeps its whole block in memory.
+const COPIED_BYTES_MAX: usize = 1 << 20;
+
+const fn memory_of(bytes: usize, records: usize) -> usize {
+    BATCH_OVERHEAD + EXPANSION * bytes + RECORD_OVERHEAD * records
+}
+
+/// The memory that a read from `stream` can need at most.
+pub fn memory_needed(stream: &Stream, limit: BatchLimit) -> usize {
+    let record = 1_024 * stream.row.record_kib_max.max(MAX_RECORD_SIZE_KIB_MIN) as usize;
+    let bytes = limit
+        .bytes
+        .clamp(record, record.saturating_mul(limit.records.max(1)));
+    memory_of(bytes, limit.records)
+}
 
 /// A cursor in a shard.
 pub struct ShardSource<'a> {
@@ -78,45 +101,29 @@ impl<'a> ShardSource<'a> {
         Ok(Some(read.records))
     }
 
-    /// Waits up to `wait` for a record, and then up to `window` for a full batch.
+    /// Reads the available records into `memory`, which [`memory_needed`] sizes, and releases what they do not need.
     ///
     /// # Errors
     /// The shard is unavailable.
     #[boxed]
-    pub async fn read_batch(
+    pub async fn read(
         &mut self,
-        mut limit: BatchLimit,
-        mut wait: Duration,
-        window: Duration,
-    ) -> Result<ShardRead, RouteError> {
-        let (mut records, mut deadline) = (Vec::new(), None);
-        loop {
-            let read =
-                self.broker
-                    .await_shard(self.shard, self.next, limit.records, limit.bytes, wait);
-            let mut read = match read.await {
-                // The records before a damaged object are returned now, and the error by the next call.
-                Err(RouteError::TierUnreadable(_)) if !records.is_empty() => ShardRead::default(),
-                read => read?,
-            };
-            self.advance(&read);
-            let bytes = read.records.iter().map(|record| record.payload.len());
-            limit.bytes = limit.bytes.saturating_sub(bytes.sum());
-            limit.records = limit.records.saturating_sub(read.records.len());
-            let now = Instant::now();
-            wait = deadline
-                .get_or_insert(now + window)
-                .saturating_duration_since(now);
-            let is_drained = read.records.is_empty() || read.at_end;
-            records.append(&mut read.records);
-            if is_drained || limit.records == 0 || limit.bytes == 0 || wait.is_zero() {
-                return Ok(ShardRead {
-                    records,
-                    next: self.next,
-                    ..read
-                });
+        mut memory: Permit,
+        limit: BatchLimit,
+    ) -> Result<Buffer<ShardRead>, RouteError> {
+        let read = self
+            .broker
+            .read_shard(self.shard, self.next, limit.records, limit.bytes);
+        let mut read = read.await?;
+        self.advance(&read);
+        let bytes: usize = read.records.iter().map(|record| record.payload.len()).sum();
+        if bytes < COPIED_BYTES_MAX {
+            for record in &mut read.records {
+                record.payload = Bytes::copy_from_slice(&record.payload);
             }
         }
+        memory.resize(memory_of(bytes, read.records.len()));
+        Ok(memory.hold(read))
     }
 
     fn advance(&mut self, read: &ShardRead) {

@@ -4,21 +4,21 @@ use std::collections::BTreeSet;
 
 use levada_broker::{Broker, RouteError, Stream, decode_row};
 
-use super::shard::ClosedShards;
+use super::cursor::ClosedShards;
 
 /// The name of the checkpoint that holds a reader's [`ClosedShards`].
 const CHECKPOINT: &str = "closed";
 
 /// A reader's [`ClosedShards`] as last stored. `None` until they are loaded.
 #[derive(Default)]
-pub struct ExpiredShards(Option<ClosedShards>);
+pub(super) struct ExpiredShards(Option<ClosedShards>);
 
 impl ExpiredShards {
     /// Stores the ends of closed shards, and calls `count` with the number and the end of each that has expired.
     ///
     /// # Errors
     /// The checkpoints are unavailable.
-    pub async fn update<F: Future<Output = Result<(), RouteError>>>(
+    pub(super) async fn update<F: Future<Output = Result<(), RouteError>>>(
         &mut self,
         broker: &Broker,
         reader: &str,

@@ -9,6 +9,7 @@ mod firehose;
 mod kinesis;
 mod lambda;
 mod logs;
+mod pipes;
 mod schedules;
 mod sns;
 mod sqs;

@@ -4,14 +4,14 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
-use levada_types::boxed;
+use levada_types::{AccountId, boxed};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::client::{Answer, Call, Client, Endpoint, Version};
 use crate::guard::Origin;
 use crate::limits::{DETAIL_BYTES_MAX, FUNCTION_ANSWER_BYTES_MAX, FUNCTION_TIME_MAX};
 use crate::report::Report;
-use crate::sockets::Standing;
+use crate::sockets::{Standing, on_behalf_of};
 
 /// The error for a function that nothing can run.
 pub const NO_FUNCTION_HERE: &str = "the function does not exist in this cluster, and no external Lambda endpoint is configured: start it with `levada functions run`, or set [delivery.lambda]";
@@ -33,7 +33,9 @@ impl Invocation {
             return Report::never(None, NO_FUNCTION);
         };
         let called = client.call(self.request(&endpoint, "Event", standing));
-        called.await.map_or_else(Report::from, report)
+        on_behalf_of(self.account(), called)
+            .await
+            .map_or_else(Report::from, report)
     }
 
     /// Invokes the function once and waits for what it answers.
@@ -45,13 +47,23 @@ impl Invocation {
         let endpoint = address(&self.function_arn, base).ok_or(NO_FUNCTION)?;
         let request = self.request(&endpoint, "RequestResponse", Standing::Healthy);
         let called = client.call_within(request, FUNCTION_TIME_MAX, FUNCTION_ANSWER_BYTES_MAX);
-        let answer = called.await.map_err(|error| error.to_string())?;
+        let answer = on_behalf_of(self.account(), called)
+            .await
+            .map_err(|error| error.to_string())?;
         let has_failed = answer.headers.contains_key("x-amz-function-error");
         if answer.status.is_success() && !has_failed {
             return Ok(answer.body);
         }
         let said: String = answer.text().chars().take(DETAIL_BYTES_MAX).collect();
         Err(format!("{}: {said}", answer.status))
+    }
+
+    /// The function's owner, whose sockets an invocation uses.
+    fn account(&self) -> AccountId {
+        let account = self.function_arn.split(':').nth(4);
+        account
+            .and_then(|text| text.parse().ok())
+            .unwrap_or_default()
     }
 
     fn request<'a>(
@@ -92,7 +104,7 @@ fn address(arn: &str, base: &Endpoint) -> Option<Endpoint> {
 fn report(answer: Answer) -> Report {
     let report = answer.report();
     if answer.status == StatusCode::CONFLICT {
-        return Report::retry(report.status, report.detail);
+        return Report::retry(report.status, report.detail).with_wait(answer.retry_after());
     }
     report
 }

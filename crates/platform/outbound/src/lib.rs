@@ -7,6 +7,7 @@
 extern crate self as levada_outbound;
 
 mod client;
+mod fair;
 mod guard;
 pub mod handover;
 mod http_auth;
@@ -23,11 +24,12 @@ pub use self::client::{
     Answer, BadUrl, Call, CallError, Client, ClientSettings, ConnectError, Endpoint, Roots,
     TlsSettingsError, Transport, Version,
 };
+pub use self::fair::{FairPermit, FairSemaphore};
 pub use self::guard::{Allowed, Guard, GuardSettings, NoAddress, NotAllowed, Origin};
 pub use self::lambda::{Invocation, NO_FUNCTION_HERE};
 pub use self::post::HttpPost;
 pub use self::report::{Fate, Report, Verdict};
-pub use self::sockets::{NoSocket, Permit, SocketSettings, Sockets, Standing};
+pub use self::sockets::{NoSocket, Permit, Sockets, Standing, on_behalf_of};
 
 /// The outbound connections that a node's services share.
 #[derive(Clone, Debug)]

@@ -28,13 +28,15 @@ pub const ANSWER_HEADERS_MAX: usize = 64;
 /// Limit of bytes kept of an answer or an error, to be shown.
 pub const DETAIL_BYTES_MAX: usize = 512;
 
-/// Limit of attempts in flight on a node, and so of sockets in use.
-pub const SOCKETS_MAX: usize = 256;
+/// Limit of attempts in flight on a node, and so of sockets in use. One account gets half of this and the next two limits.
+pub const SOCKETS_MAX: usize = 512;
 /// Limit of sockets for failing endpoints: however many there are, three quarters of the sockets are left for the
 /// others.
-pub const SOCKETS_FAILING_MAX: usize = 64;
-/// Limit of sockets to one host, over all subscriptions.
-pub const SOCKETS_PER_HOST_MAX: usize = 32;
+pub const SOCKETS_FAILING_MAX: usize = 128;
+/// Limit of sockets to one host.
+pub const SOCKETS_PER_HOST_MAX: usize = 64;
+/// The slowest upload that the timeout of a transfer allows for: 128 kbit/s.
+pub const UPLOAD_BYTES_PER_SEC_MIN: usize = 16_000;
 /// Limit of idle connections that a node keeps open.
 pub const IDLE_MAX: usize = 128;
 /// Limit of idle connections to one origin.

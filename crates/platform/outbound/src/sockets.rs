@@ -1,17 +1,25 @@
-//! Limits the sockets in use: over all subscriptions of a node, over the failing ones, and for one host.
+//! Limits the sockets in use: on a node, for failing endpoints, and for one host. Accounts share each limit fairly.
 //!
-//! A hanging endpoint holds a socket for a quarter of a minute. So all failing endpoints together get only some of the
-//! sockets, and each host gets few, whichever subscriptions use it: enough are left for the others.
+//! A hanging endpoint holds a socket until its timeout. All failing endpoints together therefore get only some of the
+//! sockets, and each host gets few.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
-use levada_types::boxed;
+use levada_types::{AccountId, boxed};
 use thiserror::Error;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::fair::{FairPermit, FairSemaphore};
 use crate::limits::{SOCKET_WAIT_MAX, SOCKETS_FAILING_MAX, SOCKETS_MAX, SOCKETS_PER_HOST_MAX};
+
+tokio::task_local! {
+    static ACCOUNT: AccountId;
+}
+
+/// Charges the sockets that `work` uses to `account`. All other requests share the part of one account.
+pub fn on_behalf_of<F: Future>(account: AccountId, work: F) -> impl Future<Output = F::Output> {
+    ACCOUNT.scope(account, work)
+}
 
 /// Whether a subscription's endpoint answers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -28,135 +36,66 @@ pub enum Standing {
 #[error("timed out waiting for a free socket: too many deliveries are in flight")]
 pub struct NoSocket;
 
-/// The limits.
-#[derive(Clone, Copy, Debug)]
-pub struct SocketSettings {
-    /// Sockets in all; at most [`SOCKETS_MAX`].
-    pub all: usize,
-    /// Sockets to failing endpoints; at most [`SOCKETS_FAILING_MAX`].
-    pub failing: usize,
-    /// Sockets to one host; at most [`SOCKETS_PER_HOST_MAX`].
-    pub per_host: usize,
-    /// How long to wait for a socket; at most [`SOCKET_WAIT_MAX`].
-    pub wait: Duration,
-}
-
-impl Default for SocketSettings {
-    fn default() -> Self {
-        Self {
-            all: SOCKETS_MAX,
-            failing: SOCKETS_FAILING_MAX,
-            per_host: SOCKETS_PER_HOST_MAX,
-            wait: SOCKET_WAIT_MAX,
-        }
-    }
-}
-
-/// The sockets of a node. Cloned freely.
+/// The sockets of a node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Sockets {
-    all: Arc<Semaphore>,
-    failing: Arc<Semaphore>,
-    /// Only hosts that are in use now: no more than there are attempts in flight or waiting.
-    hosts: Arc<Mutex<HashMap<String, Arc<Semaphore>>>>,
-    settings: SocketSettings,
+    all: FairSemaphore,
+    failing: FairSemaphore,
+    hosts: Arc<Mutex<HashMap<String, FairSemaphore>>>,
 }
 
 /// The right to use a socket, until it is dropped.
 #[derive(Debug)]
 pub struct Permit {
-    _failing: Option<OwnedSemaphorePermit>,
-    /// Released first when the permit is dropped, before the host's entry is.
-    host: Option<OwnedSemaphorePermit>,
-    _all: OwnedSemaphorePermit,
-    _entry: Entry,
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.host = None;
-    }
-}
-
-/// Keeps a host in the table while it is used or waited for.
-#[derive(Debug)]
-struct Entry {
-    hosts: Arc<Mutex<HashMap<String, Arc<Semaphore>>>>,
-    host: String,
-    semaphore: Arc<Semaphore>,
-}
-
-impl Drop for Entry {
-    fn drop(&mut self) {
-        let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
-        // Only the table's reference and this one are left.
-        if Arc::strong_count(&self.semaphore) <= 2 {
-            hosts.remove(&self.host);
-        }
-    }
+    _permits: (Option<FairPermit>, FairPermit, FairPermit),
 }
 
 impl Default for Sockets {
     fn default() -> Self {
-        Self::new(SocketSettings::default())
+        Self {
+            all: FairSemaphore::new(SOCKETS_MAX),
+            failing: FairSemaphore::new(SOCKETS_FAILING_MAX),
+            hosts: Arc::default(),
+        }
     }
 }
 
 impl Sockets {
-    /// With these limits, each lowered to its maximum.
-    pub fn new(settings: SocketSettings) -> Self {
-        let settings = SocketSettings {
-            all: settings.all.clamp(1, SOCKETS_MAX),
-            failing: settings.failing.clamp(1, SOCKETS_FAILING_MAX),
-            per_host: settings.per_host.clamp(1, SOCKETS_PER_HOST_MAX),
-            wait: settings.wait.min(SOCKET_WAIT_MAX),
-        };
-        Self {
-            all: Arc::new(Semaphore::new(settings.all)),
-            failing: Arc::new(Semaphore::new(settings.failing)),
-            hosts: Arc::default(),
-            settings,
-        }
-    }
-
     /// Waits for a socket to a host. The scarcest permits are acquired first, so that a waiting attempt holds none that
     /// others could use.
     #[boxed]
     pub async fn acquire(&self, host: &str, standing: Standing) -> Result<Permit, NoSocket> {
-        let acquired = tokio::time::timeout(self.settings.wait, async {
+        let account = ACCOUNT.try_with(|account| *account).ok();
+        let acquired = tokio::time::timeout(SOCKET_WAIT_MAX, async {
             let failing = match standing {
                 Standing::Healthy => None,
-                Standing::Failing => Some(Arc::clone(&self.failing).acquire_owned().await.ok()?),
+                Standing::Failing => Some(self.failing.acquire(account, 1).await),
             };
-            let entry = self.entry(host);
-            let of_host = Arc::clone(&entry.semaphore).acquire_owned().await.ok()?;
-            let all = Arc::clone(&self.all).acquire_owned().await.ok()?;
-            Some(Permit {
-                _failing: failing,
-                host: Some(of_host),
-                _all: all,
-                _entry: entry,
-            })
+            let of_host = self.of_host(host).acquire(account, 1).await;
+            Permit {
+                _permits: (failing, of_host, self.all.acquire(account, 1).await),
+            }
         });
-        acquired.await.ok().flatten().ok_or(NoSocket)
+        acquired.await.map_err(|_| NoSocket)
     }
 
     /// Sockets in use.
     pub fn in_use(&self) -> usize {
-        self.settings.all - self.all.available_permits().min(self.settings.all)
+        self.all.held()
     }
 
-    fn entry(&self, host: &str) -> Entry {
+    fn of_host(&self, host: &str) -> FairSemaphore {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
-        let per_host = self.settings.per_host;
-        let semaphore = hosts
-            .entry(host.to_owned())
-            .or_insert_with(|| Arc::new(Semaphore::new(per_host)));
-        Entry {
-            semaphore: Arc::clone(semaphore),
-            hosts: Arc::clone(&self.hosts),
-            host: host.to_owned(),
+        if let Some(semaphore) = hosts.get(host) {
+            return semaphore.clone();
         }
+        // Unused hosts are removed before the table grows.
+        if hosts.len() == hosts.capacity() {
+            hosts.retain(|_, semaphore| semaphore.is_shared());
+        }
+        let semaphore = FairSemaphore::new(SOCKETS_PER_HOST_MAX);
+        hosts.insert(host.to_owned(), semaphore.clone());
+        semaphore
     }
 }
 
@@ -164,50 +103,47 @@ impl Sockets {
 mod tests {
     use super::*;
 
-    fn few(all: usize, failing: usize, per_host: usize) -> Sockets {
-        Sockets::new(SocketSettings {
-            all,
-            failing,
-            per_host,
-            ..SocketSettings::default()
-        })
+    /// Acquires sockets until none is left.
+    async fn exhaust(
+        sockets: &Sockets,
+        host: impl Fn(usize) -> String,
+        standing: Standing,
+    ) -> Vec<Permit> {
+        let mut permits = Vec::new();
+        while let Ok(permit) = sockets.acquire(&host(permits.len()), standing).await {
+            permits.push(permit);
+        }
+        permits
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_host_has_few_and_others_go_on() {
-        let sockets = few(3, 3, 2);
-        let first = sockets.acquire("a", Standing::Healthy).await.unwrap();
-        let _second = sockets.acquire("a", Standing::Healthy).await.unwrap();
-        let third = sockets.acquire("a", Standing::Healthy).await;
-        assert_eq!(third.unwrap_err(), NoSocket);
-        let other = sockets.acquire("b", Standing::Healthy).await.unwrap();
-        let full = sockets.acquire("c", Standing::Healthy).await;
-        assert_eq!(full.unwrap_err(), NoSocket);
-        assert_eq!(sockets.in_use(), 3);
-        drop(other);
-        drop(first);
-        sockets.acquire("a", Standing::Healthy).await.unwrap();
+    async fn an_account_leaves_half_of_each_limit_to_others() {
+        for (hosts, standing, limit) in [
+            (1, Standing::Healthy, SOCKETS_PER_HOST_MAX),
+            (usize::MAX, Standing::Failing, SOCKETS_FAILING_MAX),
+            (usize::MAX, Standing::Healthy, SOCKETS_MAX),
+        ] {
+            let (sockets, host) = (Sockets::default(), |index: usize| {
+                (index % hosts).to_string()
+            });
+            let first = exhaust(&sockets, host, standing).await;
+            let second =
+                on_behalf_of(AccountId::default(), exhaust(&sockets, host, standing)).await;
+            assert_eq!([first.len(), second.len()], [limit / 2, limit / 4]);
+            let healthy = sockets.acquire("other", Standing::Healthy).await;
+            assert_eq!(healthy.is_ok(), limit < SOCKETS_MAX);
+        }
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn those_that_fail_leave_sockets_to_the_others() {
-        let sockets = few(4, 1, 4);
-        let _failing = sockets.acquire("dead", Standing::Failing).await.unwrap();
-        let more = sockets.acquire("dead too", Standing::Failing).await;
-        assert_eq!(more.unwrap_err(), NoSocket);
-        sockets.acquire("alive", Standing::Healthy).await.unwrap();
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn hosts_are_forgotten_when_nobody_uses_them() {
-        let sockets = few(1, 1, 1);
-        let held = sockets.acquire("a", Standing::Healthy).await.unwrap();
-        assert!(sockets.acquire("a", Standing::Healthy).await.is_err());
-        assert!(sockets.acquire("b", Standing::Healthy).await.is_err());
-        assert_eq!(sockets.hosts.lock().unwrap().len(), 1);
-        drop(held);
-        assert_eq!(sockets.hosts.lock().unwrap().len(), 0);
-        assert_eq!(sockets.in_use(), 0);
-        sockets.acquire("b", Standing::Healthy).await.unwrap();
+    #[tokio::test]
+    async fn unused_hosts_are_removed() {
+        let sockets = Sockets::default();
+        for host in 0..1_000 {
+            sockets
+                .acquire(&host.to_string(), Standing::Healthy)
+                .await
+                .unwrap();
+        }
+        assert!(sockets.hosts.lock().unwrap().len() < 10);
     }
 }

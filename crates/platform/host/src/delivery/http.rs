@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use http::HeaderValue;
+use levada_outbound::on_behalf_of;
 
 use super::error::{DeliveryError, DeliveryResult, ErrorKind};
 use super::record::Record;
@@ -33,7 +34,8 @@ impl Target for HttpTarget {
             {
                 request.headers.insert("x-amzn-trace-id", trace);
             }
-            let report = request.send(&write.host.outbound.client, record.body).await;
+            let send = request.send(&write.host.outbound.client, record.body);
+            let report = on_behalf_of(write.route.account, send).await;
             DeliveryError::from_report(&report).map_or(Ok(None), Err)
         })
     }

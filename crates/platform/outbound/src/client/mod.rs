@@ -9,6 +9,9 @@ mod connect;
 mod endpoint;
 mod pool;
 
+use std::num::IntErrorKind;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -32,7 +35,10 @@ pub use self::endpoint::{BadUrl, Endpoint};
 use self::pool::{Key, Pool};
 use crate::guard::{Guard, Origin};
 use crate::handover;
-use crate::limits::{ANSWER_BYTES_MAX, ATTEMPT_TIME_MAX, CROSSING_TIME_MAX, RETRY_AFTER_MAX};
+use crate::limits::{
+    ANSWER_BYTES_MAX, ATTEMPT_TIME_MAX, CROSSING_TIME_MAX, RETRY_AFTER_MAX,
+    UPLOAD_BYTES_PER_SEC_MIN,
+};
 use crate::report::Report;
 use crate::sockets::{NoSocket, Sockets, Standing};
 
@@ -112,18 +118,20 @@ impl Answer {
         Report::never(status, self.text())
     }
 
-    /// How long the endpoint asks not to be called (RFC 9110, section 10.2.3): with 429 and 503, and at most
-    /// [`RETRY_AFTER_MAX`].
-    fn retry_after(&self) -> Option<Duration> {
-        if !matches!(
-            self.status,
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
-        ) {
-            return None;
-        }
+    /// Whether `Retry-After` is negative, with which an API destination asks for no further attempt.
+    pub fn has_negative_retry_after(&self) -> bool {
+        let value = self.headers.get(header::RETRY_AFTER);
+        value
+            .and_then(|value| value.to_str().ok()?.trim().parse().ok())
+            .is_some_and(|secs: f64| secs < 0.0)
+    }
+
+    /// How long the endpoint asks not to be called (RFC 9110, section 10.2.3), at most [`RETRY_AFTER_MAX`].
+    pub fn retry_after(&self) -> Option<Duration> {
         let value = self.headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
-        let wait = match value.parse() {
+        let wait = match value.parse::<u64>() {
             Ok(secs) => Duration::from_secs(secs),
+            Err(error) if *error.kind() == IntErrorKind::PosOverflow => RETRY_AFTER_MAX,
             Err(_) => {
                 let until = httpdate::parse_http_date(value).ok()?;
                 until.duration_since(self.received_at).unwrap_or_default()
@@ -308,35 +316,61 @@ impl Client {
         limit: Duration,
         answer_bytes_max: usize,
     ) -> Result<Answer, CallError> {
-        let host = call.endpoint.host();
-        let _permit = self.0.sockets.acquire(host, call.standing).await?;
-        match tokio::time::timeout(limit, self.exchange(&call, answer_bytes_max)).await {
-            Ok(answer) => answer,
-            Err(_) => Err(CallError::TimedOut {
-                host: host.to_owned(),
-                limit_secs: limit.as_secs_f32(),
-            }),
+        let _permit = self
+            .0
+            .sockets
+            .acquire(call.endpoint.host(), call.standing)
+            .await?;
+        let download = Download::new(answer_bytes_max);
+        let answer = tokio::time::timeout(limit, self.exchange(&call, &download)).await;
+        answer.map_err(|_| timed_out(&call, limit))?
+    }
+
+    /// Sends a request over a link that may be slow. The timeout grows with the request's size, and restarts while the
+    /// response arrives, so the endpoint must be the operator's. The caller limits the number of sockets.
+    #[boxed]
+    pub async fn transfer<'a>(
+        &'a self,
+        call: Call<'a>,
+        answer_bytes_max: usize,
+    ) -> Result<Answer, CallError> {
+        let upload = Duration::from_secs((call.body.len() / UPLOAD_BYTES_PER_SEC_MIN) as u64);
+        let (limit, download) = (
+            self.0.attempt_time + upload,
+            Download::new(answer_bytes_max),
+        );
+        let mut exchange = std::pin::pin!(self.exchange(&call, &download));
+        loop {
+            match tokio::time::timeout(limit, &mut exchange).await {
+                Ok(answer) => return answer,
+                Err(_) if download.has_progressed.swap(false, Relaxed) => {}
+                Err(_) => return Err(timed_out(&call, limit)),
+            }
         }
     }
 
-    async fn exchange(&self, call: &Call<'_>, bytes_max: usize) -> Result<Answer, CallError> {
+    async fn exchange(&self, call: &Call<'_>, download: &Download) -> Result<Answer, CallError> {
         if let Some(transport) = &self.1 {
             return transport.send(call).await;
         }
         match call.version {
-            Version::Http1 => self.exchange_http1(call, bytes_max).await,
-            Version::Http2 => self.exchange_http2(call, bytes_max).await,
+            Version::Http1 => self.exchange_http1(call, download).await,
+            Version::Http2 => self.exchange_http2(call, download).await,
         }
     }
 
-    async fn exchange_http1(&self, call: &Call<'_>, bytes_max: usize) -> Result<Answer, CallError> {
+    async fn exchange_http1(
+        &self,
+        call: &Call<'_>,
+        download: &Download,
+    ) -> Result<Answer, CallError> {
         let key = Key::of(call);
         if let Some(mut kept) = self.0.pool.take(&key)
             && kept.sender.ready().await.is_ok()
         {
             let begun = Instant::now();
             match sent(kept.sender.try_send_request(request(call)?)).await {
-                Ok(answer) => return self.read_http1(call, key, kept, (answer, bytes_max)).await,
+                Ok(answer) => return self.read_http1(call, key, kept, (answer, download)).await,
                 Err(error) if !has_crossed(&error, begun) => {
                     return Err(broken(call, error.into_error()));
                 }
@@ -346,7 +380,7 @@ impl Client {
         let mut open = self.0.connector.http1(call, &self.0.guard).await?;
         let answer = sent(open.sender.try_send_request(request(call)?)).await;
         let answer = answer.map_err(|error| broken(call, error.into_error()))?;
-        self.read_http1(call, key, open, (answer, bytes_max)).await
+        self.read_http1(call, key, open, (answer, download)).await
     }
 
     async fn read_http1(
@@ -354,9 +388,9 @@ impl Client {
         call: &Call<'_>,
         key: Key,
         open: pool::Http1Connection,
-        (answer, bytes_max): (Response<Incoming>, usize),
+        (answer, download): (Response<Incoming>, &Download),
     ) -> Result<Answer, CallError> {
-        let (answer, is_whole) = read(call, answer, bytes_max, self.now()).await?;
+        let (answer, is_whole) = read(call, answer, download, self.now()).await?;
         // A connection whose answer was not read to the end can't be used again.
         if is_whole {
             self.0.pool.put(key, open);
@@ -364,7 +398,11 @@ impl Client {
         Ok(answer)
     }
 
-    async fn exchange_http2(&self, call: &Call<'_>, bytes_max: usize) -> Result<Answer, CallError> {
+    async fn exchange_http2(
+        &self,
+        call: &Call<'_>,
+        download: &Download,
+    ) -> Result<Answer, CallError> {
         let key = Key::of(call);
         if let Some(shared) = self.0.pool.shared(&key) {
             // If no answer comes, for whatever reason, the next request uses another connection.
@@ -374,7 +412,7 @@ impl Client {
                 let begun = Instant::now();
                 match sent(sender.try_send_request(request(call)?)).await {
                     Ok(answer) => {
-                        let (answer, _) = read(call, answer, bytes_max, self.now()).await?;
+                        let (answer, _) = read(call, answer, download, self.now()).await?;
                         unproven.keep();
                         return Ok(answer);
                     }
@@ -391,9 +429,32 @@ impl Client {
         let mut sender = opened.sender.clone();
         let answer = sent(sender.try_send_request(request(call)?)).await;
         let answer = answer.map_err(|error| broken(call, error.into_error()))?;
-        let (answer, _) = read(call, answer, bytes_max, self.now()).await?;
+        let (answer, _) = read(call, answer, download, self.now()).await?;
         unproven.keep();
         Ok(answer)
+    }
+}
+
+/// The reading of a response body.
+struct Download {
+    bytes_max: usize,
+    /// Set whenever bytes arrive.
+    has_progressed: AtomicBool,
+}
+
+impl Download {
+    const fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            has_progressed: AtomicBool::new(false),
+        }
+    }
+}
+
+fn timed_out(call: &Call<'_>, limit: Duration) -> CallError {
+    CallError::TimedOut {
+        host: call.endpoint.host().to_owned(),
+        limit_secs: limit.as_secs_f32(),
     }
 }
 
@@ -450,7 +511,7 @@ fn request(call: &Call<'_>) -> Result<Request<Full<Bytes>>, http::Error> {
 async fn read(
     call: &Call<'_>,
     answer: Response<Incoming>,
-    bytes_max: usize,
+    download: &Download,
     received_at: SystemTime,
 ) -> Result<(Answer, bool), CallError> {
     let (parts, mut body) = answer.into_parts();
@@ -461,7 +522,8 @@ async fn read(
         let Some(data) = frame.data_ref() else {
             continue;
         };
-        let room = bytes_max - read.len();
+        download.has_progressed.store(true, Relaxed);
+        let room = download.bytes_max - read.len();
         read.extend_from_slice(&data[..data.len().min(room)]);
         if data.len() > room {
             is_whole = false;

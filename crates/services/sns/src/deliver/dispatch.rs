@@ -162,11 +162,12 @@ impl Transport for Dispatcher {
         let report = if lacks_function && message.row.attribute("RedrivePolicy").is_some() {
             Report::never(None, NO_FUNCTION_HERE)
         } else {
-            self.exit
+            let attempt = self
+                .exit
                 .attempt(&outbound, endpoint.as_ref(), standing, || {
                     message.entry_info()
-                })
-                .await
+                });
+            levada_outbound::on_behalf_of(route.account, attempt).await
         };
         if lacks_function {
             let error = ErrorKind::NotFound.error(NO_FUNCTION_HERE);

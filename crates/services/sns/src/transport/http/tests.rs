@@ -142,7 +142,8 @@ async fn retry_after_is_told_within_its_bound() {
         (503, "999999", Some(RETRY_AFTER_MAX)),
         (503, "Fri,%2031%20Dec%201999%2023:59:59%20GMT", secs(0)),
         (429, "soon", None),
-        (500, "7", None),
+        (500, "7", secs(7)),
+        (500, "-1", None),
         (200, "7", None),
     ] {
         let report = send(&client, server.url(&format!("/{status}/{after}"))).await;

@@ -106,7 +106,7 @@ def test_wrong_credentials_are_reported_without_the_secret(pair):
     edge, central = pair
     source, pipes = edge.queue(), edge.aws("pipes")
     pipe = create_pipe(pipes, source.arn, remote_arn("wrong", central.queue().arn))
-    steps = edge.steps(source.send(), "failed")
+    steps = edge.steps(source.send(), "denied")
     reason = pipes.describe_pipe(Name=pipe)["StateReason"]
     assert "Signature" in reason and size(source) == 1
     assert "wrong-secret" not in str([reason, steps, edge.nodes[0].log_text()])

@@ -22,6 +22,7 @@ use crate::options::Options;
 use crate::ports::Ports;
 use crate::quotas::Quotas;
 use crate::random;
+use crate::remote::Links;
 use crate::service::{Context, Pending, Response, Service};
 use crate::trace::Tracer;
 use crate::web::memory::{Memory, Room, memory};
@@ -98,6 +99,8 @@ pub struct Host {
     pub deliveries: Status,
     /// The memory that routes may hold.
     pub memory: RouteMemory,
+    /// The flow control of requests to remote endpoints.
+    pub(crate) links: Links,
     /// The history of traced messages.
     pub tracer: Tracer,
     /// Memory budgets and the shutdown signal.
@@ -137,6 +140,7 @@ impl Host {
             quotas: Quotas::new(&broker),
             deliveries: Status::new(&broker),
             memory: RouteMemory::default(),
+            links: Links::default(),
             expressions: Expressions::new(),
             ports,
             outbound,

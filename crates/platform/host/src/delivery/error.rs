@@ -78,18 +78,58 @@ impl ErrorKind {
     }
 
     fn of(error: &AwsError) -> Self {
-        let has = |parts: &[&str]| parts.iter().any(|part| error.query_code.contains(part));
-        match error.status {
-            _ if QuotaExceeded::is_cause_of(error) => Self::QuotaExceeded,
-            500.. => Self::Unavailable,
-            _ if has(&["Throttl", "ThroughputExceeded"]) => Self::Throttled,
-            _ if has(&["AccessDenied", "Authorization", "KMS", "Kms"]) => Self::Denied,
-            _ if has(&["NotFound", "NonExistent", "NoSuch"]) => Self::NotFound,
-            _ if has(&["Invalid", "Validation", "Missing"]) => Self::Invalid,
-            _ => Self::Failed,
+        if QuotaExceeded::is_cause_of(error) {
+            return Self::QuotaExceeded;
         }
+        Self::of_response(error.status, error.query_code).unwrap_or(Self::Failed)
+    }
+
+    /// Classifies an error of an AWS API, if its status or its code is known.
+    pub(crate) fn of_response(status: u16, code: &str) -> Option<Self> {
+        let code = code
+            .trim_start_matches("AWS.SimpleQueueService.")
+            .trim_end_matches("Exception");
+        let known = CODES
+            .iter()
+            .find(|(_, codes)| codes.split_whitespace().any(|known| known == code));
+        Some(match (status, known) {
+            (500.., _) => Self::Unavailable,
+            (_, Some((kind, _))) => *kind,
+            // Each service has its own names for the errors of a key.
+            _ if code.starts_with("KMS") || code.starts_with("Kms") => Self::Denied,
+            (401 | 403 | 407, _) => Self::Denied,
+            (404 | 410, _) => Self::NotFound,
+            (413, _) => Self::Invalid,
+            (429, _) => Self::Throttled,
+            _ => return None,
+        })
     }
 }
+
+/// AWS's error codes, without the suffix `Exception`. The entries of a batch have no status, so they need their code here.
+const CODES: [(ErrorKind, &str); 4] = [
+    (
+        ErrorKind::Throttled,
+        "KMS.Throttling KMSThrottling KmsThrottled OverLimit ProvisionedThroughputExceeded RequestLimitExceeded
+        RequestThrottled SlowDown Throttled Throttling TooManyRequests",
+    ),
+    (
+        ErrorKind::Denied,
+        "AccessDenied AuthorizationError AuthorizationHeaderMalformed ExpiredToken IncompleteSignature InvalidAccessKeyId
+        InvalidClientTokenId InvalidKMSResource InvalidSecurity InvalidSignature InvalidToken MissingAuthenticationToken
+        NotAuthorized OptInRequired RequestExpired RequestTimeTooSkewed SignatureDoesNotMatch UnrecognizedClient",
+    ),
+    (
+        ErrorKind::NotFound,
+        "InvalidAddress NoSuchBucket NonExistentQueue NotFound QueueDoesNotExist ResourceNotFound",
+    ),
+    (
+        ErrorKind::Invalid,
+        "BatchRequestTooLong EmptyValue EntityTooLarge InvalidArgument InvalidAttributeName InvalidAttributeValue InvalidInput
+        InvalidMessageContents InvalidParameter InvalidParameterCombination InvalidParameterValue InvalidRequestContent
+        MissingParameter MissingRequiredParameter ParameterValueInvalid RequestEntityTooLarge Validation ValidationError",
+    ),
+];
 
 /// A failed delivery of one record.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -155,10 +195,16 @@ impl DeliveryError {
             (Verdict::Never, _) => ErrorKind::Failed,
             _ => ErrorKind::Unavailable,
         };
-        Some(Self {
-            report: Some(Box::new(report.clone())),
-            ..kind.error(&report.detail)
-        })
+        Some(kind.error(&report.detail).with_report(report.clone()))
+    }
+
+    /// Adds the response of an endpoint outside the cluster.
+    #[must_use]
+    pub fn with_report(self, report: Report) -> Self {
+        Self {
+            report: Some(Box::new(report)),
+            ..self
+        }
     }
 }
 

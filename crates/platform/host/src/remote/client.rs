@@ -1,10 +1,10 @@
 //! Signs and sends requests to a remote endpoint, and classifies its errors.
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use levada_client::sign::{self, Signable};
 use levada_client::xml::Element;
-use levada_outbound::{Call, Origin, Version};
+use levada_outbound::{Call, CallError, Origin, Version, on_behalf_of};
 use levada_wire::protocol::tree;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -14,37 +14,56 @@ use crate::delivery::{DeliveryError, ErrorKind};
 
 /// Ten messages of 1 MiB, with escapes.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
-/// Prefixes of the codes that reject a record. Any other error concerns the link, the credentials or the resource.
-const REJECTION_CODES: [&str; 7] = [
-    "BatchRequestTooLong",
-    "InvalidArgument",
-    "InvalidMessageContents",
-    "InvalidParameter",
-    "MissingParameter",
-    "ParameterValueInvalid",
-    "Validation",
+/// Codes that blame the sender, but concern the endpoint or the resource instead of a record.
+const OUTAGE_CODES: [&str; 8] = [
+    "InvalidAction",
+    "InvalidState",
+    "LimitExceeded",
+    "MissingAction",
+    "NoSuchVersion",
+    "RequestTimeout",
+    "ResourceInUse",
+    "UnknownOperation",
 ];
+
+/// What a request transfers, which decides the limits that apply to it.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Traffic {
+    Send,
+    /// Its [slot](super::ReceiveSlot) limits it, so that polls use none of the sockets of deliveries.
+    Receive,
+    /// Deletes and lease renewals wait for no window.
+    Control,
+}
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct ErrorBody {
     #[serde(rename = "__type")]
     code: Option<String>,
+    #[serde(alias = "Message")]
     message: Option<String>,
 }
 
 impl Resource<'_> {
-    /// An error that the endpoint reported for a request or for an entry of a batch.
-    pub(super) fn error(&self, code: &str, message: &str) -> DeliveryError {
-        let code = code.rsplit(['#', '.']).next().unwrap_or_default();
-        let kind = if REJECTION_CODES
-            .iter()
-            .any(|prefix| code.starts_with(prefix))
-        {
-            ErrorKind::Invalid
+    /// An error that the endpoint reported for a request or for an entry of a batch. An unknown error counts against the
+    /// record only if the endpoint blames the sender.
+    pub(super) fn error(
+        &self,
+        status: u16,
+        is_sender_fault: bool,
+        code: &str,
+        message: &str,
+    ) -> DeliveryError {
+        let code = code.rsplit('#').next().unwrap_or_default();
+        let is_rejection =
+            is_sender_fault && !OUTAGE_CODES.contains(&code.trim_end_matches("Exception"));
+        let kind = ErrorKind::of_response(status, code).unwrap_or(if is_rejection {
+            ErrorKind::Failed
         } else {
             ErrorKind::Unavailable
-        };
+        });
+        let code = code.trim_start_matches("AWS.SimpleQueueService.");
         // After its first line, a signature error repeats the request.
         kind.error(format!(
             "The remote endpoint {} returned {code:.100}: {:.300}",
@@ -55,12 +74,13 @@ impl Resource<'_> {
     }
 
     pub(super) fn unexpected_response(&self) -> DeliveryError {
-        self.error("an unexpected response", "check its URL.")
+        self.error(200, false, "an unexpected response", "check its URL.")
     }
 
     /// Calls an action of SQS or Kinesis.
     pub(super) async fn call<T: DeserializeOwned>(
         &self,
+        traffic: Traffic,
         action: &str,
         input: impl Serialize,
     ) -> Result<T, DeliveryError> {
@@ -71,6 +91,7 @@ impl Resource<'_> {
         let body = serde_json::to_vec(&input).unwrap_or_default();
         let response = self
             .post(
+                traffic,
                 &[
                     ("content-type", content_type),
                     ("x-amz-target", &format!("{prefix}.{action}")),
@@ -83,14 +104,30 @@ impl Resource<'_> {
 
     pub(super) async fn post(
         &self,
+        traffic: Traffic,
         signed: &[(&'static str, &str)],
         body: Bytes,
     ) -> Result<Bytes, DeliveryError> {
         let failed = |error: &dyn std::fmt::Display| {
-            ErrorKind::Unavailable.error(format!(
-                "Failed to reach the remote endpoint {}: {error}",
-                self.remote.name
-            ))
+            ErrorKind::Unavailable
+                .error(format!(
+                    "Failed to reach the remote endpoint {}: {error}",
+                    self.remote.name
+                ))
+                .at_remote()
+        };
+        let client = &self.host.outbound.client;
+        let _socket = if traffic == Traffic::Receive {
+            None
+        } else {
+            let socket = client
+                .sockets()
+                .acquire(self.endpoint.host(), self.standing);
+            Some(
+                on_behalf_of(self.account, socket)
+                    .await
+                    .map_err(|error| failed(&error))?,
+            )
         };
         let request = Signable {
             method: "POST",
@@ -126,11 +163,20 @@ impl Resource<'_> {
             headers,
             body,
         };
-        let client = &self.host.outbound.client;
         let response = client
-            .call_within(call, client.attempt_time(), RESPONSE_BYTES_MAX)
+            .transfer(call, RESPONSE_BYTES_MAX)
             .await
-            .map_err(|error| failed(&error))?;
+            .map_err(|error| {
+                match (&error, traffic) {
+                    (CallError::TimedOut { .. }, Traffic::Send) => {
+                        self.link.timeout.send_replace(Some(failed(&error)));
+                        self.link.sends.collapse();
+                    }
+                    (CallError::TimedOut { .. }, Traffic::Receive) => self.link.receives.collapse(),
+                    _ => {}
+                }
+                failed(&error)
+            })?;
         if response.status.is_success() {
             return Ok(response.body);
         }
@@ -142,9 +188,13 @@ impl Resource<'_> {
                     message: xml.text("Message"),
                 }
             });
-        Err(self.error(
+        // A 400 without a code comes from a proxy, or from a server that is not the API.
+        let error = self.error(
+            response.status.as_u16(),
+            response.status == StatusCode::BAD_REQUEST && code.is_some(),
             &code.unwrap_or_else(|| response.status.to_string()),
             &message.unwrap_or_default(),
-        ))
+        );
+        Err(error.with_report(response.report().with_wait(response.retry_after())))
     }
 }

@@ -3,14 +3,20 @@
 //! The partition of an ARN names the endpoint: `arn:aws-remote-central:sqs:us-east-1:111122223333:orders`.
 
 mod client;
+mod link;
 mod queue;
 mod send;
+
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
 pub use levada_client::Credentials;
 use levada_outbound::{Endpoint, Standing};
+use levada_types::AccountId;
 
-pub use self::queue::{Attribute, Message};
+use self::link::Link;
+pub(crate) use self::link::Links;
+pub use self::queue::{Attribute, Message, ReceiveSlot};
 use crate::auth::resource::{self, Arn};
 use crate::delivery::{
     DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
@@ -36,6 +42,9 @@ pub struct Resource<'a> {
     /// The IAM action that writes to it.
     action: &'static str,
     standing: Standing,
+    /// The account of the route.
+    account: AccountId,
+    link: Arc<Link>,
 }
 
 impl<'a> Resource<'a> {
@@ -76,10 +85,13 @@ impl<'a> Resource<'a> {
             .iter()
             .find(|remote| remote.name == name && remote.accounts.contains(&route.account));
         let remote = remote.ok_or_else(|| ErrorKind::Denied.error(format!("The remote endpoint {name} is not configured for account {}. The operator must list both in [[remotes]] on every node.", route.account)))?;
+        let endpoint = remote
+            .endpoint(arn.service, arn.region.as_str())
+            .map_err(|_| unsupported())?;
         Ok(Self {
-            endpoint: remote
-                .endpoint(arn.service, arn.region.as_str())
-                .map_err(|_| unsupported())?,
+            link: host.links.get(&endpoint.authority()),
+            endpoint,
+            account: route.account,
             standing: host.deliveries.standing(route),
             host,
             remote,

@@ -4,18 +4,25 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use bytes::Bytes;
 use futures::future::join_all;
 use levada_client::xml::Element;
+use levada_types::limits::{MESSAGE_BYTES_MAX, RECORDS_BYTES_MAX};
 use levada_wire::message::MessageAttributeValue;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::Resource;
+use super::client::Traffic;
 use crate::delivery::{DeliveryError, DeliveryResult, ErrorKind, Record};
 
 /// The smallest limits of the three batch actions. A larger record is sent alone.
 const BATCH_RECORDS_MAX: usize = 10;
 const BATCH_BYTES_MAX: usize = 256 * 1024;
+/// Estimated bytes of a request's headers, and of an entry or an attribute besides its data.
+const REQUEST_OVERHEAD: usize = 800;
+const ENTRY_OVERHEAD: usize = 100;
 
 /// The result of a request, and that of each entry.
 type BatchResult = Result<Vec<DeliveryResult>, DeliveryError>;
@@ -55,6 +62,15 @@ impl<'a> MessageEntry<'a> {
     }
 }
 
+/// The estimated size of a record in a request.
+fn size(record: &Record) -> usize {
+    let attributes = record.attributes.iter().map(|(name, value)| {
+        let text = value.string_value.as_ref().map_or(0, String::len);
+        ENTRY_OVERHEAD + name.len() + text + value.binary_value.as_ref().map_or(0, Bytes::len)
+    });
+    ENTRY_OVERHEAD + record.body.len() + attributes.sum::<usize>()
+}
+
 fn attribute_members(attribute: &MessageAttributeValue) -> BTreeMap<&'static str, String> {
     let value = match &attribute.binary_value {
         Some(bytes) => ("BinaryValue", BASE64_STANDARD.encode(bytes)),
@@ -80,6 +96,7 @@ struct BatchResponse {
 struct EntryResponse {
     id: String,
     sequence_number: Option<String>,
+    sender_fault: bool,
     #[serde(alias = "ErrorCode")]
     code: String,
     #[serde(alias = "ErrorMessage")]
@@ -89,23 +106,37 @@ struct EntryResponse {
 impl Resource<'_> {
     /// Returns a result for each record. They can arrive in any order.
     pub(crate) async fn send(&self, records: &[Record]) -> Vec<DeliveryResult> {
-        let largest = records
-            .iter()
-            .map(|record| record.body.len())
-            .fold(1, usize::max);
-        let batches = records.chunks((BATCH_BYTES_MAX / largest).clamp(1, BATCH_RECORDS_MAX));
-        join_all(batches.map(|batch| self.send_batch(batch)))
-            .await
-            .concat()
+        let bytes_max = self.link.sends.request_size().min(BATCH_BYTES_MAX);
+        let (mut count, mut bytes) = (0, 0);
+        let batches = Vec::from_iter(records.chunk_by(|last, next| {
+            (count, bytes) = (count + 1, bytes + size(last));
+            let fits = count < BATCH_RECORDS_MAX && bytes + size(next) <= bytes_max;
+            if !fits {
+                (count, bytes) = (0, 0);
+            }
+            fits
+        }));
+        let was_cut = batches.len() > records.len().div_ceil(BATCH_RECORDS_MAX)
+            && bytes_max < BATCH_BYTES_MAX;
+        join_all(
+            batches
+                .into_iter()
+                .map(|batch| self.send_batch(batch, was_cut)),
+        )
+        .await
+        .concat()
     }
 
-    async fn send_batch(&self, records: &[Record]) -> Vec<DeliveryResult> {
-        match self.request(records).await {
+    async fn send_batch(&self, records: &[Record], was_cut: bool) -> Vec<DeliveryResult> {
+        match self.request_in_window(records, was_cut).await {
             Ok(results) => results,
             // One record can make the endpoint reject the whole request.
-            Err(error) if error.kind == ErrorKind::Invalid && records.len() > 1 => {
-                let results = join_all(records.chunks(1).map(|record| self.request(record))).await;
-                results
+            Err(error) if !error.is_outage() && records.len() > 1 => {
+                let singles = records
+                    .chunks(1)
+                    .map(|record| self.request_in_window(record, false));
+                join_all(singles)
+                    .await
                     .into_iter()
                     .map(|result| result?.remove(0))
                     .collect()
@@ -114,11 +145,47 @@ impl Resource<'_> {
         }
     }
 
+    /// Waits for room on the link before it encodes the request.
+    async fn request_in_window(&self, records: &[Record], was_cut: bool) -> BatchResult {
+        let bytes_max = if self.arn.service == "kinesis" {
+            RECORDS_BYTES_MAX
+        } else {
+            MESSAGE_BYTES_MAX
+        };
+        // A server may close the connection during such a request, which looks like an outage.
+        if records.iter().any(|record| record.body.len() > bytes_max) {
+            return Err(
+                ErrorKind::Invalid.error(format!("The record is larger than {bytes_max} bytes."))
+            );
+        }
+        let (window, mut timeout) = (&self.link.sends, self.link.timeout.subscribe());
+        let bytes = REQUEST_OVERHEAD + records.iter().map(size).sum::<usize>();
+        let stopped = || {
+            ErrorKind::Unavailable
+                .error("The node is shutting down.")
+                .at_remote()
+        };
+        let _permit = tokio::select! {
+            biased;
+            _ = timeout.changed() => return Err(self.link.timeout.borrow().clone().unwrap_or_else(stopped)),
+            permit = window.permits.acquire(Some(self.account), bytes) => permit,
+            () = self.host.broker().shutdown().begun() => return Err(stopped()),
+        };
+        let start = Instant::now();
+        let results = self.request(records).await?;
+        window.adapt(bytes, start.elapsed(), was_cut);
+        Ok(results)
+    }
+
     async fn request(&self, records: &[Record]) -> BatchResult {
         match self.arn.service {
             "sqs" => {
-                self.call_queue_batch("SendMessageBatch", &MessageEntry::all(records)?)
-                    .await
+                self.call_queue_batch(
+                    Traffic::Send,
+                    "SendMessageBatch",
+                    &MessageEntry::all(records)?,
+                )
+                .await
             }
             "sns" => self.publish(&MessageEntry::all(records)?).await,
             _ => self.put_records(records).await,
@@ -128,11 +195,13 @@ impl Resource<'_> {
     /// The ID of each entry must be its index.
     pub(super) async fn call_queue_batch(
         &self,
+        traffic: Traffic,
         action: &str,
         entries: &[impl Serialize + Sync],
     ) -> BatchResult {
         let response = self
             .call(
+                traffic,
                 action,
                 json!({"QueueUrl": self.queue_url(), "Entries": entries}),
             )
@@ -140,9 +209,13 @@ impl Resource<'_> {
         Ok(self.results(&response, entries.len()))
     }
 
+    fn entry_error(&self, entry: &EntryResponse) -> DeliveryError {
+        self.error(200, entry.sender_fault, &entry.code, &entry.message)
+    }
+
     fn results(&self, response: &BatchResponse, count: usize) -> Vec<DeliveryResult> {
         let result = |id: String| match response.failed.iter().find(|entry| entry.id == id) {
-            Some(entry) => Err(self.error(&entry.code, &entry.message)),
+            Some(entry) => Err(self.entry_error(entry)),
             None if response.successful.iter().any(|entry| entry.id == id) => Ok(None),
             None => Err(self.unexpected_response()),
         };
@@ -152,6 +225,7 @@ impl Resource<'_> {
     async fn publish(&self, entries: &[MessageEntry<'_>]) -> BatchResult {
         let body = self
             .post(
+                Traffic::Send,
                 &[("content-type", "application/x-www-form-urlencoded")],
                 publish_form(&self.native_arn(), entries).into(),
             )
@@ -171,6 +245,7 @@ impl Resource<'_> {
                         code,
                         message,
                         sequence_number: None,
+                        sender_fault: member.text("SenderFault").as_deref() == Some("true"),
                     }
                 })
                 .collect()
@@ -189,6 +264,7 @@ impl Resource<'_> {
         let entries: Vec<_> = records.iter().map(|record| json!({"Data": BASE64_STANDARD.encode(&record.body), "PartitionKey": record.key})).collect();
         let response: BatchResponse = self
             .call(
+                Traffic::Send,
                 "PutRecords",
                 json!({"StreamARN": self.native_arn(), "Records": entries}),
             )
@@ -199,8 +275,9 @@ impl Resource<'_> {
         let result = |entry: EntryResponse| {
             entry
                 .sequence_number
+                .as_ref()
                 .map(|_| None)
-                .ok_or_else(|| self.error(&entry.code, &entry.message))
+                .ok_or_else(|| self.entry_error(&entry))
         };
         Ok(response.records.into_iter().map(result).collect())
     }

@@ -3,6 +3,7 @@
 import base64
 import itertools
 import json
+import urllib.parse
 
 import pytest
 from support.aws import eventually, refused
@@ -62,6 +63,31 @@ def test_an_oauth_token_is_reused_until_it_is_rejected(events, server):
         assert (request.form, request.headers["Authorization"]) == ({"grant_type": "client_credentials"}, BASIC)
 
 
+@pytest.mark.parametrize("decode", [urllib.parse.unquote_plus, str])
+def test_a_token_endpoint_gets_the_secret_whether_or_not_it_decodes(events, server, decode):
+    def issue(request):
+        credentials = decode(base64.b64decode(request.headers["Authorization"].split()[1]).decode())
+        return (200, '{"access_token": "1"}', {}) if (credentials, request.path) == ("user:a+%41", "/?grant_type=client_credentials") else 401
+
+    with HttpEndpoint(issue) as issuer:
+        oauth = {"AuthorizationEndpoint": issuer.url, "HttpMethod": "GET", "ClientParameters": {"ClientID": "user", "ClientSecret": "a+%41"}}
+        rule(events, api_destination(events, server.url, "OAUTH_CLIENT_CREDENTIALS", {"OAuthParameters": oauth})).put({})
+        assert server.next().headers["Authorization"] == "Bearer 1"
+
+
+def test_retry_after_applies_to_any_retryable_status_and_to_token_endpoints(events, server):
+    server.answer = lambda request: (int(request.path[1:4]), "", {} if request.path == "/503" else {"Retry-After": "600"})
+    oauth = {"AuthorizationEndpoint": server.url + "/429", "HttpMethod": "POST", "ClientParameters": {"ClientID": "user", "ClientSecret": PASSWORD}}
+    rule(events, api_destination(events, server.url, "OAUTH_CLIENT_CREDENTIALS", {"OAuthParameters": oauth})).put({})
+    for status in (409, 500, 503):
+        rule(events, api_destination(events, f"{server.url}/{status}")).put({})
+    # The retries of the destination that asks for no delay are the clock.
+    paths = []
+    while paths.count("/503") < 3:
+        paths.append(server.next().path)
+    assert sorted(paths) == ["/409", "/429", "/500"] + ["/503"] * 3
+
+
 def test_events_wait_while_their_connection_is_deauthorized(root, events, server):
     sender = rule(events, api_destination(events, server.url, name="rotated"))
     events.deauthorize_connection(Name="rotated")
@@ -79,9 +105,9 @@ def test_the_rate_limit_uses_up_no_retries(root, events, server):
     assert {server.next().document["n"] for _ in range(10)} == set(range(10))
 
 
-@pytest.mark.parametrize("status", [302, 400])
-def test_a_redirect_or_a_client_error_is_dead_lettered(root, events, server, status):
-    dead, server.answer = root.queue(), lambda _: (status, "", {"Location": server.url + "/other"})
+@pytest.mark.parametrize("status", [302, 400, 503])
+def test_a_redirect_a_client_error_or_a_negative_retry_after_is_dead_lettered(root, events, server, status):
+    dead, server.answer = root.queue(), lambda _: (status, "", {"Location": server.url + "/other"} | ({"Retry-After": "-1"} if status == 503 else {}))
     rule(events, api_destination(events, server.url), DeadLetterConfig={"Arn": dead.arn}).put({})
     assert str(status) in messages(dead)[0]["MessageAttributes"]["ERROR_MESSAGE"]["StringValue"]
     assert server.arrived.qsize() == 1

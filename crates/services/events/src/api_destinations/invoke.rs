@@ -87,7 +87,7 @@ impl Invoker {
     ) -> Result<Answer, DeliveryError> {
         let (Write { host, route, .. }, credentials) =
             (write, &connection.settings.auth_parameters);
-        let standing = host.deliveries.standing(route);
+        let sender = (route.account, host.deliveries.standing(route));
         if let Some(basic) = &credentials.basic_auth_parameters {
             request.set_basic_auth(&basic.username, &basic.password)?;
         }
@@ -95,11 +95,11 @@ impl Invoker {
             request.set_header(key.api_key_name.trim(), &key.api_key_value)?;
         }
         if let Some(oauth) = &credentials.o_auth_parameters {
-            let token = self.tokens.get(host, connection, oauth, None).await?;
+            let token = self.tokens.get(write, connection, oauth, None).await?;
             request.set_header("authorization", &format!("Bearer {token}"))?;
             match request
                 .clone()
-                .send(&host.outbound.client, standing, body.clone())
+                .send(&host.outbound.client, sender, body.clone())
                 .await
             {
                 Err(DeliveryError {
@@ -110,11 +110,11 @@ impl Invoker {
             }
             let token = self
                 .tokens
-                .get(host, connection, oauth, Some(&token))
+                .get(write, connection, oauth, Some(&token))
                 .await?;
             request.set_header("authorization", &format!("Bearer {token}"))?;
         }
-        request.send(&host.outbound.client, standing, body).await
+        request.send(&host.outbound.client, sender, body).await
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use levada_host::Host;
-use levada_host::delivery::{DeliveryError, ErrorKind};
+use levada_host::delivery::{DeliveryError, ErrorKind, Write};
 use levada_outbound::Standing;
 use serde::Deserialize;
 
@@ -16,7 +16,7 @@ const TOKENS_MAX: usize = 1_024;
 const RESPONSE_BYTES_MAX: usize = 32 * 1024;
 /// The lifetime of a token without `expires_in`, and the longest time for which any is used.
 const LIFETIME_SECS_MAX: u64 = 3_600;
-/// How long a failure is cached, so that waiting deliveries do not each repeat it.
+/// How long a failure without `Retry-After` is cached, so that waiting deliveries do not each repeat it.
 const FAILURE_MS: u64 = 1_000;
 
 /// The last result, and when it expires.
@@ -49,20 +49,29 @@ impl Tokens {
     /// A cached token other than the `rejected` one, or else a new token.
     pub(super) async fn get(
         &self,
-        host: &Host,
+        write: Write<'_>,
         connection: &Connection,
         parameters: &Parameters,
         rejected: Option<&String>,
     ) -> Result<String, DeliveryError> {
-        let slot = self.slot(connection);
+        let (host, slot) = (write.host, self.slot(connection));
         let mut cached = slot.lock().await;
         if let Some((result, expires_ms)) = &*cached
             && host.now_ms() < *expires_ms
             && !result.as_ref().is_ok_and(|token| Some(token) == rejected)
         {
-            return result.clone();
+            let mut result = result.clone();
+            if let Err(DeliveryError {
+                report: Some(report),
+                ..
+            }) = &mut result
+            {
+                let left = Duration::from_millis(expires_ms.saturating_sub(host.now_ms()));
+                report.wait = report.wait.map(|wait| wait.min(left));
+            }
+            return result;
         }
-        let (result, lifetime_ms) = match fetch(host, parameters).await {
+        let (result, lifetime_ms) = match fetch(write, parameters).await {
             // A token is renewed after nine tenths of its lifetime.
             Ok(response) => (
                 Ok(response.access_token),
@@ -72,20 +81,27 @@ impl Tokens {
                     .min(LIFETIME_SECS_MAX)
                     * 900,
             ),
-            Err(error) => (
-                Err(ErrorKind::Failed.error(format!(
+            Err(error) => {
+                let message = format!(
                     "Failed to obtain an OAuth token for connection {}: {error}",
                     connection.settings.name
-                ))),
-                FAILURE_MS,
-            ),
+                );
+                let lifetime_ms =
+                    FAILURE_MS.max(error.retry_after().unwrap_or_default().as_millis() as u64);
+                // No error of the token endpoint rejects the record.
+                let error = DeliveryError {
+                    report: error.report,
+                    ..ErrorKind::Failed.error(message)
+                };
+                (Err(error), lifetime_ms)
+            }
         };
         *cached = Some((result.clone(), host.now_ms() + lifetime_ms));
         result
     }
 }
 
-async fn fetch(host: &Host, parameters: &Parameters) -> Result<TokenResponse, DeliveryError> {
+async fn fetch(write: Write<'_>, parameters: &Parameters) -> Result<TokenResponse, DeliveryError> {
     let (mut request, client) = (
         Request::new(
             parameters.http_method.name(),
@@ -98,18 +114,47 @@ async fn fetch(host: &Host, parameters: &Parameters) -> Result<TokenResponse, De
         .fields
         .insert("grant_type".to_owned(), "client_credentials".to_owned());
     request.add_connection_parameters(parameters.o_auth_http_parameters.clone())?;
-    // Servers reject a client that authenticates in two ways.
-    if !request.fields.contains_key("client_secret") {
-        request.set_basic_auth(&client.client_id, &client.client_secret)?;
+    if !request.has_body() {
+        let grant_type = request.fields.remove("grant_type").unwrap_or_default();
+        request.add_default_query("grant_type", &grant_type);
     }
     let body = if request.is_form() {
         form(&request.fields)
     } else {
         serde_json::to_string(&request.fields).unwrap_or_default()
     };
-    let response = request
-        .send(&host.outbound.client, Standing::Healthy, body.into())
-        .await?;
+    // Servers reject a client that authenticates in two ways.
+    let uses_basic_auth = !request.fields.contains_key("client_secret");
+    let send = |[id, secret]: [String; 2]| {
+        let (mut request, body) = (request.clone(), body.clone());
+        async move {
+            if uses_basic_auth {
+                request.set_basic_auth(&id, &secret)?;
+            }
+            let sender = (write.route.account, Standing::Healthy);
+            request
+                .send(&write.host.outbound.client, sender, body.into())
+                .await
+        }
+    };
+    // Section 2.3.1 requires form encoding, but many servers do not decode the credentials.
+    let plain = [client.client_id.clone(), client.client_secret.clone()];
+    let encoded = plain
+        .each_ref()
+        .map(|text| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes())));
+    let response = match send(encoded.clone()).await {
+        Err(DeliveryError {
+            report: Some(report),
+            ..
+        }) if uses_basic_auth
+            && encoded != plain
+            && report.wait.is_none()
+            && matches!(report.status, Some(400 | 401 | 403)) =>
+        {
+            send(plain).await?
+        }
+        result => result?,
+    };
     let token = (response.body.len() <= RESPONSE_BYTES_MAX)
         .then(|| serde_json::from_slice::<TokenResponse>(&response.body).ok())
         .flatten();

@@ -10,8 +10,9 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use levada_host::delivery::{DeliveryError, ErrorKind, HttpParameters};
 use levada_host::stacks::encode;
 use levada_outbound::{
-    Answer, Call, CallError, Client, Endpoint, Origin, Report, Standing, Version,
+    Answer, Call, CallError, Client, Endpoint, Origin, Report, Standing, Version, on_behalf_of,
 };
+use levada_types::AccountId;
 
 use crate::shapes::ConnectionHttpParameters;
 
@@ -59,6 +60,20 @@ impl Request {
 
     pub(super) fn has_body(&self) -> bool {
         !matches!(self.method, Method::GET | Method::HEAD)
+    }
+
+    /// Adds a query parameter, unless the URL or the connection has one with this name.
+    pub(super) fn add_default_query(&mut self, name: &str, value: &str) {
+        let (_, query) = self
+            .endpoint
+            .path_and_query()
+            .split_once('?')
+            .unwrap_or_default();
+        if form_urlencoded::parse(query.as_bytes()).all(|(known, _)| known != name) {
+            self.query
+                .entry(name.to_owned())
+                .or_insert_with(|| value.to_owned());
+        }
     }
 
     pub(super) fn is_form(&self) -> bool {
@@ -159,7 +174,7 @@ impl Request {
     pub(super) async fn send(
         self,
         client: &Client,
-        standing: Standing,
+        (account, standing): (AccountId, Standing),
         body: Bytes,
     ) -> Result<Answer, DeliveryError> {
         let mut path = self.endpoint.path_and_query().to_owned();
@@ -177,35 +192,35 @@ impl Request {
             method: self.method,
             headers: self.headers,
         };
-        let report = match client
-            .call_within(call, TIMEOUT, RESPONSE_BYTES_MAX + 1)
-            .await
-        {
+        let call = client.call_within(call, TIMEOUT, RESPONSE_BYTES_MAX + 1);
+        let (report, is_final) = match on_behalf_of(account, call).await {
             Ok(response) if response.status.is_success() => return Ok(response),
-            Ok(response) => Report {
-                detail: format!(
-                    "{} responded with status {}.",
-                    self.endpoint.host(),
-                    response.status
-                ),
-                ..response.report()
-            },
+            Ok(response) => (
+                Report {
+                    wait: response.retry_after(),
+                    detail: format!(
+                        "{} responded with status {}.",
+                        self.endpoint.host(),
+                        response.status
+                    ),
+                    ..response.report()
+                },
+                response.has_negative_retry_after(),
+            ),
             Err(error @ CallError::NoSocket(_)) => {
                 return Err(ErrorKind::Throttled.error(error.to_string()));
             }
-            Err(error) => error.into(),
+            Err(error) => (error.into(), false),
         };
         let kind = match report.status {
+            _ if is_final => ErrorKind::Invalid,
             None | Some(401 | 407 | 408 | 409 | 500..) => ErrorKind::Failed,
             Some(403) => ErrorKind::Denied,
             Some(404) => ErrorKind::NotFound,
             Some(429) => ErrorKind::Throttled,
             Some(_) => ErrorKind::Invalid,
         };
-        Err(DeliveryError {
-            report: Some(Box::new(report.clone())),
-            ..kind.error(report.detail)
-        })
+        Err(kind.error(&report.detail).with_report(report))
     }
 }
 

@@ -18,7 +18,8 @@ class Receiver(BaseHTTPRequestHandler):
         assert (self.path, self.headers["Content-Type"], self.headers["api-key"]) == ("/v1/traces", "application/x-protobuf", "hidden-key")
         self.server.is_responding.wait()
         self.server.spans.update({span.span_id: span for span in request.resource_spans[0].scope_spans[0].spans})
-        self.send_response(200)
+        self.server.requests.append(request)
+        self.send_response(self.server.statuses.pop(0) if self.server.statuses else 200)
         self.end_headers()
 
     def log_message(self, *_):
@@ -29,6 +30,7 @@ class Receiver(BaseHTTPRequestHandler):
 def receiver():
     with ThreadingHTTPServer(("127.0.0.1", 0), Receiver) as server:
         server.spans, server.is_responding = {}, threading.Event()
+        server.requests, server.statuses = [], []
         server.is_responding.set()
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield server
@@ -60,6 +62,12 @@ def test_spans_continue_the_trace_of_the_caller(root, receiver, header):
     assert attributes.items() >= {"system": "aws_sqs", "operation.type": "send", "destination.name": queue.name, "message.id": sent}.items()
     assert SECRET not in str(spans())
     assert root.document("trace", value)["steps"][0]["id"] == sent
+
+
+def test_only_the_statuses_of_the_specification_are_retried(root, receiver):
+    queue, receiver.requests, receiver.statuses = root.queue(), [], [503, 500]
+    eventually(lambda: queue.send() and len(receiver.requests) > 2)
+    assert receiver.requests[0] == receiver.requests[1] != receiver.requests[2]
 
 
 def test_a_stalled_collector_costs_only_spans(root, receiver):

@@ -3,11 +3,13 @@
 mod span;
 
 use std::convert::Infallible;
+use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
 use levada_host::Host;
+use levada_host::delivery::{DeliveryError, ErrorKind};
 use levada_host::trace::Step;
 use levada_outbound::{Call, Origin, Report, Standing, Verdict, Version};
 use levada_worker::RetryPolicy;
@@ -50,16 +52,18 @@ impl Exporter {
             // The tracer never closes the channel.
             let count = steps.recv_many(&mut batch, BATCH_SPANS_MAX).await;
             let body = encode(host, &std::mem::take(&mut batch));
+            let send = |_| {
+                let request = self.send(host, body.clone());
+                async { vec![request.await] }
+            };
             let result = RETRY
-                .run(
-                    || self.send(host, body.clone()),
-                    |report| report.verdict != Verdict::Never,
-                )
-                .await;
+                .run_each(&[()], send, is_retryable, pending())
+                .await
+                .remove(0);
             match &result {
                 Ok(_) if is_failing => info!("the export of spans has resumed"),
-                Err(report) if !is_failing => warn!(
-                    error = report.detail,
+                Err(error) if !is_failing => warn!(
+                    error = error.message,
                     "failed to export spans; check that trace.otlp_endpoint is the collector's HTTP port, usually 4318"
                 ),
                 _ => {}
@@ -74,7 +78,7 @@ impl Exporter {
     }
 
     /// Returns the number of spans that the collector rejected.
-    async fn send(&self, host: &Host, body: Bytes) -> Result<u64, Report> {
+    async fn send(&self, host: &Host, body: Bytes) -> Result<u64, DeliveryError> {
         let call = Call {
             endpoint: &self.collector.endpoint,
             origin: Origin::Operator,
@@ -87,15 +91,27 @@ impl Exporter {
         };
         let response = timeout(REQUEST_TIMEOUT, host.outbound.client.call(call))
             .await
-            .map_err(|_| Report::retry(None, "the request timed out"))??;
+            .map_err(|_| ErrorKind::Unavailable.error("the request timed out"))?
+            .map_err(|error| failure(error.into()))?;
         if !response.status.is_success() {
-            return Err(response.report());
+            return Err(failure(response.report()));
         }
         let partial = ExportTraceServiceResponse::decode(response.body)
             .unwrap_or_default()
             .partial_success;
         Ok(partial.map_or(0, |partial| partial.rejected_spans.max(0) as u64))
     }
+}
+
+fn failure(report: Report) -> DeliveryError {
+    ErrorKind::Failed.error(&report.detail).with_report(report)
+}
+
+/// Source: "Retryable Response Codes" in the OTLP specification.
+fn is_retryable(error: &DeliveryError) -> bool {
+    error.report.as_ref().is_none_or(|report| {
+        report.verdict != Verdict::Never && matches!(report.status, None | Some(429 | 502..=504))
+    })
 }
 
 fn encode(host: &Host, steps: &[Step]) -> Bytes {

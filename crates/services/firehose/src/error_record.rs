@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -18,6 +19,8 @@ pub(crate) struct RecordError {
     pub(crate) attempts: u32,
     pub(crate) code: Cow<'static, str>,
     pub(crate) message: Arc<str>,
+    /// The delay that the destination requested.
+    pub(crate) retry_after: Option<Duration>,
 }
 
 #[derive(Serialize)]
@@ -78,6 +81,7 @@ impl RecordError {
     pub(crate) fn new(code: impl Into<Cow<'static, str>>, message: &str) -> Self {
         Self {
             attempts: 1,
+            retry_after: None,
             code: code.into(),
             message: message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)].into(),
         }

@@ -26,6 +26,7 @@ mod service;
 mod shapes;
 mod sinks;
 mod store;
+mod store_error;
 mod target;
 pub mod view;
 mod workers;

@@ -9,12 +9,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_types::boxed;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
-use object_store::client::HttpConnector;
+use object_store::client::{HttpConnector, ReqwestConnector};
 use object_store::path::{Path, PathPart};
 use object_store::{
     Attribute, Attributes, ClientOptions, GetOptions, ObjectStore as _, PutOptions, RetryConfig,
 };
 use tokio::time::timeout;
+
+use crate::store_error::{ErrorResponse, TypedErrors};
 
 /// AWS's variables, and what they set. A later one overrides an earlier one.
 const VARIABLES: [(&str, Key); 7] = [
@@ -173,14 +175,15 @@ impl Stores {
         Self {
             open: Mutex::default(),
             variable,
-            builder: AmazonS3Builder::new(),
+            builder: AmazonS3Builder::new()
+                .with_http_connector(TypedErrors(ReqwestConnector::default())),
         }
     }
 
     /// Sends requests through `connector` instead of the network, as the simulator does.
     #[must_use]
     pub fn with_connector(mut self, connector: impl HttpConnector) -> Self {
-        self.builder = self.builder.with_http_connector(connector);
+        self.builder = self.builder.with_http_connector(TypedErrors(connector));
         self
     }
 
@@ -216,9 +219,7 @@ impl Stores {
     ) -> Result<Bytes, (String, bool)> {
         let (store, endpoint) = self.open(bucket).map_err(|reason| (reason, false))?;
         let failed = |error: object_store::Error| {
-            // Missing objects and refused keys have variants of their own.
-            let is_retryable = matches!(error, object_store::Error::Generic { .. })
-                && !error.to_string().contains("status code: 400");
+            let is_retryable = ErrorResponse::of(&error).is_none_or(ErrorResponse::is_transient);
             (
                 describe_error(endpoint.as_deref().unwrap_or("AWS"), &error),
                 is_retryable,
@@ -264,7 +265,7 @@ impl Stores {
         )
         .await;
         put.map(drop).map_err(|error| WriteError {
-            kind: WriteErrorKind::of(&error.to_string()),
+            kind: WriteErrorKind::of(&error),
             message: describe_error(endpoint.as_deref().unwrap_or("AWS"), &error),
         })
     }
@@ -280,7 +281,11 @@ impl Stores {
         };
         match transfer(0, store.get_opts(&path, options)).await {
             Ok(found) if found.meta.size == size as u64 => Stored::Yes,
-            Err(object_store::Error::NotFound { .. }) => Stored::No,
+            Err(error)
+                if ErrorResponse::of(&error).is_some_and(|response| response.status == 404) =>
+            {
+                Stored::No
+            }
             _ => Stored::Unknown,
         }
     }
@@ -373,31 +378,15 @@ pub(crate) enum WriteErrorKind {
 }
 
 impl WriteErrorKind {
-    /// Classifies the text of an error, because the client exposes neither the status nor S3's code.
-    fn of(text: &str) -> Self {
-        let status = text
-            .split_once("status code: ")
-            .and_then(|(_, rest)| rest.get(..3)?.parse::<u16>().ok());
-        let code = text
-            .split_once("<Code>")
-            .and_then(|(_, rest)| rest.split('<').next())
-            .unwrap_or_default();
-        let has = |words: &[&str]| words.iter().any(|word| code.contains(word));
-        match status {
-            // S3 sends this for a bucket in another region.
-            None if text.contains("redirect without LOCATION") => Self::Bucket,
-            None => Self::NoResponse,
-            Some(408 | 429 | 500..) => Self::Server,
-            _ if has(&[
-                "Timeout",
-                "Aborted",
-                "Incomplete",
-                "Digest",
-                "SHA256",
-                "SlowDown",
-                "Throttl",
-                "Conflict",
-            ]) =>
+    fn of(error: &object_store::Error) -> Self {
+        let Some(response) = ErrorResponse::of(error) else {
+            return Self::NoResponse;
+        };
+        // Stores invent their own codes, such as `XMinioAdminBucketQuotaExceeded`. A match retains the records.
+        let has = |words: &[&str]| words.iter().any(|word| response.code().contains(word));
+        match (response.status.as_u16(), response.code()) {
+            _ if response.is_transient()
+                || has(&["Timeout", "Digest", "SlowDown", "Throttl", "Conflict"]) =>
             {
                 Self::Server
             }
@@ -413,11 +402,18 @@ impl WriteErrorKind {
             {
                 Self::Bucket
             }
-            _ if has(&["KeyTooLong", "ObjectName", "EntityTooLarge"]) => Self::Object,
-            Some(413 | 414) => Self::Object,
-            Some(400 | 409 | 422) => Self::Invalid,
-            Some(403) => Self::Denied,
-            Some(_) => Self::Bucket,
+            (413 | 414, _)
+            | (
+                _,
+                "EntityTooLarge"
+                | "InvalidObjectName"
+                | "KeyTooLong"
+                | "KeyTooLongError"
+                | "XMinioInvalidObjectName",
+            ) => Self::Object,
+            (400 | 409 | 422, _) => Self::Invalid,
+            (403, _) => Self::Denied,
+            _ => Self::Bucket,
         }
     }
 }
@@ -469,10 +465,7 @@ mod tests {
         };
         transfer(128 << 20, ten_minutes()).await.unwrap();
         let error = transfer(1 << 20, ten_minutes()).await.unwrap_err();
-        assert_eq!(
-            WriteErrorKind::of(&error.to_string()),
-            WriteErrorKind::NoResponse
-        );
+        assert_eq!(WriteErrorKind::of(&error), WriteErrorKind::NoResponse);
     }
 
     #[tokio::test]

@@ -118,13 +118,13 @@ impl HttpEndpoint {
                 let expected = "expected a JSON response with the request's id";
                 Outcome::Retryable(failure(format!(
                     "{}: {expected}",
-                    unexpected_response(&response)
+                    unexpected_response(CODE, &response).message
                 )))
             }
             Ok(response) if response.status == StatusCode::PAYLOAD_TOO_LARGE => {
-                Outcome::Rejected(failure(unexpected_response(&response)))
+                Outcome::Rejected(unexpected_response(CODE, &response))
             }
-            Ok(response) => Outcome::Retryable(failure(unexpected_response(&response))),
+            Ok(response) => Outcome::Retryable(unexpected_response(CODE, &response)),
             Err(error) => Outcome::Retryable(failure(error.to_string())),
         }
     }

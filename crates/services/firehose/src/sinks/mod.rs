@@ -6,6 +6,7 @@ mod open_search;
 pub(crate) mod redshift;
 pub(crate) mod splunk;
 
+use std::borrow::Cow;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
@@ -192,7 +193,7 @@ impl HttpSink {
                 break;
             };
             if attempts
-                .retry(context, stream_key, &failure.message)
+                .retry(context, stream_key, &failure.message, failure.retry_after)
                 .await?
             {
                 records.extend(retryable.into_iter().map(|(record, _)| record));
@@ -200,9 +201,6 @@ impl HttpSink {
                 rejected.append(&mut retryable);
                 attempts.count = 0;
             }
-        }
-        if let Some((_, failure)) = rejected.last() {
-            output.last_error = Some(failure.message.to_string());
         }
         for (record, failure) in rejected {
             output
@@ -294,7 +292,11 @@ async fn post(
     called.await
 }
 
-fn unexpected_response(response: &Answer) -> String {
+fn unexpected_response(code: impl Into<Cow<'static, str>>, response: &Answer) -> RecordError {
     let body: String = response.text().chars().take(QUOTED_CHARS_MAX).collect();
-    format!("the endpoint returned {}: {body}", response.status.as_u16())
+    let message = format!("the endpoint returned {}: {body}", response.status.as_u16());
+    RecordError {
+        retry_after: response.retry_after(),
+        ..RecordError::new(code, &message)
+    }
 }

@@ -234,9 +234,9 @@ impl OpenSearch {
                     .map(|item| outcome(item, self.has_ids))
                     .collect())
             }
-            _ => Err(RecordError::new(
+            _ => Err(unexpected_response(
                 response.status.as_u16().to_string(),
-                &unexpected_response(&response),
+                &response,
             )),
         }
     }

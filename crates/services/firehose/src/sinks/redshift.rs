@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use levada_host::delivery::ErrorKind;
 use levada_outbound::{Client, Endpoint, Origin};
 use rustls::pki_types::ServerName;
 use serde::Serialize;
@@ -20,6 +21,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::record::Record;
 use crate::shapes::{CopyCommand, DestinationSettings};
+use crate::workers::context::SENDER;
 use crate::workers::output::Output;
 use crate::workers::retry::{Attempts, Stop};
 
@@ -120,6 +122,12 @@ impl Redshift {
         let (context, stream_key, bucket) =
             (output.context, output.stream_key, &output.sealed.bucket);
         let statement = self.statement(bucket, key);
+        let count = |error| {
+            context
+                .host
+                .deliveries
+                .count(SENDER.service, "redshift", error, records.len())
+        };
         let reason = loop {
             let copied = timeout(
                 COPY_TIME_MAX,
@@ -129,11 +137,13 @@ impl Redshift {
             let Err(reason) = copied.unwrap_or_else(|_| Err("the COPY timed out".to_owned()))
             else {
                 output.accepted(records);
+                count(None);
                 attempts.reset();
                 return Ok(());
             };
             output.accepted(&[]);
-            if !attempts.retry(context, stream_key, &reason).await? {
+            count(Some(ErrorKind::Failed));
+            if !attempts.retry(context, stream_key, &reason, None).await? {
                 break reason;
             }
         };
@@ -154,7 +164,7 @@ impl Redshift {
         for record in records {
             output.checkpoint.done.insert(record.number);
         }
-        output.last_error = Some(reason);
+        output.rejections.add(records.len(), reason);
         Ok(())
     }
 

@@ -132,7 +132,7 @@ impl Splunk {
         };
         let is_permanent = response.status == StatusCode::PAYLOAD_TOO_LARGE
             || code.is_some_and(|code| PERMANENT.contains(&code));
-        let error = RecordError::new(name, &unexpected_response(&response));
+        let error = unexpected_response(name, &response);
         Err(if is_permanent {
             Outcome::Rejected(error)
         } else {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use levada_broker::{Counted, DeliveredTo};
+use levada_host::delivery::ErrorKind;
 use levada_host::trace::StepKind;
 use tracing::warn;
 
@@ -10,13 +11,16 @@ use crate::model::checkpoint::Checkpoint;
 use crate::model::{ERROR_TYPE_PLACEHOLDER, SealedBatch, StreamKey};
 use crate::record::Record;
 use crate::store::{KeyForm, Stored, WriteError, WriteErrorKind};
-use crate::workers::context::WorkerContext;
+use crate::workers::context::{SENDER, WorkerContext};
 use crate::workers::objects::Objects;
 use crate::workers::retry::Stop;
 use crate::workers::trace::AttemptTrace;
 
 /// An error object is written as soon as it reaches this size.
 pub(crate) const ERROR_OBJECT_BYTES: usize = 8 << 20;
+
+/// The target in the delivery metric for records that failed before they reached their destination.
+const ERROR_OUTPUT: &str = "error_output";
 
 /// The results of one delivery attempt.
 pub(crate) struct Output<'a> {
@@ -28,9 +32,30 @@ pub(crate) struct Output<'a> {
     pub(crate) metric_group: Option<DeliveredTo>,
     /// The destination was updated after the batch was sealed.
     pub(crate) is_outdated: bool,
-    /// The destination's last error for records that went to the error output.
-    pub(crate) last_error: Option<String>,
+    pub(crate) rejections: Rejections,
     pub(super) trace: AttemptTrace,
+}
+
+/// The records of a batch that went to the error output.
+#[derive(Default)]
+pub(crate) struct Rejections {
+    count: usize,
+    last_error: String,
+}
+
+impl Rejections {
+    pub(crate) fn add(&mut self, count: usize, error: String) {
+        (self.count, self.last_error) = (self.count + count, error);
+    }
+
+    /// The delivery stream's last error after this batch.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let Self { count, last_error } = self;
+        let noun = if *count == 1 { "record" } else { "records" };
+        (*count > 0).then(|| {
+            format!("{count} {noun} of the last batch went to the error output: {last_error}")
+        })
+    }
 }
 
 /// Lines of one error type that are not stored yet.
@@ -38,6 +63,9 @@ pub(crate) struct Errors {
     base_key: String,
     lines: Vec<u8>,
     numbers: Vec<usize>,
+    first_error: String,
+    /// The target under which the records count as failed attempts, unless their requests were counted.
+    target_kind: Option<&'static str>,
 }
 
 impl Errors {
@@ -46,6 +74,8 @@ impl Errors {
             base_key,
             lines: Vec::new(),
             numbers: Vec::new(),
+            first_error: String::new(),
+            target_kind: None,
         }
     }
 }
@@ -113,7 +143,10 @@ impl Output<'_> {
     pub(crate) fn errors(&self, kind: &str) -> Errors {
         // The worker gives every batch an error key before it is delivered.
         let template = self.sealed.error_key.as_ref().unwrap_or(&self.sealed.key);
-        Errors::at(template.replace(ERROR_TYPE_PLACEHOLDER, kind))
+        Errors {
+            target_kind: Some(ERROR_OUTPUT),
+            ..Errors::at(template.replace(ERROR_TYPE_PLACEHOLDER, kind))
+        }
     }
 
     /// Adds a record to the error output.
@@ -124,6 +157,13 @@ impl Output<'_> {
         failure: &RecordError,
         details: Option<Details<'_>>,
     ) -> Result<(), Stop> {
+        if errors.numbers.is_empty() {
+            errors.first_error = match details {
+                // Parsers quote the record.
+                None | Some(Details::Conversion { .. }) => failure.code.to_string(),
+                Some(_) => format!("{}: {}", failure.code, failure.message),
+            };
+        }
         failure
             .write_line(
                 &mut errors.lines,
@@ -162,6 +202,17 @@ impl Output<'_> {
             .await?;
         self.checkpoint.confirm_key(&errors.base_key);
         warn!(stream = %self.stream_key, records = errors.numbers.len(), bucket, key, "failed records were written to the error output");
+        let count = errors.numbers.len();
+        self.rejections
+            .add(count, std::mem::take(&mut errors.first_error));
+        if let Some(kind) = errors.target_kind {
+            self.context.host.deliveries.count(
+                SENDER.service,
+                kind,
+                Some(ErrorKind::Failed),
+                count,
+            );
+        }
         for number in errors.numbers.drain(..) {
             self.checkpoint.done.insert(number);
         }

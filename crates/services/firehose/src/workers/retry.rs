@@ -110,10 +110,14 @@ impl Attempts {
         context: &WorkerContext,
         stream_key: &StreamKey,
         reason: &str,
+        retry_after: Option<Duration>,
     ) -> Result<bool, Stop> {
         let next = RETRY
             .with_age(Duration::from_millis(self.retry_ms))
-            .next(Failures::new(self.failures + 1, self.paused));
+            .next(Failures {
+                retry_after,
+                ..Failures::new(self.failures + 1, self.paused)
+            });
         if let Ok(pause) = next {
             if self.paused.is_zero() {
                 info!(stream = %stream_key, reason, "the destination did not accept records; retrying");

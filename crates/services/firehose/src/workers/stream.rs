@@ -23,7 +23,7 @@ use crate::workers::attempt::{Outcome, deliver};
 use crate::workers::batcher::{Flush, gather};
 use crate::workers::context::WorkerContext;
 use crate::workers::objects::Objects;
-use crate::workers::output::Output;
+use crate::workers::output::{Output, Rejections};
 use crate::workers::retry::{Attempts, RETRY, Stop, Updates};
 use crate::workers::source::Source;
 use crate::workers::trace::AttemptTrace;
@@ -56,9 +56,11 @@ pub(crate) async fn run(
             version: 0,
         }),
         last_error: None,
+        rejections: Rejections::default(),
     };
     // This worker retries every error.
-    let _ = levada_worker::run(context.broker.shutdown(), &rows, &mut worker).await;
+    let work = levada_worker::run(context.broker.shutdown(), &rows, &mut worker);
+    let _ = levada_outbound::on_behalf_of(stream_key.account, work).await;
 }
 
 /// The catalog row of one delivery stream.
@@ -101,6 +103,8 @@ struct Worker<'a> {
     flush: Flush,
     attempts: Attempts,
     last_error: Option<String>,
+    /// Those of the earlier attempts at the sealed batch.
+    rejections: Rejections,
 }
 
 /// What a worker does next.
@@ -235,7 +239,7 @@ impl Worker<'_> {
             metric_group: row.destination.kind().metric_group(),
             is_outdated: row.version > sealed.version(),
             trace: AttemptTrace::default(),
-            last_error: None,
+            rejections: std::mem::take(&mut self.rejections),
         };
         if output.checkpoint.counts.is_empty() {
             output.checkpoint.numbered_with = settings.processing;
@@ -275,9 +279,9 @@ impl Worker<'_> {
                 let complete = |progress: &mut Progress| {
                     progress.complete(self.settle(row, expired));
                     progress.last_error = output
-                        .last_error
-                        .as_deref()
-                        .map(|reason| LastError::now(&self.context.broker, reason));
+                        .rejections
+                        .summary()
+                        .map(|reason| LastError::now(&self.context.broker, &reason));
                 };
                 return self.commit(sealed, complete).await;
             }
@@ -296,6 +300,7 @@ impl Worker<'_> {
             }
             Err(Stop::Interrupted) => next = self.after_interruption(next)?,
         }
+        self.rejections = output.rejections;
         if next != *sealed {
             self.commit(sealed, |progress| progress.sealed = Some(next))
                 .await?;

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
-    BusEvent, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
+    BusEvent, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, TargetKind, Write,
 };
 use levada_host::expressions::JsonPath;
 use levada_host::{Host, random};
@@ -18,6 +18,11 @@ use crate::service::EventBridge;
 const ENVELOPE_BYTES_MAX: usize = 1_024;
 
 impl Target for EventBridge {
+    fn classify(&self, arn: &Arn<'_>) -> Option<TargetKind> {
+        let api = arn.name("api-destination/").and(Some(TargetKind::Api));
+        api.or(arn.name("event-bus/").and(Some(TargetKind::Bus)))
+    }
+
     fn resolve(
         &self,
         host: &Host,

@@ -3,13 +3,19 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write};
+use levada_host::delivery::{
+    DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, TargetKind, Write,
+};
 
 use crate::ingest::{self, PutError};
 use crate::model::{StreamHeader, StreamKey};
 use crate::service::Firehose;
 
 impl Target for Firehose {
+    fn classify(&self, arn: &Arn<'_>) -> Option<TargetKind> {
+        arn.name("deliverystream/").and(Some(TargetKind::Plain))
+    }
+
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let key = StreamKey::from_arn(route.target)?;
         let resource = StreamHeader::find(host.broker(), &key).map(|row| Resource {

@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, TargetKind, Write};
 use levada_wire::Protocol;
 use levada_wire::protocol::member::Blob;
 
@@ -12,6 +12,10 @@ use crate::codec::{PutRecordRequest, Request};
 use crate::service::Kinesis;
 
 impl Target for Kinesis {
+    fn classify(&self, arn: &Arn<'_>) -> Option<TargetKind> {
+        arn.name("stream/").and(Some(TargetKind::Stream))
+    }
+
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let arn = Arn::parse(route.target)?;
         let stream = host.broker().known_stream(

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
-    DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, Write,
+    DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, TargetKind, Write,
 };
 use levada_outbound::{Invocation, Standing};
 
@@ -19,6 +19,10 @@ use crate::trace::InvocationTrace;
 use crate::workers::event_queue::StoredEvent;
 
 impl Target for Dispatcher {
+    fn classify(&self, arn: &Arn<'_>) -> Option<TargetKind> {
+        arn.name("function:").and(Some(TargetKind::Function))
+    }
+
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let target = FunctionRef::from_arn(route.target)?;
         let function = Function::find(host.broker(), &target.key).filter(|function| {

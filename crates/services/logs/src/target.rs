@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
-use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, Write};
+use levada_host::delivery::{DeliveryResult, Record, Route, Target, TargetInfo, TargetKind, Write};
 use levada_host::ports::{LogEvent, LogWrite};
 
 use crate::actions;
@@ -17,6 +17,12 @@ fn group_name(arn: &str) -> Option<&str> {
 }
 
 impl Target for Logs {
+    fn classify(&self, arn: &Arn<'_>) -> Option<TargetKind> {
+        group_name(arn.text)
+            .filter(|name| !name.is_empty())
+            .and(Some(TargetKind::LogGroup))
+    }
+
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let arn = Arn::parse(route.target)?;
         let name = group_name(route.target)?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use levada_host::Host;
 use levada_policy::pattern::{Pattern, PatternIndex};
 use levada_worker::RouteWatch;
 
@@ -29,8 +30,8 @@ impl PartialEq for Pipe {
 
 impl Pipe {
     /// The error is the message of a `ValidationException`.
-    pub(crate) fn new(row: PipeRow) -> Result<Self, String> {
-        check_source(&row)?;
+    pub(crate) fn new(host: &Host, row: PipeRow) -> Result<Self, String> {
+        check_source(host, &row)?;
         let settings = &row.settings;
         let filters = settings
             .source_parameters
@@ -52,9 +53,10 @@ impl Pipe {
             enrichment: settings
                 .enrichment
                 .as_deref()
-                .map(|arn| enrichment(&row, arn))
+                .map(|arn| enrichment(host, &row, arn))
                 .transpose()?,
             target: Stage::new(
+                host,
                 &row,
                 &settings.target,
                 settings.target_parameters.clone().unwrap_or_default(),
@@ -105,10 +107,8 @@ impl Pipe {
     }
 }
 
-fn enrichment(row: &PipeRow, arn: &str) -> Result<Stage, String> {
-    if !Stage::new(row, arn, PipeTargetParameters::default())
-        .is_ok_and(|stage| matches!(stage.kind, Kind::Function | Kind::Api))
-    {
+fn enrichment(host: &Host, row: &PipeRow, arn: &str) -> Result<Stage, String> {
+    if !matches!(host.classify(arn), Some(Kind::Function | Kind::Api)) {
         return Err(format!(
             "{arn} is not a supported enrichment. Use a function or an API destination."
         ));
@@ -119,6 +119,7 @@ fn enrichment(row: &PipeRow, arn: &str) -> Result<Stage, String> {
         .clone()
         .unwrap_or_default();
     let mut stage = Stage::new(
+        host,
         row,
         arn,
         PipeTargetParameters {
@@ -131,7 +132,7 @@ fn enrichment(row: &PipeRow, arn: &str) -> Result<Stage, String> {
     Ok(stage)
 }
 
-fn check_source(row: &PipeRow) -> Result<(), String> {
+fn check_source(host: &Host, row: &PipeRow) -> Result<(), String> {
     let (source, parameters) = (
         &row.settings.source,
         row.settings.source_parameters.clone().unwrap_or_default(),
@@ -170,8 +171,9 @@ fn check_source(row: &PipeRow) -> Result<(), String> {
     let start = row
         .stream_parameters()
         .map(|stream| (stream.starting_position, stream.starting_position_timestamp));
-    let is_valid_dead_letter =
-        |arn: &str| matches!(arn.split(':').nth(2), Some("sqs" | "sns")) && !arn.ends_with(".fifo");
+    let is_valid_dead_letter = |arn: &str| {
+        matches!(host.classify(arn), Some(Kind::Queue | Kind::Topic)) && !arn.ends_with(".fifo")
+    };
     Err(match start {
         _ if *source == row.settings.target => "The source and the target must differ.",
         _ if !row.dead_letter_arn().is_none_or(is_valid_dead_letter) => "DeadLetterConfig must specify a standard queue or topic.",

@@ -3,7 +3,8 @@
 use std::cell::LazyCell;
 
 use bytes::Bytes;
-use levada_host::auth::resource::Arn;
+use levada_host::Host;
+pub(crate) use levada_host::delivery::TargetKind as Kind;
 use levada_host::delivery::{
     AuthorizationCache, BusEvent, DeliveryError, ErrorKind, HttpParameters, Parameters, Record,
 };
@@ -19,18 +20,6 @@ use crate::template::Template;
 /// The length limit of a `MessageGroupId`.
 const GROUP_ID_LEN_MAX: usize = 128;
 
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Kind {
-    Queue,
-    Topic,
-    Stream,
-    DeliveryStream,
-    Function,
-    Bus,
-    Api,
-    LogGroup,
-}
-
 pub(crate) struct Stage {
     pub(crate) arn: String,
     pub(crate) kind: Kind,
@@ -45,25 +34,14 @@ pub(crate) struct Stage {
 impl Stage {
     /// The error is the message of a `ValidationException`.
     pub(crate) fn new(
+        host: &Host,
         row: &PipeRow,
         text: &str,
         parameters: PipeTargetParameters,
     ) -> Result<Self, String> {
-        let kind = match Arn::parse(text).map(|arn| (arn.service, arn.resource.split('/').next())) {
-            Some(("sqs", _)) => Kind::Queue,
-            Some(("sns", _)) => Kind::Topic,
-            Some(("kinesis", _)) => Kind::Stream,
-            Some(("firehose", _)) => Kind::DeliveryStream,
-            Some(("lambda", _)) => Kind::Function,
-            Some(("events", Some("event-bus"))) => Kind::Bus,
-            Some(("events", Some("api-destination"))) => Kind::Api,
-            Some(("logs", _)) => Kind::LogGroup,
-            _ => {
-                return Err(format!(
-                    "{text} is not a supported target. Use a queue, topic, stream, delivery stream, function, event bus, API destination or log group."
-                ));
-            }
-        };
+        let kind = host.classify(text).ok_or_else(|| {
+            format!("{text} is not a supported target. Use a queue, topic, stream, delivery stream, function, event bus, API destination or log group.")
+        })?;
         for (member, is_set, applies) in [
             (
                 "SqsQueueParameters",
@@ -259,7 +237,7 @@ impl Stage {
                     )?;
                 }
             }
-            Kind::DeliveryStream | Kind::Function => {}
+            Kind::Plain | Kind::Function => {}
         }
         Ok(Record {
             parameters: Some(Box::new(parameters)),

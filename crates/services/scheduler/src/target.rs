@@ -1,8 +1,7 @@
 //! Turns a schedule's target into the records of one invocation.
 
-use levada_host::auth::resource::Arn;
-use levada_host::clock;
-use levada_host::delivery::{Parameters, Record, Route, Sender};
+use levada_host::delivery::{Parameters, Record, Route, Sender, TargetKind as Kind};
+use levada_host::{Host, clock};
 use levada_types::{AccountId, Region};
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
@@ -91,26 +90,30 @@ impl<'a> Invocation<'a> {
     }
 
     /// Each record with the ARN of its destination.
-    pub(crate) fn records(&self) -> Result<Vec<(String, Record)>, String> {
+    pub(crate) fn records(&self, host: &Host) -> Result<Vec<(String, Record)>, String> {
+        self.records_for(host.classify(&self.target.arn))
+    }
+
+    fn records_for(&self, kind: Option<Kind>) -> Result<Vec<(String, Record)>, String> {
         let (target, input) = (self.target, self.input());
-        let arn = Arn::parse(&target.arn);
-        let (service, resource) = arn
-            .as_ref()
-            .map_or(("", ""), |arn| (arn.service, arn.resource));
-        for (member, is_set, its_service) in [
-            ("SqsParameters", target.sqs_parameters.is_some(), "sqs"),
+        for (member, is_set, its_kind) in [
+            (
+                "SqsParameters",
+                target.sqs_parameters.is_some(),
+                Kind::Queue,
+            ),
             (
                 "KinesisParameters",
                 target.kinesis_parameters.is_some(),
-                "kinesis",
+                Kind::Stream,
             ),
             (
                 "EventBridgeParameters",
                 target.event_bridge_parameters.is_some(),
-                "events",
+                Kind::Bus,
             ),
         ] {
-            if is_set && service != its_service {
+            if is_set && kind != Some(its_kind) {
                 return Err(format!(
                     "{member} is not supported for the target {}.",
                     target.arn
@@ -122,29 +125,33 @@ impl<'a> Invocation<'a> {
         }
         let required =
             |member| format!("{member} must be specified for the target {}.", target.arn);
-        let record = match service {
-            "sqs" => {
+        let record = match kind {
+            Some(Kind::Queue) => {
                 let group_id = target.sqs_parameters.clone().and_then(|sqs| sqs.message_group_id);
-                if group_id.is_none() && resource.ends_with(".fifo") { return Err(required("SqsParameters.MessageGroupId")); }
+                if group_id.is_none() && target.arn.ends_with(".fifo") { return Err(required("SqsParameters.MessageGroupId")); }
                 Record { deduplication_id: Some(self.id.clone()), parameters: Some(Box::new(Parameters { group_id, ..Parameters::default() })), ..Record::new(input) }
             }
-            "sns" if resource.ends_with(".fifo") => return Err("A FIFO topic requires the universal target arn:aws:scheduler:::aws-sdk:sns:publish.".to_owned()),
-            "sns" | "firehose" => Record::new(input),
-            "lambda" => universal::function_event(input)?,
-            "kinesis" => Record { key: Some(target.kinesis_parameters.clone().ok_or_else(|| required("KinesisParameters"))?.partition_key), ..Record::new(input) },
-            "events" if resource.starts_with("event-bus/") => {
+            Some(Kind::Topic) if target.arn.ends_with(".fifo") => return Err("A FIFO topic requires the universal target arn:aws:scheduler:::aws-sdk:sns:publish.".to_owned()),
+            Some(Kind::Topic | Kind::Plain) => Record::new(input),
+            Some(Kind::Function) => universal::function_event(input)?,
+            Some(Kind::Stream) => Record { key: Some(target.kinesis_parameters.clone().ok_or_else(|| required("KinesisParameters"))?.partition_key), ..Record::new(input) },
+            Some(Kind::Bus) => {
                 let event = target.event_bridge_parameters.clone().ok_or_else(|| required("EventBridgeParameters"))?;
                 let detail = target.input.as_ref().map_or_else(|| "{}".to_owned(), |_| input);
                 bus_event(event.source, event.detail_type, vec![self.schedule_arn.clone()], detail)?
             }
-            _ => return Err(format!("{} is not a supported target. Use a queue, topic, stream, delivery stream, function or event bus.", target.arn)),
+            Some(Kind::Api | Kind::LogGroup) | None => return Err(format!("{} is not a supported target. Use a queue, topic, stream, delivery stream, function or event bus.", target.arn)),
         };
         Ok(vec![(target.arn.clone(), record)])
     }
 
     /// The ARNs of the destinations.
-    pub(crate) fn destinations(&self) -> Result<Vec<String>, String> {
-        Ok(self.records()?.into_iter().map(|(arn, _)| arn).collect())
+    pub(crate) fn destinations(&self, host: &Host) -> Result<Vec<String>, String> {
+        Ok(self
+            .records(host)?
+            .into_iter()
+            .map(|(arn, _)| arn)
+            .collect())
     }
 }
 
@@ -171,7 +178,15 @@ pub fn fuzz_schedule(input: &[u8]) -> bool {
         region: &Region::us_east_1(),
         name: DEFAULT_GROUP,
     };
-    Invocation::new(group, &schedule, NOW_MS, 1)
-        .records()
-        .is_ok()
+    let invocation = Invocation::new(group, &schedule, NOW_MS, 1);
+    let kinds = [
+        Kind::Queue,
+        Kind::Topic,
+        Kind::Stream,
+        Kind::Function,
+        Kind::Bus,
+    ];
+    kinds
+        .map(|kind| invocation.records_for(Some(kind)).is_ok())
+        .contains(&true)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_broker::{BlobStore, Broker, RouteError};
+use levada_broker::{BlobStore, RouteError};
 use levada_engine::proto::{Blob, ListBlobs};
 use levada_host::Host;
 use levada_host::admin::ViewError;
@@ -48,18 +48,13 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
             if sample.is_empty() {
                 continue;
             }
-            let mut destinations = pending_destinations(broker, key, &sample).await?;
+            let mut edges = pending_edges(host, key, &sample).await?;
             for (_, target) in failing.iter().filter(|(source, _)| *source == arn) {
-                destinations.entry(target.clone()).or_default();
+                edges
+                    .entry(target.clone())
+                    .or_insert_with(|| Edge::new(&arn, target));
             }
-            graph.edges.extend(
-                destinations
-                    .into_iter()
-                    .map(|(target, is_dead_letter)| Edge {
-                        is_dead_letter,
-                        ..Edge::new(&arn, &target)
-                    }),
-            );
+            graph.edges.extend(edges.into_values());
             graph
                 .nodes
                 .push(Node::new(Kind::Schedule, arn, region.as_str(), &group.name));
@@ -85,26 +80,28 @@ async fn next_due(timers: Timers<'_>) -> Result<Vec<(BlobStore, Blob)>, RouteErr
     Ok(found)
 }
 
-/// Maps each destination of the sample's pending schedules to whether it is a dead-letter queue.
-async fn pending_destinations(
-    broker: &Broker,
+/// The connections of the sample's pending schedules, by destination.
+async fn pending_edges(
+    host: &Host,
     group: GroupKey<'_>,
     sample: &[(BlobStore, Blob)],
-) -> Result<BTreeMap<String, bool>, RouteError> {
-    let mut destinations = BTreeMap::new();
+) -> Result<BTreeMap<String, Edge>, RouteError> {
+    let mut edges = BTreeMap::<String, Edge>::new();
     for (store, blob) in sample {
         if blob.due_at != 0
-            && let Some(schedule) = Schedule::read(broker, store, blob).await?
+            && let Some(schedule) = Schedule::read(host.broker(), store, blob).await?
         {
             let invocation = Invocation::new(group, &schedule, 0, 1);
-            let targets = invocation.destinations().into_iter().flatten();
-            destinations.extend(targets.map(|target| (target, false)));
-            destinations.extend(
-                invocation
-                    .dead_letter_arn()
-                    .map(|queue| (queue.to_owned(), true)),
-            );
+            let dead_letter = invocation.dead_letter_arn();
+            let targets = invocation.destinations(host).into_iter().flatten();
+            for target in targets.chain(dead_letter.map(str::to_owned)) {
+                let mut edge = host.edge(&invocation.route(&target));
+                edge.is_dead_letter = dead_letter == Some(&target);
+                // Schedules with different roles can share a destination.
+                edge.note = edge.note.or_else(|| edges.remove(&target)?.note);
+                edges.insert(target, edge);
+            }
         }
     }
-    Ok(destinations)
+    Ok(edges)
 }

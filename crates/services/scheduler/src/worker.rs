@@ -155,7 +155,7 @@ impl Schedules {
         let (host, records) = (
             &self.0,
             invocation
-                .records()
+                .records(&self.0)
                 .map_err(|message| ErrorKind::Invalid.error(message))?,
         );
         for (arn, record) in records.into_iter().skip(*delivered as usize) {

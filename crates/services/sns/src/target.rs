@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{
-    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
+    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, TargetKind, Write,
 };
 
 use crate::actions;
@@ -13,6 +13,10 @@ use crate::service::Sns;
 use crate::topic::attributes_for_publishing;
 
 impl Target for Sns {
+    fn classify(&self, _: &Arn<'_>) -> Option<TargetKind> {
+        Some(TargetKind::Topic)
+    }
+
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let arn = TopicArn::parse(route.target, "TopicArn").ok()?;
         let topic = host

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
 use levada_host::delivery::{
-    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, Write,
+    DeliveryError, DeliveryResult, Record, Route, Target, TargetInfo, TargetKind, Write,
 };
 use levada_types::QueueArn;
 use levada_wire::AwsError;
@@ -14,6 +14,10 @@ use crate::codec::{Request, Response, SendMessageRequest, SqsError};
 use crate::service::Sqs;
 
 impl Target for Sqs {
+    fn classify(&self, _: &Arn<'_>) -> Option<TargetKind> {
+        Some(TargetKind::Queue)
+    }
+
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let QueueArn {
             account,

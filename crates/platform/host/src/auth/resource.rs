@@ -35,6 +35,13 @@ impl<'a> Arn<'a> {
             resource,
         })
     }
+
+    /// The non-empty name that follows a resource type, such as `stream/`.
+    pub fn name(&self, prefix: &str) -> Option<&'a str> {
+        self.resource
+            .strip_prefix(prefix)
+            .filter(|name| !name.is_empty())
+    }
 }
 
 /// What a resource contributes to an access decision.

@@ -24,4 +24,4 @@ pub use record::{BusEvent, HttpParameters, Parameters, Record};
 pub use route::{AuthorizationCache, Grant, Grantee, Route, Sender, TargetInfo, unqualified};
 pub use source::Source;
 pub use status::{INVOCATION, RouteFailure, Status};
-pub use target::{Target, Write};
+pub use target::{Target, TargetKind, Write};

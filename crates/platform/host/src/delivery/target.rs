@@ -6,10 +6,45 @@ use super::error::{DeliveryError, DeliveryResult, ErrorKind};
 use super::record::Record;
 use super::route::{Route, TargetInfo};
 use crate::auth::caller::Caller;
+use crate::auth::resource::Arn;
 use crate::host::Host;
+
+/// Which parts of a [`Record`] a target uses, and therefore which parameters a route to it accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TargetKind {
+    /// Only the body. Rules, schedules and pipes can use such a target without any change.
+    Plain,
+    /// A queue.
+    Queue,
+    /// A topic.
+    Topic,
+    /// A stream, which requires a partition key.
+    Stream,
+    /// A function, which can return a response.
+    Function,
+    /// An event bus, which requires [`Record::event`].
+    Bus,
+    /// An API destination, which can return a response.
+    Api,
+    /// A log group, which requires the name of a log stream.
+    LogGroup,
+}
+
+impl Host {
+    /// Classifies the ARN of a local or remote target, which need not exist. `None` if rules, schedules and pipes cannot use it.
+    pub fn classify(&self, arn: &str) -> Option<TargetKind> {
+        let arn = Arn::parse(arn)?;
+        self.ports.targets.get(arn.service)?.classify(&arn)
+    }
+}
 
 /// One kind of target. Register it in [`Ports::targets`](crate::ports::Ports::targets).
 pub trait Target: Send + Sync {
+    /// Classifies an ARN of this service. By default, rules, schedules and pipes cannot use the target.
+    fn classify(&self, _arn: &Arn<'_>) -> Option<TargetKind> {
+        None
+    }
+
     /// Looks a route's target up in the local catalog. `None` if the ARN cannot name a target of this kind.
     ///
     /// `record` is absent when a route is configured. A result that depends on it must have [`TargetInfo::keys`].

@@ -7,7 +7,7 @@ use super::call::{Call, limit_exceeded, paginate};
 use crate::delivery::retry_queue;
 use crate::limits::TARGETS_MAX;
 use crate::model::{RuleRow, TargetRow};
-use crate::rules::target::{CompiledTarget, Destination};
+use crate::rules::target::{CompiledTarget, Destination, invalid_arn};
 use crate::shapes::{self, ErrorKind};
 
 pub(super) async fn put(
@@ -28,7 +28,7 @@ pub(super) async fn put(
             requester: requester(call.caller),
             has_strict_template: true,
         };
-        let target = CompiledTarget::new(&key, row)
+        let target = CompiledTarget::new(call.host, &key, row)
             .map_err(|message| ErrorKind::Validation.error(message))?;
         if matches!(target.destination, Destination::Api) {
             call.host.check_upgraded("API destinations")?;
@@ -38,6 +38,9 @@ pub(super) async fn put(
             .chain(target.dead_letter_route())
         {
             call.host.authorize_route(call.caller, &route).await?;
+            call.host
+                .resolve_target(&route)
+                .ok_or_else(|| ErrorKind::Validation.error(invalid_arn(route.target)))?;
         }
         rows.push(target.row);
     }

@@ -69,7 +69,7 @@ impl Dispatcher {
         }
         let (mut bytes, mut forwards) = (copied_bytes(host, rules, event).await, BTreeMap::new());
         for rule in rules {
-            for target in rule.targets() {
+            for target in rule.targets(host) {
                 if let Destination::Bus(bus) = &target.destination
                     && bus.account == account
                     && !event.is_forwarded
@@ -140,7 +140,7 @@ impl Dispatcher {
         let mut result = Ok(());
         for rule in rules {
             self.counters.increment(Counter::Triggered, &rule.arn);
-            for target in rule.targets() {
+            for target in rule.targets(host) {
                 // A forward has deliveries of its own in flight.
                 let limit = if is_forward(target) {
                     forwards_max
@@ -257,7 +257,7 @@ async fn payload(
 async fn copied_bytes(host: &Host, rules: &[Arc<CompiledRule>], event: &Event) -> usize {
     let mut total = 0;
     for rule in rules {
-        for target in rule.targets() {
+        for target in rule.targets(host) {
             let input = if target.has_template() {
                 payload(host, target, event)
                     .await

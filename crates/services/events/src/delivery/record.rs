@@ -68,10 +68,7 @@ pub(super) fn record(
                 is_reserved: is_reserved && bus.account == target.rule.bus.account,
             });
         }
-        Destination::Queue { group: None }
-        | Destination::Topic
-        | Destination::DeliveryStream
-        | Destination::Function => {}
+        Destination::Queue { group: None } | Destination::Plain => {}
     }
     Ok(record)
 }

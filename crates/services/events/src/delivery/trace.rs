@@ -36,7 +36,7 @@ pub(super) fn accepted(
     };
     for rule in matched {
         let step = tracer.step(parent, StepKind::Matched, &rule.arn).record();
-        if rule.targets().is_empty() {
+        if rule.targets(host).is_empty() {
             tracer
                 .step(step, StepKind::Dropped, &rule.arn)
                 .detail("The rule has no targets.")

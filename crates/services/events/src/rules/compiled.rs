@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use levada_host::Host;
 use levada_host::expressions::Budget;
 use levada_host::expressions::Schedule;
 use levada_policy::filter::Mismatch;
@@ -67,7 +68,7 @@ impl CompiledRule {
             })
     }
 
-    pub(crate) fn targets(&self) -> &[Arc<CompiledTarget>] {
+    pub(crate) fn targets(&self, host: &Host) -> &[Arc<CompiledTarget>] {
         self.targets.get_or_init(|| {
             // `new` has decoded the same bytes.
             let row: RuleRow = serde_json::from_slice(&self.stored).unwrap_or_default();
@@ -76,7 +77,9 @@ impl CompiledRule {
                     target.settings.role_arn.or_else(|| row.role_arn.clone());
                 let log =
                     |error: &String| error!(rule = %self.arn, error, "failed to compile a target");
-                CompiledTarget::new(&self.key, target).inspect_err(log).ok()
+                CompiledTarget::new(host, &self.key, target)
+                    .inspect_err(log)
+                    .ok()
             });
             targets.map(Arc::new).collect()
         })

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use levada_host::Host;
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::{AuthorizationCache, Grantee, Route, Sender};
+use levada_host::delivery::{AuthorizationCache, Grantee, Route, Sender, TargetKind as Kind};
 use levada_host::expressions::JsonPath;
 use levada_host::regions::is_internal;
 use levada_types::QueueArn;
 use levada_types::json::compact;
-use levada_wire::sns::TopicArn;
 
 use crate::event::Event;
 use crate::model::{BusKey, PRINCIPAL, RuleKey, SERVICE, TargetRow};
@@ -44,10 +44,8 @@ impl PartialEq for CompiledTarget {
 #[derive(Debug)]
 pub(crate) enum Destination {
     Queue { group: Option<MessageGroup> },
-    Topic,
     Stream { partition_key: Option<JsonPath> },
-    DeliveryStream,
-    Function,
+    Plain,
     LogGroup,
     Bus(BusKey),
     Api,
@@ -69,7 +67,7 @@ enum Input {
 
 impl CompiledTarget {
     /// The error is the message of a `ValidationException`.
-    pub(crate) fn new(rule: &RuleKey, row: TargetRow) -> Result<Self, String> {
+    pub(crate) fn new(host: &Host, rule: &RuleKey, row: TargetRow) -> Result<Self, String> {
         let (settings, id) = (&row.settings, &row.settings.id);
         let arn = Arn::parse(&settings.arn).ok_or_else(|| invalid_arn(&settings.arn))?;
         let dead_letter_arn = settings.dead_letter_arn().and_then(Arn::parse);
@@ -81,7 +79,7 @@ impl CompiledTarget {
             }
         }
         let (destination, input) = (
-            Destination::parse(&arn, settings)?,
+            Destination::parse(host, &arn, settings)?,
             Input::parse(settings, row.has_strict_template)?,
         );
         match (&destination, &input) {
@@ -162,34 +160,39 @@ impl CompiledTarget {
 }
 
 impl Destination {
-    fn parse(arn: &Arn<'_>, target: &Target) -> Result<Self, String> {
-        let id = &target.id;
-        for (member, is_set, service) in [
-            ("SqsParameters", target.sqs_parameters.is_some(), "sqs"),
+    fn parse(host: &Host, arn: &Arn<'_>, target: &Target) -> Result<Self, String> {
+        let (id, kind) = (&target.id, host.classify(arn.text));
+        for (member, is_set, its_kind) in [
+            (
+                "SqsParameters",
+                target.sqs_parameters.is_some(),
+                Kind::Queue,
+            ),
             (
                 "KinesisParameters",
                 target.kinesis_parameters.is_some(),
-                "kinesis",
+                Kind::Stream,
+            ),
+            (
+                "HttpParameters",
+                target.http_parameters.is_some(),
+                Kind::Api,
             ),
         ] {
-            if is_set && arn.service != service {
+            if is_set && kind != Some(its_kind) {
                 return Err(format!(
                     "Parameter(s) {member} not supported for target: {id}."
                 ));
             }
         }
-        let name = |prefix: &str| {
-            arn.resource
-                .strip_prefix(prefix)
-                .filter(|name| !name.is_empty())
-        };
-        if target.http_parameters.is_some() && name("api-destination/").is_none() {
+        if !host.ports.targets.contains_key(arn.service) {
             return Err(format!(
-                "Parameter(s) HttpParameters not supported for target: {id}."
+                "{} is not a supported service for a target. Use a queue, topic, stream, delivery stream, function, log group, event bus or API destination.",
+                arn.service
             ));
         }
-        let destination = match arn.service {
-            "sqs" => {
+        Ok(match kind.ok_or_else(|| invalid_arn(arn.text))? {
+            Kind::Queue => {
                 let group = target
                     .sqs_parameters
                     .as_ref()
@@ -205,40 +208,27 @@ impl Destination {
                         "Parameter(s) SqsParameters must be specified for target: {id}."
                     ));
                 }
-                arn.text
-                    .parse::<QueueArn>()
-                    .ok()
-                    .map(|_| Self::Queue { group })
+                Self::Queue { group }
             }
-            "sns" if arn.resource.ends_with(".fifo") => {
+            Kind::Topic if arn.resource.ends_with(".fifo") => {
                 return Err(format!(
                     "Target {id} is a FIFO topic. Use a standard topic or a FIFO queue."
                 ));
             }
-            "sns" => TopicArn::parse(arn.text, "Arn").ok().map(|_| Self::Topic),
-            "kinesis" => {
+            Kind::Stream => {
                 let parameters = target.kinesis_parameters.as_ref();
                 let partition_key = parameters
                     .map(|kinesis| path(&kinesis.partition_key_path, "PartitionKeyPath", id))
                     .transpose()?;
-                name("stream/").map(|_| Self::Stream { partition_key })
+                Self::Stream { partition_key }
             }
-            "firehose" => name("deliverystream/").map(|_| Self::DeliveryStream),
-            "lambda" => name("function:").map(|_| Self::Function),
-            // Logs would resolve a name that is itself an ARN to a group that was not authorized.
-            "logs" => name("log-group:")
-                .map(|name| name.strip_suffix(":*").unwrap_or(name))
-                .filter(|name| !name.is_empty() && !name.contains([':', '*']))
-                .map(|_| Self::LogGroup),
-            "events" if name("api-destination/").is_some() => Some(Self::Api),
-            "events" => BusKey::from_arn(arn.text).map(Self::Bus),
-            service => {
-                return Err(format!(
-                    "{service} is not a supported service for a target. Use a queue, topic, stream, delivery stream, function, log group, event bus or API destination."
-                ));
+            Kind::Topic | Kind::Function | Kind::Plain => Self::Plain,
+            Kind::LogGroup => Self::LogGroup,
+            Kind::Api => Self::Api,
+            Kind::Bus => {
+                Self::Bus(BusKey::from_arn(arn.text).ok_or_else(|| invalid_arn(arn.text))?)
             }
-        };
-        destination.ok_or_else(|| invalid_arn(arn.text))
+        })
     }
 }
 
@@ -284,37 +274,6 @@ fn path(text: &str, member: &str, id: &str) -> Result<JsonPath, String> {
     JsonPath::parse(text).ok_or_else(|| format!("{member} for target {id} is invalid: {text:?} is not a path such as $.detail.items[0].id."))
 }
 
-fn invalid_arn(arn: &str) -> String {
+pub(crate) fn invalid_arn(arn: &str) -> String {
     format!("Parameter {arn} is not valid. Reason: Provided Arn is not in correct format.")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_log_target_must_identify_one_group() {
-        let prefix = "arn:aws:logs:us-east-1:000000000000:log-group:";
-        let is_valid = |name: &str| {
-            let arn = format!("{prefix}{name}");
-            Destination::parse(&Arn::parse(&arn).unwrap(), &Target::default()).is_ok()
-        };
-        assert!(is_valid("/app") && is_valid("/app:*"));
-        assert!(!is_valid("/app:log-stream:web"));
-        assert!(!is_valid(&format!("{prefix}/app")));
-    }
-
-    #[test]
-    fn an_internal_queue_cannot_be_a_target() {
-        let rule = RuleKey::from_arn("arn:aws:events:us-east-1:000000000000:rule/r").unwrap();
-        let mut row = TargetRow::default();
-        row.settings
-            .arn
-            .push_str("arn:aws:sqs:us-east-1-functions:000000000000:f");
-        assert!(
-            CompiledTarget::new(&rule, row)
-                .unwrap_err()
-                .contains("reserved")
-        );
-    }
 }

@@ -94,7 +94,7 @@ impl Routes for RetryQueues {
             rows.track(RowKey::value(RuleRow::KIND, &key.row_name()));
             // The cache logs a rule that it cannot compile.
             let rule = self.1.rules.rule(rows.broker, &key)?;
-            let mut targets = rule.targets().iter();
+            let mut targets = rule.targets(&self.0).iter();
             targets
                 .find(|target| target.row.uuid == queue.name.as_str())
                 .cloned()

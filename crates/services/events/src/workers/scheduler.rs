@@ -174,7 +174,7 @@ async fn fire_if_due(
 
 fn report_paused(host: &Host, rule: &CompiledRule, reason: &str) {
     let message = format!("The schedule is paused. {reason}");
-    for target in rule.targets() {
+    for target in rule.targets(host) {
         host.deliveries.set(&target.route(), Some(&message));
     }
 }

@@ -53,7 +53,7 @@ async fn check(call: Call<'_>, row: &mut PipeRow) -> Result<(), Failure> {
                 .take_if(|config| config.arn.is_none());
         }
     }
-    Pipe::new(row.clone()).map_err(invalid)?;
+    Pipe::new(call.host, row.clone()).map_err(invalid)?;
     call.host
         .authorize_source(call.caller, &row.route(&row.settings.source))
         .await?;

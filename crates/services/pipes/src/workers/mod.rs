@@ -39,8 +39,12 @@ impl Routes for Pipes {
             return Ok(None);
         }
         let row = rows.document(name)?.filter(PipeRow::is_running);
-        row.map(|row| Pipe::new(row).map(Arc::new).map_err(RouteError::Unreadable))
-            .transpose()
+        row.map(|row| {
+            Pipe::new(&self.0, row)
+                .map(Arc::new)
+                .map_err(RouteError::Unreadable)
+        })
+        .transpose()
     }
 
     fn can_update(previous: &Arc<Pipe>, current: &Arc<Pipe>) -> bool {

@@ -57,10 +57,10 @@ async fn check_target(
             "Input must not exceed {INPUT_BYTES_MAX} bytes."
         )));
     }
-    let mut destinations = invocation.destinations().map_err(invalid)?;
+    let mut destinations = invocation.destinations(call.host).map_err(invalid)?;
     // Only these destinations are authorized.
     if Invocation::new(group, schedule, 1_000, 2)
-        .destinations()
+        .destinations(call.host)
         .as_ref()
         != Ok(&destinations)
     {

@@ -5,9 +5,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use levada_broker::{RouteError, decode_row};
 use levada_engine::proto::ValueWrite;
 use levada_types::AccountId;
 
+use crate::error::IdentityError;
 use crate::limits::{PAGE_DEFAULT, PAGE_MAX};
 use crate::rows::Row;
 
@@ -136,6 +138,11 @@ impl<'a> Transaction<'a> {
 
     /// Something, by its name, as it will be after what this has changed so far.
     pub fn find<T: Row>(&self, name: &str) -> Option<T> {
+        self.try_find(name)?.ok()
+    }
+
+    /// Like [`Self::find`], but distinguishes an unreadable row from a missing one.
+    pub(crate) fn try_find<T: Row>(&self, name: &str) -> Option<Result<T, RouteError>> {
         let name = self.value_name::<T>(name);
         let is_it = |write: &&ValueWrite| write.kind == T::KIND && write.name == name;
         let value = match self.writes.iter().find(is_it) {
@@ -149,13 +156,7 @@ impl<'a> Transaction<'a> {
                 found.map(|(value, _)| value)
             }
         };
-        match serde_json::from_slice(&value?) {
-            Ok(row) => Some(row),
-            Err(error) => {
-                tracing::error!(kind = T::KIND, name, %error, "failed to decode a metadata catalog entry");
-                None
-            }
-        }
+        Some(decode_row(T::KIND, &name, &value?))
     }
 
     /// Writes something in the place of what was found.
@@ -202,12 +203,7 @@ impl<'a> Transaction<'a> {
             };
             after = Some(last.clone());
             for (name, value) in page {
-                let Ok(row) = serde_json::from_slice::<T>(&value) else {
-                    tracing::error!(
-                        kind = T::KIND,
-                        name,
-                        "failed to decode a metadata catalog entry"
-                    );
+                let Ok(row) = decode_row::<T>(T::KIND, &name, &value) else {
                     continue;
                 };
                 if !wanted(&row) {
@@ -225,11 +221,12 @@ impl<'a> Transaction<'a> {
 
 impl Transaction<'_> {
     /// Up to `max` of this account's whose names begin with `prefix`, by name, as they were before this changed anything.
-    pub fn below<T: Row>(&self, prefix: &str, max: usize) -> Vec<T> {
+    /// An unreadable row is logged, and returned as an error.
+    pub fn below<T: Row>(&self, prefix: &str, max: usize) -> Vec<Result<T, IdentityError>> {
         let prefix = self.value_name::<T>(prefix);
         let values = self.values.page(T::KIND, &prefix, None, max);
-        let read = |(_, value): (String, Bytes)| serde_json::from_slice(&value).ok();
-        values.into_iter().filter_map(read).collect()
+        let read = |(name, value): (String, Bytes)| Ok(decode_row(T::KIND, &name, &value)?);
+        values.into_iter().map(read).collect()
     }
 
     /// All of this account's that `wanted` takes, each as `shown` makes it.
@@ -281,8 +278,18 @@ mod tests {
         }
 
         fn page(&self, _: &str, _: &str, _: Option<&str>, _: usize) -> Vec<(String, Bytes)> {
-            Vec::new()
+            vec![("damaged".to_owned(), Bytes::from_static(b"{"))]
         }
+    }
+
+    #[test]
+    fn an_unreadable_row_is_reported() {
+        let values = Contended(Cell::new(1));
+        let rows = Transaction::new(&values, AccountId::DEFAULT, 0).below::<Role>("", 1);
+        assert!(matches!(
+            rows[..],
+            [Err(IdentityError::Route(RouteError::Unreadable(_)))]
+        ));
     }
 
     #[test]

@@ -77,7 +77,9 @@ impl Call<'_> {
         if self.is_unrestricted(key) {
             return Ok(());
         }
-        let (principals, mut grants) = (self.principals(), store::grants(tx, key));
+        // A grant only allows, so an unreadable one must not block the other users of the key.
+        let mut grants = Vec::from_iter(store::grants(tx, key).into_iter().flatten());
+        let principals = self.principals();
         grants.retain(|grant| grant.allows(&principals, self.operation));
         let policy = policy::with_grants(&key.policy, &grants, self.operation);
         self.evaluate(key, &policy)

@@ -1,6 +1,6 @@
 //! Reads and writes that involve several rows.
 
-use levada_identity::{Page, Paging, Row, Transaction};
+use levada_identity::{IdentityError, Page, Paging, Row, Transaction};
 
 use crate::model::{Alias, Grant, Key};
 
@@ -12,8 +12,8 @@ pub(crate) fn list_keys(tx: &Transaction<'_>, region: &str, paging: Paging<'_>) 
     tx.list(paging, |key: &Key| &key.row_name, is_listed)
 }
 
-/// A key's grants, ordered by id.
-pub(crate) fn grants(tx: &Transaction<'_>, key: &Key) -> Vec<Grant> {
+/// A key's grants, ordered by id. An unreadable grant is an error.
+pub(crate) fn grants(tx: &Transaction<'_>, key: &Key) -> Vec<Result<Grant, IdentityError>> {
     match key.grant_count {
         0 => Vec::new(),
         _ => tx.below(&Grant::row_name(key, ""), GRANTS_MAX),
@@ -53,7 +53,7 @@ pub(crate) fn purge_deleted_keys(tx: &mut Transaction<'_>) {
         return;
     }
     for key in &deleted {
-        for grant in grants(tx, key) {
+        for grant in grants(tx, key).into_iter().flatten() {
             remove::<Grant>(tx, &grant.row_name);
         }
         for mut related in related_keys(tx, key) {

@@ -24,7 +24,8 @@ pub(super) async fn create(
     call.transact(&|tx| {
         let mut key = call.key(tx)?;
         call.check_enabled(&key)?;
-        let (grant, existing) = (new_grant(&call, &key, &input)?, store::grants(tx, &key));
+        let grant = new_grant(&call, &key, &input)?;
+        let existing = Result::<Vec<_>, _>::from_iter(store::grants(tx, &key))?;
         authorize_delegation(&call, &key, &existing, &grant)?;
         stop_if_dry_run(input.dry_run)?;
         let duplicate = existing.iter().find(|other| grant.duplicates(other));
@@ -143,7 +144,12 @@ pub(super) async fn list(
         .for_key(&input.key_id)
         .with_all("kms:GranteePrincipal", grantee);
     let mut grants = call
-        .transact(&|tx| Ok(store::grants(tx, &call.key(tx)?)))
+        .transact(&|tx| {
+            Ok(Result::<Vec<_>, _>::from_iter(store::grants(
+                tx,
+                &call.key(tx)?,
+            ))?)
+        })
         .await?;
     grants.retain(|grant| {
         id.is_none_or(|id| *id == grant.id)

@@ -57,7 +57,15 @@ impl Transaction<'_> {
             }
             Holder::Role => {
                 let role = self.role(name)?;
-                self.put(name, &Role { grants, ..role });
+                let had_deny = role.had_deny || self.has_deny(&role.grants);
+                self.put(
+                    name,
+                    &Role {
+                        grants,
+                        had_deny,
+                        ..role
+                    },
+                );
             }
         }
         Ok(())

@@ -17,6 +17,7 @@ use crate::lease::{self, Lease};
 use crate::limits::{CHANGE_ATTEMPTS_MAX, PRINCIPALS_KEPT_BYTES_MAX, PRINCIPALS_KEPT_MAX};
 use crate::mode::{AuthMode, ModeSetting};
 use crate::principal::{Actor, Principal};
+use crate::resolved_roles::ResolvedRole;
 use crate::secrets::Marks;
 use crate::transaction::{Transaction, Values};
 
@@ -68,7 +69,23 @@ pub(crate) struct Kept {
     pub(crate) mode: Option<AuthMode>,
     marks: Option<Arc<Marks>>,
     principals: HashMap<String, Arc<Principal>>,
+    /// By account and name.
+    roles: HashMap<(AccountId, String), Arc<ResolvedRole>>,
     principal_bytes: usize,
+}
+
+impl Kept {
+    /// Counts a new entry, and empties the caches first if they are full.
+    fn reserve(&mut self, bytes: usize) {
+        if self.principals.len() + self.roles.len() >= PRINCIPALS_KEPT_MAX
+            || self.principal_bytes >= PRINCIPALS_KEPT_BYTES_MAX
+        {
+            self.principals.clear();
+            self.roles.clear();
+            self.principal_bytes = 0;
+        }
+        self.principal_bytes += bytes;
+    }
 }
 
 struct CatalogValues<'a>(&'a Broker);
@@ -168,16 +185,29 @@ impl Identity {
         });
         let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
         if kept.version == version {
-            if kept.principals.len() >= PRINCIPALS_KEPT_MAX
-                || kept.principal_bytes >= PRINCIPALS_KEPT_BYTES_MAX
-            {
-                kept.principals.clear();
-                kept.principal_bytes = 0;
-            }
-            kept.principal_bytes += found.memory_bytes();
+            kept.reserve(found.memory_bytes());
             kept.principals.insert(access_key.to_owned(), found.clone());
         }
         Some(found)
+    }
+
+    /// Looks a role up in the local catalog. Its parsed policies are cached.
+    pub fn resolve_role(&self, account: AccountId, name: &str) -> Arc<ResolvedRole> {
+        let key = (account, name.to_owned());
+        let version = {
+            let kept = self.kept();
+            if let Some(role) = kept.roles.get(&key) {
+                return Arc::clone(role);
+            }
+            kept.version
+        };
+        let role = Arc::new(self.read_here(account, 0, |account| account.resolve_role(name)));
+        let mut kept = self.kept.write().unwrap_or_else(PoisonError::into_inner);
+        if kept.version == version {
+            kept.reserve(name.len() + role.memory_bytes());
+            kept.roles.insert(key, Arc::clone(&role));
+        }
+        role
     }
 
     /// The current state of a principal that was looked up earlier. None if its key, user or role is inactive or deleted.

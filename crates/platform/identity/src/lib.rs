@@ -24,6 +24,7 @@ mod policies;
 mod principal;
 mod principals;
 mod providers;
+mod resolved_roles;
 mod roles;
 mod rows;
 mod secrets;
@@ -44,6 +45,7 @@ pub use policies::{PolicyRef, PolicyScope};
 pub use principal::{Actor, Principal};
 pub use principals::{Bearer, HeldPolicy};
 pub use providers::{WebSession, provider_arn};
+pub use resolved_roles::ResolvedRole;
 pub use roles::NewRole;
 pub use rows::{
     AccessKey, AccountSettings, Grants, Group, InstanceProfile, PasswordPolicy, Policy,

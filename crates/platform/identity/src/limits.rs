@@ -18,6 +18,8 @@ pub(crate) const GROUP_POLICIES_CHARS_MAX: usize = 5_120;
 pub(crate) const ROLE_POLICIES_CHARS_MAX: usize = 10_240;
 /// Characters of a role's trust policy.
 pub(crate) const TRUST_POLICY_CHARS_MAX: usize = 2_048;
+/// Deleted roles of an account that are retained for the routes that name them. It equals AWS's default quota of roles.
+pub(crate) const DELETED_ROLES_MAX: usize = 1_000;
 /// Elements of a page, if the caller names no number, and at most.
 pub(crate) const PAGE_DEFAULT: usize = 100;
 pub(crate) const PAGE_MAX: usize = 1_000;

@@ -200,7 +200,7 @@ impl Transaction<'_> {
         Some(principal)
     }
 
-    fn principal_of_role(&self, role: Role, session: &str, secret: String) -> Principal {
+    pub(crate) fn principal_of_role(&self, role: Role, session: &str, secret: String) -> Principal {
         let actor = Actor::Session {
             id: role.id,
             role: role.name,
@@ -223,6 +223,15 @@ impl Transaction<'_> {
         inline
             .map(|(name, document)| (name.as_str(), document.into()))
             .chain(attached.map(|policy| (policy.as_str(), self.managed(policy).into())))
+    }
+
+    /// Whether one of these policies, or the boundary, has a `Deny`.
+    pub(crate) fn has_deny(&self, grants: &Grants) -> bool {
+        let boundary = grants.boundary.iter().map(|name| self.managed(name).into());
+        let documents = self.documents_of(grants).map(|(_, document)| document);
+        documents
+            .chain(boundary)
+            .any(|document| parsed(&document).has_deny())
     }
 
     fn add_grants(&self, principal: &mut Principal, grants: &Grants) {

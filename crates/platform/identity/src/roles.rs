@@ -151,7 +151,7 @@ impl Transaction<'_> {
             ));
         }
         self.release(&role.grants)?;
-        self.remove::<Role>(name);
+        self.remove_role(role);
         Ok(())
     }
 }

@@ -90,6 +90,9 @@ pub struct Role {
     pub grants: Grants,
     /// Names of the instance profiles that it is in.
     pub profiles: BTreeSet<String>,
+    /// Whether it has had a policy with a `Deny`. A role can be deleted only after its policies, which must not lift that `Deny`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub had_deny: bool,
 }
 
 /// An instance profile: by it a machine has a role.

@@ -184,7 +184,7 @@ impl Transaction<'_> {
             return Err(IdentityError::not_found("role", name));
         };
         self.release(&role.grants)?;
-        self.remove::<Role>(name);
+        self.remove_role(role.clone());
         // It ends as a UUID does, and tells nothing.
         let number = levada_types::hex(&rand::random::<[u8; 16]>());
         let (a, b, c, d) = (

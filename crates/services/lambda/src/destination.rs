@@ -8,7 +8,10 @@ use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::shapes::DestinationConfig;
 
-pub(crate) const SENDER: Sender = Sender::with_role("lambda");
+pub(crate) const SENDER: Sender = Sender {
+    trusted_as: Some("lambda.amazonaws.com"),
+    ..Sender::with_role("lambda")
+};
 
 impl DestinationConfig {
     /// The `OnSuccess` destination. An empty ARN means none.
@@ -50,7 +53,7 @@ pub(crate) async fn check(host: &Host, caller: &Caller, arn: &str) -> Result<(),
         });
     }
     // One error for both cases, so that it does not reveal another account's resources.
-    route.check_policy(&host.access, &target).map_err(|_| {
+    host.check_access(&route, &target).map_err(|_| {
         invalid(&format!(
             "the destination does not exist, or its policy does not allow {} for account {}",
             target.action, caller.account

@@ -36,10 +36,14 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
             ..Edge::new(&row.settings.source, &row.arn)
         });
         for arn in row.destinations() {
+            let mut edge = host.edge(&row.route(arn));
+            if edge.note.is_none() && arn == row.settings.target {
+                edge.note = host.source_note(&row.route(&row.settings.source));
+            }
             graph.edges.push(Edge {
                 is_disabled,
                 is_dead_letter: row.dead_letter_arn() == Some(arn),
-                ..host.edge(&row.route(arn))
+                ..edge
             });
         }
     }

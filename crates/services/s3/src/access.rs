@@ -1,13 +1,11 @@
 //! Authorizes callers and workers for buckets and objects.
 
-use std::collections::BTreeMap;
-
 use levada_host::auth::access::AccessRequest;
-use levada_host::auth::cross_account::{Requester, SharedResource};
+use levada_host::auth::resource::{Arn, Resource};
 use levada_host::buckets::BucketActor;
+use levada_host::delivery::{Route, Sender, TargetInfo};
 use levada_host::{Caller, Host};
 use levada_identity::AuthMode;
-use levada_policy::iam::Outcome;
 use levada_types::AccountId;
 use levada_wire::AwsError;
 
@@ -76,39 +74,40 @@ pub(crate) fn permit(
                 .access
                 .permit_by(caller, policy.filter(|_| !ignores_policy), request)?)
         }
+        // A worker only reads. Its writes are deliveries.
         BucketActor::Worker { account, role } => {
-            let region = bucket.region();
-            let role = role.filter(|arn| arn.split(':').nth(4) == Some(&account.to_string()));
-            let arn = role.map_or_else(
-                || Caller::internal(account, region.clone()).arn(),
-                str::to_owned,
-            );
-            let requester = Requester {
-                arns: vec![arn.clone()],
-                condition_keys: BTreeMap::from([
-                    ("aws:PrincipalArn".to_owned(), arn.clone()),
-                    ("s3:ResourceAccount".to_owned(), owner.to_string()),
-                ]),
+            let arn = Arn {
+                text: &resource,
+                service: "s3",
+                region: bucket.region(),
+                account: owner,
+                resource: "",
             };
-            let shared = SharedResource {
-                arn: &resource,
-                owner,
-                region: &region,
-                policy,
-                tags: &tags,
+            let target = TargetInfo {
+                arn: resource.clone(),
+                keys: vec![("s3:ResourceAccount", owner.to_string())],
+                ..TargetInfo::new(
+                    "s3:GetObject",
+                    &arn,
+                    Some(Resource {
+                        policy: policy.map(str::to_owned),
+                        tags,
+                    }),
+                )
             };
-            match shared.evaluate(&host.access, (account, role), &requester, action) {
-                Outcome::Allow => Ok(()),
-                Outcome::NoMatch if account == owner => Ok(()),
-                Outcome::Deny
-                    if account == owner && host.identity().mode() != AuthMode::Enforce =>
-                {
-                    Ok(())
+            let sender = Sender {
+                has_source_keys: false,
+                ..Sender::with_role("s3")
+            };
+            let route = Route {
+                role,
+                ..sender.route(account, role.unwrap_or("this worker"), &resource)
+            };
+            match host.check_access(&route, &target) {
+                Err(error) if account != owner || host.identity().mode() == AuthMode::Enforce => {
+                    Err(AwsError::access_denied(error.message).into())
                 }
-                _ => Err(AwsError::access_denied(format!(
-                    "The bucket policy does not allow {arn} to perform {action} on {resource}"
-                ))
-                .into()),
+                _ => Ok(()),
             }
         }
     }

@@ -51,7 +51,8 @@ impl Buckets for S3 {
             }
             host.broker().catch_up_catalog().await?;
             if let Some(bucket) = Bucket::local(host.broker(), bucket) {
-                return permit(host, BucketActor::Caller(caller), &bucket, action, key)
+                let caller = caller.in_region(&bucket.region());
+                return permit(host, BucketActor::Caller(&caller), &bucket, action, key)
                     .map_err(|error| error.failure);
             }
             let request = AccessRequest {

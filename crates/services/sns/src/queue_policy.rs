@@ -21,9 +21,12 @@ const TIMED_VERDICT_MS: u64 = 1_000;
 
 /// Checks the queue's policy as for any other delivery.
 pub(crate) fn check(access: &Access, topic: &Topic, queue: &Queue) -> Result<(), DeliveryError> {
-    SENDER
-        .route(topic.account, &topic.arn(), &queue.arn)
-        .check_policy(access, &TargetInfo::of_queue(queue))
+    SENDER.check_policy(
+        access,
+        topic.account,
+        &topic.arn(),
+        &TargetInfo::of_queue(queue),
+    )
 }
 
 pub(crate) fn topic_may_send(access: &Access, topic: &Topic, queue: &Queue) -> bool {

@@ -1,7 +1,5 @@
 //! Authorizes a caller who configures a worker that will use a built-in bucket.
 
-use std::sync::Arc;
-
 use levada_types::boxed;
 
 use crate::auth::caller::Caller;
@@ -60,20 +58,10 @@ impl BucketAccess<'_> {
     }
 
     fn passed_role(&self, host: &Host, caller: &Caller) -> Option<Caller> {
-        let prefix = format!(
-            "arn:{}:iam::{}:role/",
-            caller.region.partition(),
-            caller.account
-        );
-        let name = format!("role/{}", self.role_arn.strip_prefix(&prefix)?);
         host.on_behalf_of(caller)
             .pass_role(self.role_arn, self.service)
             .ok()?;
-        let role = host
-            .identity()
-            .read_here(caller.account, host.now_ms(), |account| {
-                account.bearer(&name).ok()
-            })?;
-        Some(caller.clone().proved(Arc::new(role.principal), false))
+        host.resolve_role(caller.account, self.role_arn)
+            .caller(&caller.region)
     }
 }

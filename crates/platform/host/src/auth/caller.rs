@@ -188,6 +188,14 @@ impl Caller {
         }
     }
 
+    /// The same caller, for a check of what a worker will do in `region` on its behalf.
+    pub fn in_region(&self, region: &Region) -> Self {
+        Self {
+            region: region.clone(),
+            ..self.clone()
+        }
+    }
+
     /// The same caller without its principal.
     pub fn unauthenticated(self) -> Self {
         Self {

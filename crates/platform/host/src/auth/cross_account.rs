@@ -1,13 +1,11 @@
-//! Evaluates the policies of other accounts' resources for workers, which run without a caller.
+//! Describes the principals for which workers, which run without a caller, evaluate resource policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_identity::Actor;
-use levada_policy::iam::{self, Outcome};
 use levada_types::{AccountId, Region};
 use serde::{Deserialize, Serialize};
 
-use super::access::Access;
 use super::caller::Caller;
 
 /// The principal as whom a worker is authorized by the policy of another account's resource.
@@ -21,12 +19,29 @@ pub struct Requester {
 }
 
 impl Requester {
-    /// A role of `account`, or else the account's root.
-    pub fn of_role(account: AccountId, region: &Region, role: Option<&str>) -> Self {
-        match role.filter(|role| is_in_account(role, &account.to_string())) {
-            Some(role) => named(role),
-            None => named(&Caller::internal(account, region.clone()).arn()),
+    /// A principal of which only the ARN is known.
+    pub(super) fn named(arn: &str) -> Self {
+        Self {
+            arns: vec![arn.to_owned()],
+            condition_keys: BTreeMap::from([(PRINCIPAL_ARN.to_owned(), arn.to_owned())]),
         }
+    }
+
+    /// The root of an account.
+    pub(crate) fn root(account: AccountId, region: &Region) -> Self {
+        Self::named(&Caller::internal(account, region.clone()).arn())
+    }
+
+    /// Who may have created a route that has no stored requester: the root, or any principal of the account that the policy names.
+    pub(crate) fn candidates(account: AccountId, region: &Region, policy: &str) -> Vec<Self> {
+        let (root, account) = (Self::root(account, region), account.to_string());
+        let arns: BTreeSet<_> = policy
+            .split('"')
+            .filter(|text| text.starts_with("arn:") && text.split(':').nth(4) == Some(&account))
+            .collect();
+        std::iter::once(root)
+            .chain(arns.into_iter().map(Self::named))
+            .collect()
     }
 }
 
@@ -56,83 +71,5 @@ pub fn requester(caller: &Caller) -> Requester {
     Requester {
         arns,
         condition_keys,
-    }
-}
-
-/// A requester of which only the ARN is known.
-fn named(arn: &str) -> Requester {
-    Requester {
-        arns: vec![arn.to_owned()],
-        condition_keys: BTreeMap::from([(PRINCIPAL_ARN.to_owned(), arn.to_owned())]),
-    }
-}
-
-fn is_in_account(arn: &str, account: &str) -> bool {
-    arn.starts_with("arn:") && arn.split(':').nth(4) == Some(account)
-}
-
-/// A source or destination.
-pub struct SharedResource<'a> {
-    /// Its ARN.
-    pub arn: &'a str,
-    /// Its account.
-    pub owner: AccountId,
-    /// Its region.
-    pub region: &'a Region,
-    /// Its resource-based policy.
-    pub policy: Option<&'a str>,
-    /// Its tags.
-    pub tags: &'a BTreeMap<String, String>,
-}
-
-impl SharedResource<'_> {
-    /// Evaluates the resource's policy for a function of `account`. Statements about `role` apply too.
-    pub fn evaluate(
-        &self,
-        access: &Access,
-        (account, role): (AccountId, Option<&str>),
-        requester: &Requester,
-        action: &str,
-    ) -> Outcome {
-        let Some(policy) = self.policy.and_then(|text| access.policies.parsed(text)) else {
-            return Outcome::NoMatch;
-        };
-        let mut context =
-            access.context_of(&Caller::internal(account, self.region.clone()), self.owner);
-        let account = account.to_string();
-        // As for other services, a request inside the cluster counts as secure.
-        context.set("aws:SecureTransport", vec!["true".to_owned()]);
-        for (key, value) in &requester.condition_keys {
-            context.set(key, vec![value.clone()]);
-        }
-        context.insert_resource_tags(action, self.tags);
-        let role = role.filter(|role| is_in_account(role, &account));
-        let names: Vec<&str> = requester
-            .arns
-            .iter()
-            .map(String::as_str)
-            .chain(role)
-            .collect();
-        let request = iam::Request {
-            caller: iam::Caller::Aws {
-                account: &account,
-                names: &names,
-            },
-            action,
-            resource: self.arn,
-            context: &context,
-        };
-        policy.evaluate(&request).outcome
-    }
-
-    /// Who may have created a mapping that has no stored requester: the root, or any principal of the account that the policy names.
-    pub fn possible_requesters(&self, account: AccountId) -> Vec<Requester> {
-        let root = Caller::internal(account, self.region.clone()).arn();
-        let account = account.to_string();
-        let strings = self.policy.unwrap_or_default().split('"');
-        let arns: BTreeSet<_> = strings
-            .filter(|text| is_in_account(text, &account))
-            .collect();
-        std::iter::once(&*root).chain(arns).map(named).collect()
     }
 }

@@ -10,4 +10,5 @@ pub mod policies;
 pub mod reauthorization;
 pub mod reports;
 pub mod resource;
+pub(crate) mod role;
 pub mod secrets;

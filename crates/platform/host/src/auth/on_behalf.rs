@@ -1,6 +1,7 @@
 //! Authorizes a caller who configures a worker to read a source or to use a role. These checks apply only to authenticated callers.
 
 use levada_broker::{Queue, Stream};
+use levada_identity::ResolvedRole;
 use levada_wire::AwsError;
 
 use crate::auth::access::AccessRequest;
@@ -32,32 +33,23 @@ impl OnBehalf<'_> {
         if arn.is_empty() || caller.principal().is_none() {
             return Ok(());
         }
-        // As for `AssumeRole`, a role is found by its name alone.
         let is_own = arn.split(':').nth(4) == Some(&caller.account.to_string());
         if !is_own && !caller.is_reported() {
             return Err(AwsError::access_denied(
                 "Cross-account pass role is not allowed.",
             ));
         }
-        let name = arn.rsplit('/').next().filter(|_| is_own);
-        let role = name.and_then(|name| {
-            self.host
-                .identity()
-                .read_here(caller.account, self.host.now_ms(), |of| of.role(name).ok())
-        });
-        let (partition, account) = (caller.region.partition(), caller.account);
-        let known = role.as_ref().map(|role| {
-            format!(
-                "arn:{partition}:iam::{account}:role{}{}",
-                role.path, role.name
-            )
-        });
+        let role = self.host.resolve_role(caller.account, arn);
+        let (known, tags) = match role.state() {
+            ResolvedRole::Stored { role: row, .. } => (role.arn(&caller.region), Some(&row.tags)),
+            _ => (None, None),
+        };
         let asked = AccessRequest {
             action: "iam:PassRole",
             resource: known.as_deref().unwrap_or(arn),
-            owner: account,
+            owner: caller.account,
             keys: &[("iam:PassedToService", service)],
-            tags: role.as_ref().map(|role| &role.tags),
+            tags,
         };
         self.host.access.permit_too(caller, None, asked)
     }
@@ -74,7 +66,9 @@ impl OnBehalf<'_> {
                 keys: &[],
                 tags: Some(&queue.tags),
             };
-            self.host.access.permit_too(self.caller, policy, asked)
+            self.host
+                .access
+                .permit_too(&self.caller.in_region(&queue.region), policy, asked)
         })
     }
 
@@ -94,6 +88,8 @@ impl OnBehalf<'_> {
             tags: Some(&row.tags),
         };
         let policy = Some(row.policy.as_str()).filter(|policy| !policy.is_empty());
-        self.host.access.permit_too(self.caller, policy, asked)
+        self.host
+            .access
+            .permit_too(&self.caller.in_region(region), policy, asked)
     }
 }

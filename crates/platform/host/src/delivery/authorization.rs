@@ -1,19 +1,19 @@
 //! Authorizes the caller who creates a route, and each delivery on it.
 
-use std::sync::Arc;
-
 use levada_admin_model::topology::Edge;
-use levada_identity::AuthMode;
+use levada_identity::{AuthMode, ResolvedRole};
+use levada_policy::iam::Refusal;
 use levada_types::boxed;
 
 use super::error::{DeliveryError, ErrorKind};
 use super::http::HttpTarget;
 use super::record::Record;
-use super::route::{Route, TargetInfo};
+use super::route::{Grant, Route, TargetInfo};
 use super::target::Target;
 use crate::auth::access::AccessRequest;
 use crate::auth::caller::Caller;
 use crate::auth::resource::Arn;
+use crate::auth::role::WorkerRole;
 use crate::failure::Failure;
 use crate::host::Host;
 use crate::remote::{self, RemoteTarget};
@@ -77,19 +77,23 @@ impl Host {
         route: &Route<'_>,
         target: &TargetInfo,
     ) -> Result<(), Failure> {
-        let (policy, request) = (
-            target.resource.policy.as_deref(),
-            access_request(target, &[]),
-        );
-        let role = self
-            .as_role(caller.clone(), route)
-            .filter(|_| self.role_trusts_service(route) == Some(true));
-        if role.is_some_and(|role| self.access.check(&role, policy, request).is_ok())
+        let role = route
+            .role
+            .zip(route.sender.trusted_as)
+            .and_then(|(arn, service)| {
+                Some(self.resolve_role(route.account, arn))
+                    .filter(|role| role.trusts(self, service, route.source))
+            });
+        let policy = target.resource.policy.as_deref();
+        if role.is_some_and(|role| self.role_may(&role, policy, target) == Some(Ok(())))
             || route.has_service_grant(&self.access, target)
         {
             return Ok(());
         }
-        Ok(self.access.permit_too(caller, policy, request)?)
+        let caller = caller.in_region(&target.region);
+        Ok(self
+            .access
+            .permit_too(&caller, policy, access_request(target, &[]))?)
     }
 
     /// Checks that a delivery is allowed now. The target need not exist.
@@ -128,54 +132,83 @@ impl Host {
             .target_kind(route)
             .and_then(|(_, kind)| kind.resolve(self, route, record))
             .ok_or_else(|| invalid_target(route))?;
-        self.check_access(route, target)
+        self.check_access(route, &target).map(|()| target)
     }
 
-    pub(super) fn check_access(
+    /// Checks that a route may perform an action on a resource now. Every worker's access is decided here.
+    ///
+    /// # Errors
+    /// Access is denied.
+    pub fn check_access(
         &self,
         route: &Route<'_>,
-        target: TargetInfo,
-    ) -> Result<TargetInfo, DeliveryError> {
-        route.check_policy(&self.access, &target)?;
-        let Some(role) = route.role else {
-            return Ok(target);
+        target: &TargetInfo,
+    ) -> Result<(), DeliveryError> {
+        let Some(arn) = route.role else {
+            return route.check_policy(&self.access, None, target);
         };
-        if target.owner != route.account && self.role_trusts_service(route) == Some(false) {
-            return Err(route.denial(&target, false));
-        }
-        if self.identity().mode() == AuthMode::Enforce && self.role_denies(route, &target) {
-            return Err(ErrorKind::Denied.error(format!(
-                "A policy of {role} explicitly denies {} on {}.",
+        let role = self.resolve_role(route.account, arn);
+        route.check_policy(&self.access, Some(&role), target)?;
+        let is_enforced = self.identity().mode() == AuthMode::Enforce;
+        let needs_grant = target.owner != route.account && route.grant != Grant::Never;
+        let denied = |problem: &str| {
+            Err(ErrorKind::Denied.error(format!(
+                "{} on {} is denied: the role {arn} {problem}.",
                 target.action, route.target
-            )));
+            )))
+        };
+        let is_usable = match role.state() {
+            ResolvedRole::Stored { .. } => {
+                if let Some(service) = route.sender.trusted_as
+                    && needs_grant
+                    && !role.trusts(self, service, route.source)
+                {
+                    return denied(&format!("does not allow {service} in its trust policy"));
+                }
+                if is_enforced
+                    && self
+                        .role_may(&role, None, target)
+                        .is_some_and(|result| result.is_err_and(|refusal| refusal.is_explicit))
+                {
+                    return Err(ErrorKind::Denied.error(format!(
+                        "A policy of {arn} explicitly denies {} on {}.",
+                        target.action, route.target
+                    )));
+                }
+                true
+            }
+            ResolvedRole::Deleted {
+                principal,
+                had_deny,
+            } => {
+                // Without the role's path and tags, any Deny may have applied to it.
+                let policy = target
+                    .resource
+                    .policy
+                    .as_deref()
+                    .filter(|_| principal.is_none());
+                let policy = policy.and_then(|text| self.access.policies.parsed(text));
+                !(needs_grant
+                    || (is_enforced && *had_deny)
+                    || policy.is_some_and(|policy| policy.has_deny()))
+            }
+            // A node of an earlier version deletes a role without leaving a record.
+            ResolvedRole::Missing => {
+                !(needs_grant && is_enforced && route.sender.principal.is_some())
+            }
+        };
+        if is_usable {
+            Ok(())
+        } else {
+            denied("does not exist. Create it, or specify another role")
         }
-        Ok(target)
     }
 
-    /// A route's connection in the topology, with a note if it works only because Levada needs no grant within an account.
+    /// A route's connection in the topology, with a note if it works only because Levada needs no grant.
     pub fn edge(&self, route: &Route<'_>) -> Edge {
-        let lacks_grant = |target: &TargetInfo| {
-            target.exists
-                && target.owner == route.account
-                && !route.has_service_grant(&self.access, target)
-        };
-        let note = route
-            .sender
-            .principal
-            .filter(|_| route.role.is_none())
-            .and_then(|principal| {
-                let target = self.resolve_target(route).filter(lacks_grant)?;
-                Some(if target.needs_role {
-                    format!("AWS would need a role that allows {}", target.action)
-                } else {
-                    format!(
-                        "AWS would need a policy that allows {} for {principal}",
-                        target.action
-                    )
-                })
-            });
+        let target = self.resolve_target(route).filter(|target| target.exists);
         Edge {
-            note,
+            note: target.and_then(|target| self.missing_grant(route, &target)),
             ..Edge::new(
                 route.source.trim_end_matches(":*"),
                 route.target.trim_end_matches(":*"),
@@ -183,41 +216,55 @@ impl Host {
         }
     }
 
-    fn role_denies(&self, route: &Route<'_>, target: &TargetInfo) -> bool {
-        // A request inside the cluster satisfies `aws:SecureTransport`.
-        let caller = Caller::internal(route.account, target.region.clone())
-            .sent_with(&http::HeaderMap::new(), true);
+    /// What AWS would need in addition for this access.
+    pub(super) fn missing_grant(&self, route: &Route<'_>, target: &TargetInfo) -> Option<String> {
+        let action = target.action;
+        let need = match route
+            .role
+            .map(|arn| (arn, self.resolve_role(route.account, arn)))
+        {
+            Some((arn, role)) => match (
+                self.role_may(&role, target.resource.policy.as_deref(), target),
+                route.sender.trusted_as,
+            ) {
+                (None, _) => format!("the role {arn} to exist and allow {action}"),
+                (_, Some(service)) if !role.trusts(self, service, route.source) => {
+                    format!("the role {arn} to trust {service}")
+                }
+                (Some(result), _) => result
+                    .err()
+                    .map(|_| format!("the role {arn} to allow {action}"))?,
+            },
+            None if target.owner != route.account
+                || route.has_service_grant(&self.access, target) =>
+            {
+                return None;
+            }
+            None => match route.sender.principal? {
+                _ if target.needs_role => format!("a role that allows {action}"),
+                principal => format!("a policy that allows {action} for {principal}"),
+            },
+        };
+        Some(format!("AWS would need {need}"))
+    }
+
+    /// Evaluates a role's own policies together with `policy`, in the target's region. `None` if the role does not exist.
+    fn role_may(
+        &self,
+        role: &WorkerRole<'_>,
+        policy: Option<&str>,
+        target: &TargetInfo,
+    ) -> Option<Result<(), Refusal>> {
         let keys: Vec<_> = target
             .keys
             .iter()
             .map(|(key, value)| (*key, value.as_str()))
             .collect();
-        self.as_role(caller, route).is_some_and(|role| {
+        let caller = role.caller(&target.region)?;
+        Some(
             self.access
-                .check(&role, None, access_request(target, &keys))
-                .is_err_and(|refusal| refusal.is_explicit)
-        })
-    }
-
-    /// `None` if the role does not exist, or the service has no principal.
-    fn role_trusts_service(&self, route: &Route<'_>) -> Option<bool> {
-        let (arn, principal) = route.role.zip(route.sender.principal)?;
-        self.identity()
-            .read_here(route.account, self.now_ms(), |account| {
-                let role = account.role(arn.rsplit('/').next()?).ok()?;
-                Some(account.trusts_service(&role, arn, principal, route.source))
-            })
-    }
-
-    /// The caller with the permissions of the route's role.
-    fn as_role(&self, caller: Caller, route: &Route<'_>) -> Option<Caller> {
-        let name = format!("role/{}", route.role?.split_once(":role/")?.1);
-        let role = self
-            .identity()
-            .read_here(route.account, self.now_ms(), |account| {
-                account.bearer(&name).ok()
-            })?;
-        Some(caller.proved(Arc::new(role.principal), false))
+                .check(&caller, policy, access_request(target, &keys)),
+        )
     }
 }
 

@@ -4,9 +4,11 @@ use levada_policy::iam::{self, Outcome};
 use levada_types::AccountId;
 
 use super::error::{DeliveryError, ErrorKind};
-use super::route::{Grant, Grantee, Route, TargetInfo};
+use super::route::{Grant, Grantee, Route, Sender, TargetInfo};
 use crate::auth::access::Access;
-use crate::auth::cross_account::{Requester, SharedResource};
+use crate::auth::caller::Caller;
+use crate::auth::cross_account::Requester;
+use crate::auth::role::WorkerRole;
 
 /// Matches only the statements that apply to every principal.
 const UNKNOWN_SERVICE: &str = "unknown.invalid";
@@ -19,22 +21,43 @@ enum SourceKeys {
     Empty,
 }
 
-impl Route<'_> {
-    /// Checks the target's policy for a delivery.
+impl Sender {
+    /// Checks the target's policy for a delivery from `source` that uses no role.
     ///
     /// # Errors
-    /// It denies one of the route's identities, or lacks a required grant.
-    pub fn check_policy(&self, access: &Access, target: &TargetInfo) -> Result<(), DeliveryError> {
+    /// It denies the service, or lacks a required grant.
+    pub fn check_policy(
+        self,
+        access: &Access,
+        account: AccountId,
+        source: &str,
+        target: &TargetInfo,
+    ) -> Result<(), DeliveryError> {
+        self.route(account, source, &target.arn)
+            .check_policy(access, None, target)
+    }
+}
+
+impl Route<'_> {
+    /// Fails if the target's policy denies one of the route's identities, or lacks a required grant.
+    pub(super) fn check_policy(
+        &self,
+        access: &Access,
+        role: Option<&WorkerRole<'_>>,
+        target: &TargetInfo,
+    ) -> Result<(), DeliveryError> {
         let evaluation = Evaluation {
             route: self,
+            role,
             access,
             target,
         };
         let is_foreign = target.owner != self.account;
         let (service, role) = (evaluation.as_service(SourceKeys::All), evaluation.as_role());
+        // Within an account, the grantee matters only if the route has no other identity.
         let grantee = self
             .grantee
-            .filter(|_| is_foreign)
+            .filter(|_| is_foreign || (self.role.is_none() && self.sender.principal.is_none()))
             .map_or(Outcome::NoMatch, |grantee| evaluation.as_grantee(grantee));
         // A Deny for every principal can exempt the route's role.
         let is_service_denied = service == Outcome::Deny
@@ -63,6 +86,7 @@ impl Route<'_> {
     pub(super) fn has_service_grant(&self, access: &Access, target: &TargetInfo) -> bool {
         let evaluation = Evaluation {
             route: self,
+            role: None,
             access,
             target,
         };
@@ -90,6 +114,7 @@ impl Route<'_> {
 
 struct Evaluation<'a> {
     route: &'a Route<'a>,
+    role: Option<&'a WorkerRole<'a>>,
     access: &'a Access,
     target: &'a TargetInfo,
 }
@@ -127,6 +152,7 @@ impl Evaluation<'_> {
             route,
             access,
             target,
+            ..
         } = *self;
         if target.has_default_policy && keys == SourceKeys::All && target.owner == route.account {
             return Outcome::Allow;
@@ -175,60 +201,95 @@ impl Evaluation<'_> {
         if target.resource.policy.is_none() || (route.role.is_none() && has_other_identity) {
             return Outcome::NoMatch;
         }
-        self.as_requester(
-            route.account,
-            Requester::of_role(route.account, &target.region, route.role),
-        )
+        let requester = match self.role {
+            Some(role) => role.requester(&target.region),
+            None => Requester::root(route.account, &target.region),
+        };
+        self.as_requester(route.account, &requester)
     }
 
     fn as_grantee(&self, grantee: Grantee<'_>) -> Outcome {
-        let account = self.route.account;
+        let (own, target) = (self.route.account, self.target);
         match grantee {
-            Grantee::Account => self.as_requester(
-                account,
-                Requester::of_role(account, &self.target.region, None),
-            ),
-            Grantee::Creator(creator) => self.as_requester(account, creator.clone()),
+            Grantee::Account => self.as_requester(own, &Requester::root(own, &target.region)),
+            Grantee::Creator(creator) => self.as_requester(own, creator),
             Grantee::AnyOf(account) => {
-                let mut outcomes = self
-                    .resource()
-                    .possible_requesters(account)
-                    .into_iter()
-                    .map(|requester| self.as_requester(account, requester));
-                outcomes
+                let policy = target.resource.policy.as_deref().unwrap_or_default();
+                let candidates = Requester::candidates(account, &target.region, policy);
+                let outcomes = || {
+                    candidates
+                        .iter()
+                        .map(|each| self.as_requester(account, each))
+                };
+                if target.owner == own && outcomes().all(|outcome| outcome == Outcome::Deny) {
+                    return Outcome::Deny;
+                }
+                outcomes()
                     .find(|outcome| *outcome == Outcome::Allow)
                     .unwrap_or(Outcome::NoMatch)
             }
         }
     }
 
-    fn as_requester(&self, account: AccountId, mut requester: Requester) -> Outcome {
+    /// Statements that name the route's role apply to every requester.
+    fn as_requester(&self, account: AccountId, requester: &Requester) -> Outcome {
         let Self {
             route,
+            role,
             access,
             target,
         } = *self;
+        let Some(policy) = target
+            .resource
+            .policy
+            .as_deref()
+            .and_then(|text| access.policies.parsed(text))
+        else {
+            return Outcome::NoMatch;
+        };
+        let mut context = access.context_of(
+            &Caller::internal(account, target.region.clone()),
+            target.owner,
+        );
+        let own = route.account.to_string();
         let source = [
-            ("aws:SourceArn", route.source.to_owned()),
-            ("aws:SourceAccount", route.account.to_string()),
-            ("aws:SourceOwner", route.account.to_string()),
+            ("aws:SourceArn", route.source),
+            ("aws:SourceAccount", &own),
+            ("aws:SourceOwner", &own),
         ];
-        let keys = source.into_iter().chain(target.keys.clone());
-        requester
+        let keys = requester
             .condition_keys
-            .extend(keys.map(|(key, value)| (key.to_owned(), value)));
-        self.resource()
-            .evaluate(access, (account, route.role), &requester, target.action)
-    }
-
-    fn resource(&self) -> SharedResource<'_> {
-        let target = self.target;
-        SharedResource {
-            arn: &target.arn,
-            owner: target.owner,
-            region: &target.region,
-            policy: target.resource.policy.as_deref(),
-            tags: &target.resource.tags,
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.as_str()))
+            // A request inside the cluster counts as secure.
+            .chain([("aws:SecureTransport", "true")])
+            .chain(source.into_iter().filter(|_| route.sender.has_source_keys))
+            .chain(
+                target
+                    .keys
+                    .iter()
+                    .map(|(key, value)| (*key, value.as_str())),
+            );
+        for (key, value) in keys {
+            context.set(key, vec![value.to_owned()]);
         }
+        context.insert_resource_tags(target.action, &target.resource.tags);
+        let role = role.and_then(|role| role.arn(&target.region));
+        let names: Vec<_> = requester
+            .arns
+            .iter()
+            .chain(&role)
+            .map(String::as_str)
+            .collect();
+        let request = iam::Request {
+            caller: iam::Caller::Aws {
+                account: &account.to_string(),
+                names: &names,
+            },
+            action: target.action,
+            resource: &target.arn,
+            context: &context,
+        };
+        policy.evaluate(&request).outcome
     }
 }

@@ -15,6 +15,10 @@ pub struct Sender {
     pub service: &'static str,
     /// For example `sns.amazonaws.com`. `None` if the service acts only as a role.
     pub principal: Option<&'static str>,
+    /// The service principal that a route's role must trust. `None` if the trust policy is not evaluated.
+    pub trusted_as: Option<&'static str>,
+    /// Whether policies see `aws:SourceArn`, `aws:SourceAccount` and `aws:SourceOwner`.
+    pub has_source_keys: bool,
     /// Whether another account's grant to the principal must depend on the source. Without that, it would admit every account.
     pub needs_source_condition: bool,
     /// Whether a grant to every principal with the right `aws:SourceOwner`, as in a topic's default policy, is a grant to this service.
@@ -28,6 +32,7 @@ impl Sender {
     pub const fn with_principal(service: &'static str, principal: &'static str) -> Self {
         Self {
             principal: Some(principal),
+            trusted_as: Some(principal),
             ..Self::with_role(service)
         }
     }
@@ -37,6 +42,8 @@ impl Sender {
         Self {
             service,
             principal: None,
+            trusted_as: None,
+            has_source_keys: true,
             needs_source_condition: false,
             accepts_owner_grant: false,
             can_forward: false,
@@ -98,7 +105,7 @@ pub struct Route<'a> {
     pub source: &'a str,
     /// The ARN of the target, or its URL without credentials.
     pub target: &'a str,
-    /// The ARN of the role that the service uses.
+    /// The configured ARN of the role that the service uses. Each authorization resolves it.
     pub role: Option<&'a str>,
     /// See [`Grantee`].
     pub grantee: Option<Grantee<'a>>,

@@ -46,6 +46,14 @@ impl Host {
         )
     }
 
+    /// What AWS would need in addition to let the route consume its source.
+    pub fn source_note(&self, route: &Route<'_>) -> Option<String> {
+        let permissions = self.source_permissions(route, &Arn::parse(route.target)?)?;
+        permissions
+            .iter()
+            .find_map(|permission| self.missing_grant(route, permission))
+    }
+
     /// Checks that the route may consume its source now.
     ///
     /// # Errors
@@ -65,7 +73,7 @@ impl Host {
             .source_permissions(route, &arn)
             .ok_or_else(unsupported)?
         {
-            self.check_access(route, permission)?;
+            self.check_access(route, &permission)?;
         }
         let local = || match arn.service {
             "sqs" => broker
@@ -107,10 +115,16 @@ impl Host {
             }
         }
         match self.check_source(route) {
-            Ok(Source::Queue(queue)) => Ok(self.ports.queues()?.check_key(self, caller, &queue)?),
-            Ok(Source::Stream(stream)) => {
-                Ok(self.ports.streams()?.check_key(self, caller, &stream)?)
-            }
+            Ok(Source::Queue(queue)) => Ok(self.ports.queues()?.check_key(
+                self,
+                &caller.in_region(&queue.region),
+                &queue,
+            )?),
+            Ok(Source::Stream(stream)) => Ok(self.ports.streams()?.check_key(
+                self,
+                &caller.in_region(&stream.region),
+                &stream,
+            )?),
             Ok(Source::Remote(_)) | Err(_) => Ok(()),
         }
     }

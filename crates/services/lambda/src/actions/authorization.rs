@@ -246,7 +246,7 @@ impl<'a> Authorizer<'a> {
 
     /// A mapping acts for the caller, who must therefore be allowed to consume its queue.
     pub(super) fn source_queue(&self, queue: &Queue) -> Result<(), Failure> {
-        let (host, caller) = (self.host, self.caller);
+        let (host, caller) = (self.host, &self.caller.in_region(&queue.region));
         let policy = queue.attributes.get("Policy").map(String::as_str);
         let request = AccessRequest {
             owner: queue.account,
@@ -273,13 +273,13 @@ impl<'a> Authorizer<'a> {
         };
         self.host
             .access
-            .check(self.caller, None, request)
+            .check(&self.caller.in_region(&stream.region), None, request)
             .map_err(|_| source_denied("GetRecords on DynamoDB"))
     }
 
     /// Like [`Self::source_queue`], for a stream.
     pub(super) fn source_stream(&self, stream: &Stream, arn: &str) -> Result<(), Failure> {
-        let (host, caller) = (self.host, self.caller);
+        let (host, caller) = (self.host, &self.caller.in_region(&stream.region));
         let policy = Some(&*stream.row.policy).filter(|policy| !policy.is_empty());
         let request = AccessRequest {
             owner: stream.account,

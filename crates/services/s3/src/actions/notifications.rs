@@ -68,9 +68,7 @@ async fn check(call: &Call<'_>, route: &Route<'_>, is_tested: bool) -> Result<()
                 Code::InvalidArgument.error(format!("The destination {noun} does not exist"))
             );
         }
-        route
-            .check_policy(&host.access, &target)
-            .map_err(|_| denied())?;
+        host.check_access(route, &target).map_err(|_| denied())?;
     }
     // Every delivery to a queue or function needs a grant to S3, but a topic's default policy also admits it.
     match host.authorize_route(call.cx.caller, route).await {

@@ -48,7 +48,7 @@ impl Dispatcher {
         // As at Subscribe, only `enforce` requires a grant. Earlier versions authorized an alias by the function's own policy.
         let has_consent = function.owner == subscriber
             || self.host.identity().mode() != AuthMode::Enforce
-            || base.check_policy(&self.host.access, &function).is_ok();
+            || self.host.check_access(&base, &function).is_ok();
         Some(if has_consent { route } else { checked })
     }
 
@@ -120,6 +120,10 @@ impl Transport for Dispatcher {
         };
         let kind = match &outbound {
             Outbound::Firehose { data, .. } => {
+                let route = Route {
+                    role: message.row.attribute("SubscriptionRoleArn"),
+                    ..route
+                };
                 return self
                     .deliver_to_target(&route, message, &outbound, Record::new(data.clone()))
                     .await;

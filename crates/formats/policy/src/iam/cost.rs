@@ -22,7 +22,7 @@ impl Policy {
             let resources = statement
                 .resources
                 .iter()
-                .map(|list| of_list(list, request.resource));
+                .flat_map(|list| request.resources().map(move |arn| of_list(list, arn)));
             let conditions = statement.conditions.iter().map(|condition| {
                 let values = context.get(condition.key()).unwrap_or_default();
                 let text_len = values.iter().map(|value| value.len() + FILL_COST).sum();

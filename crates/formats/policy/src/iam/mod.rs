@@ -31,7 +31,7 @@ pub use keys::ConditionKey;
 use pattern::Pattern;
 pub use places::{Place, statement_places};
 use principal::Principals;
-pub use request::{Caller, Context, Request};
+pub use request::{Caller, Context, RESOURCE_ALIAS, Request};
 
 /// Each character of a pattern is parsed into its own element.
 const MEMORY_PER_TEXT_BYTE: usize = 64;
@@ -230,7 +230,11 @@ impl Statement {
         if !self.actions.has(|patterns| patterns.iter().any(action)) {
             return Some(Mismatch::Action);
         }
-        let resource = |pattern: &Pattern| pattern.matches_resource(request.resource, context);
+        let resource = |pattern: &Pattern| {
+            request
+                .resources()
+                .any(|arn| pattern.matches_resource(arn, context))
+        };
         if let Some(resources) = &self.resources {
             let fits = match resources {
                 Listed::AllBut(patterns) if !self.denies && !filled(patterns, context) => false,

@@ -45,6 +45,15 @@ pub struct Context {
     pub(super) declared: Arc<[ConditionKey]>,
 }
 
+/// A context key with a second ARN of the resource. `Resource` and `NotResource` can name it by either.
+pub const RESOURCE_ALIAS: &str = "levada:resourcealias";
+
+impl Request<'_> {
+    pub(super) fn resources(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.resource).chain(self.context.single(RESOURCE_ALIAS))
+    }
+}
+
 impl Context {
     /// An empty context.
     pub fn new() -> Self {

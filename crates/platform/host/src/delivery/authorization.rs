@@ -93,7 +93,7 @@ impl Host {
         let caller = caller.in_region(&target.region);
         Ok(self
             .access
-            .permit_too(&caller, policy, access_request(target, &[]))?)
+            .permit_too(&caller, policy, access_request(target, &keys_of(target)))?)
     }
 
     /// Checks that a delivery is allowed now. The target need not exist.
@@ -255,21 +255,21 @@ impl Host {
         policy: Option<&str>,
         target: &TargetInfo,
     ) -> Option<Result<(), Refusal>> {
-        let keys: Vec<_> = target
-            .keys
-            .iter()
-            .map(|(key, value)| (*key, value.as_str()))
-            .collect();
         let caller = role.caller(&target.region)?;
         Some(
             self.access
-                .check(&caller, policy, access_request(target, &keys)),
+                .check(&caller, policy, access_request(target, &keys_of(target))),
         )
     }
 }
 
 pub(super) fn invalid_target(route: &Route<'_>) -> DeliveryError {
     ErrorKind::Invalid.error(format!("{} is not a valid target.", route.target))
+}
+
+fn keys_of(target: &TargetInfo) -> Vec<(&str, &str)> {
+    let keys = target.keys.iter();
+    keys.map(|(key, value)| (*key, value.as_str())).collect()
 }
 
 fn access_request<'a>(target: &'a TargetInfo, keys: &'a [(&'a str, &'a str)]) -> AccessRequest<'a> {

@@ -76,6 +76,34 @@ pub(super) async fn create(
         .map(response)
 }
 
+/// An update must not send a stored secret to another endpoint.
+fn check_redirection(
+    retained: &mut shapes::CreateConnectionOAuthRequestParameters,
+    new: &shapes::UpdateConnectionOAuthRequestParameters,
+) -> Result<(), AwsError> {
+    let is_redirected = new
+        .authorization_endpoint
+        .as_ref()
+        .is_some_and(|url| *url != retained.authorization_endpoint);
+    let mut values = retained
+        .o_auth_http_parameters
+        .iter_mut()
+        .flat_map(|http| http.values_mut());
+    let member = match new
+        .client_parameters
+        .as_ref()
+        .and_then(|client| client.client_secret.as_ref())
+    {
+        _ if !is_redirected => return Ok(()),
+        None => "ClientSecret",
+        Some(_) if values.any(|(_, is_secret)| *is_secret == Some(true)) => "OAuthHttpParameters",
+        Some(_) => return Ok(()),
+    };
+    Err(ErrorKind::Validation.error(format!(
+        "To change AuthorizationEndpoint, specify {member} again."
+    )))
+}
+
 pub(super) async fn update(
     call: Call<'_>,
     input: &shapes::UpdateConnectionRequest,
@@ -95,6 +123,7 @@ pub(super) async fn update(
             {
                 old.o_auth_http_parameters
                     .take_if(|_| new.o_auth_http_parameters.is_some());
+                check_redirection(old, new)?;
             }
         }
         input.merge_into(settings);

@@ -1,6 +1,7 @@
 //! Authorizes and performs the operations that connections and API destinations share.
 
 use levada_host::{Failure, random};
+use levada_policy::iam::RESOURCE_ALIAS;
 use levada_wire::AwsError;
 
 use super::call::{Call, Edit};
@@ -13,12 +14,14 @@ fn row_name(call: Call<'_>, name: &str) -> String {
     row_prefix(call.caller.account, &call.caller.region) + name
 }
 
-/// As on AWS, policies for these actions name a resource without its UUID. Returns that ARN.
+/// A policy can name a resource with or without its UUID. Returns the ARN without it.
 pub(super) fn authorize<T: Settings>(call: Call<'_>, name: &str) -> Result<String, AwsError> {
     let arn = call
         .caller
         .regional_arn(SERVICE, &format!("{}/{name}", T::TYPE));
-    call.authorize(&arn, None, &[]).map(|()| arn)
+    let row = call.broker().document::<Row<T>>(&row_name(call, name));
+    let alias = row.as_ref().map(|row| (RESOURCE_ALIAS, row.arn.as_str()));
+    call.authorize(&arn, None, alias.as_slice()).map(|()| arn)
 }
 
 pub(super) fn not_found<T: Settings>(name: &str) -> AwsError {

@@ -27,6 +27,10 @@ pub(crate) fn resolve(host: &Host, route: &Route<'_>) -> Option<TargetInfo> {
     let resource = Destination::find(host.broker(), route.target).map(|_| Resource::default());
     Some(TargetInfo {
         needs_role: true,
+        keys: vec![(
+            levada_policy::iam::RESOURCE_ALIAS,
+            super::model::without_uuid(route.target).to_owned(),
+        )],
         ..TargetInfo::new(
             "events:InvokeApiDestination",
             &Arn::parse(route.target)?,

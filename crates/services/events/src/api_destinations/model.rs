@@ -16,6 +16,13 @@ use crate::shapes::{
 pub(crate) type Connection = Row<CreateConnectionRequest>;
 pub(crate) type Destination = Row<CreateApiDestinationRequest>;
 
+/// The ARN for policies, which stays the same if the resource is recreated.
+pub(crate) fn without_uuid(arn: &str) -> &str {
+    arn.match_indices('/')
+        .nth(1)
+        .map_or(arn, |(at, _)| &arn[..at])
+}
+
 /// The settings of either resource.
 pub(crate) trait Settings:
     Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync

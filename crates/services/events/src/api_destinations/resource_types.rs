@@ -5,6 +5,7 @@ use levada_host::stacks::{Physical, ResourceType, Schema, Shape, StackContext};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use super::model::without_uuid;
 use crate::limits::INVOCATION_RATE_DEFAULT;
 use crate::service::API;
 use crate::shapes::CreateConnectionAuthRequestParameters;
@@ -23,7 +24,7 @@ async fn call(
         .await?
         .text(&format!("/{kind}Arn"))?;
     Ok(Physical::new(arn.split('/').nth(1).unwrap_or_default())
-        .with("ArnForPolicy", arn.as_str())
+        .with("ArnForPolicy", without_uuid(&arn))
         .with("Arn", arn))
 }
 

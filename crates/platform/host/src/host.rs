@@ -72,12 +72,13 @@ impl Process {
 
 /// The gateway's audit log.
 pub trait Auditor: Send + Sync {
-    /// Executes [`Host::call`] and audits it like a client's request.
-    fn call<'a>(
+    /// Runs `execution`, and audits it like a client's `request`.
+    fn audit<'a>(
         self: Arc<Self>,
         host: &'a Host,
         caller: &'a Caller,
         request: http::Request<Bytes>,
+        execution: Pending<'a, Encoded>,
     ) -> Pending<'a, Encoded>;
 }
 
@@ -267,9 +268,23 @@ impl Host {
         caller: &'a Caller,
         request: http::Request<Bytes>,
     ) -> Pending<'a, Encoded> {
+        self.audited(
+            caller,
+            request.clone(),
+            Box::pin(self.call(caller, request)),
+        )
+    }
+
+    /// Runs `execution`, and audits it as `request`.
+    pub fn audited<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: http::Request<Bytes>,
+        execution: Pending<'a, Encoded>,
+    ) -> Pending<'a, Encoded> {
         match self.auditor.get() {
-            Some(auditor) => Arc::clone(auditor).call(self, caller, request),
-            None => Box::pin(self.call(caller, request)),
+            Some(auditor) => Arc::clone(auditor).audit(self, caller, request, execution),
+            None => execution,
         }
     }
 

@@ -38,5 +38,7 @@ pub(crate) const DELETED_STACKS_MAX: usize = 100;
 pub(crate) const ACCOUNT_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Requests with a template that a node handles at a time. Further ones wait.
 pub(crate) const TEMPLATE_REQUESTS_MAX: usize = 4;
+/// Nested stacks that one operation can create, on all levels together. It bounds the work of a recursive template.
+pub(crate) const NESTED_STACKS_MAX: usize = 200;
 /// Levels of nested stacks below a root stack. Each level has its own share of running operations.
 pub(crate) const NESTING_MAX: u32 = 5;

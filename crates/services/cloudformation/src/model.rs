@@ -282,6 +282,8 @@ pub(crate) struct Operation {
     pub(crate) is_cancelled: bool,
     /// Whether an update ends before its cleanup, so that the parent stack can still roll it back.
     pub(crate) is_provisional: bool,
+    /// If a parent started it, the lease key of the operation that the client requested.
+    pub(crate) origin: Option<String>,
 }
 
 /// The caller who started an operation.

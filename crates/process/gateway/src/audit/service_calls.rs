@@ -9,11 +9,12 @@ use levada_wire::{Encoded, Route};
 use super::Audit;
 
 impl Auditor for Audit {
-    fn call<'a>(
+    fn audit<'a>(
         self: Arc<Self>,
         host: &'a Host,
         caller: &'a Caller,
         request: http::Request<Bytes>,
+        execution: Pending<'a, Encoded>,
     ) -> Pending<'a, Encoded> {
         Box::pin(async move {
             let apis: Vec<_> = host.services().map(|service| service.api()).collect();
@@ -23,9 +24,7 @@ impl Auditor for Audit {
             let id = random::uuid().text();
             let mut record = self.begin(&route, (&head, &body), Some(caller), None, &id, false);
             record.admit(Ok(caller.clone())).await?;
-            let result = host
-                .call(caller, http::Request::from_parts(head, body))
-                .await;
+            let result = execution.await;
             let error = result
                 .as_ref()
                 .err()

@@ -36,6 +36,8 @@ pub(crate) struct Call<'a> {
     pub(super) action: Action,
     /// Set if a parent stack makes the request.
     pub(crate) nesting: Option<Nesting>,
+    /// See [`Operation::origin`].
+    pub(crate) origin: Option<String>,
 }
 
 impl<'a> Call<'a> {
@@ -52,6 +54,7 @@ impl<'a> Call<'a> {
             store: Store::of(host),
             action,
             nesting: None,
+            origin: None,
         }
     }
 
@@ -186,6 +189,7 @@ impl<'a> Call<'a> {
             client_token: client_token.map(str::to_owned),
             requester: Requester::of(self.host, self.caller),
             secret: new_uuid(),
+            origin: self.origin.clone(),
             is_provisional: self.nesting.is_some() && self.action == Action::UpdateStack,
             ..Operation::default()
         }

@@ -56,6 +56,29 @@ pub(super) fn set_deployment(stack: &mut Stack, deployment: Deployment) -> Statu
     Status::UpdateInProgress
 }
 
+/// Rejects a nested stack with the template and parameters of an ancestor, because it would nest itself without end.
+async fn check_recursion(call: &Call<'_>, new: &Deployment) -> Result<(), Failure> {
+    let mut nesting = call.nesting.clone();
+    while let Some(position) = nesting
+        && let Some(stack) = call
+            .store
+            .reload(&position.parent)
+            .await?
+            .map(|stored| stored.stack)
+    {
+        if stack.deployment.template == new.template
+            && stack.deployment.parameters == new.parameters
+        {
+            return Err(invalid(format!(
+                "The template nests itself: stack {} has the same template and parameters.",
+                stack.id.name
+            )));
+        }
+        nesting = stack.nesting;
+    }
+    Ok(())
+}
+
 #[boxed]
 pub(crate) async fn create(
     call: &Call<'_>,
@@ -83,6 +106,7 @@ pub(crate) async fn create(
     }
     let old = call.new_stack(&input.stack_name)?;
     let prepared = submission.prepare(call, &old.stack).await?;
+    check_recursion(call, &prepared.deployment).await?;
     let stack = Stack {
         deployment: prepared.deployment,
         role_arn: prepared.role_arn,

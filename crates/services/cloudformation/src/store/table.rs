@@ -74,6 +74,11 @@ impl Group {
         Self(format!("responses/{lease}"))
     }
 
+    /// The names of the nested stacks that a client's operation has tried to create.
+    pub(crate) fn children(lease: &str) -> Self {
+        Self(format!("children/{lease}"))
+    }
+
     fn regional(prefix: &str, owner: &Caller) -> Self {
         Self(format!("{prefix}/{}/{}", owner.account, owner.region))
     }

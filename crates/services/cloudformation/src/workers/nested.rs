@@ -3,26 +3,30 @@
 //! A child's update is provisional: it deletes nothing. The parent's cleanup commits it, and the parent's rollback reverts it,
 //! so a failure anywhere in the tree leaves every replaced or removed resource intact.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use http::header::{CONTENT_TYPE, USER_AGENT};
 use levada_host::stacks::{Handler, Physical, StackContext, invalid};
 use levada_host::{Caller, Failure, Pending};
 use levada_types::boxed;
+use levada_wire::{AwsError, Protocol};
 use serde_json::Value;
 
 use super::context::Phase;
 use crate::actions::call::Call;
 use crate::actions::operations::NO_UPDATES;
 use crate::errors::{is_ambiguous, retry};
-use crate::limits::{NESTING_MAX, STACK_NAME_LEN_MAX};
+use crate::limits::{NESTED_STACKS_MAX, NESTING_MAX, STACK_NAME_LEN_MAX};
 use crate::model::{Nesting, STACK_TYPE, Stack};
 use crate::plan::nested::{OUTPUT_PREFIX, StackProperties};
-use crate::session::StackSession;
+use crate::session::{SERVICE_PRINCIPAL, StackSession};
 use crate::shapes::{
     Action, CreateStackInput, DeleteStackInput, DeletionMode, OnFailure, Parameter, Request,
     StackStatus as Status, Tag, UpdateStackInput,
 };
 use crate::store::stacks::Stored;
+use crate::store::table::{Group, encode};
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
@@ -120,6 +124,7 @@ impl Handler for NestedStack<'_> {
                 )));
             }
             let name = cx.name(None, STACK_NAME_LEN_MAX);
+            admit(self.phase, &name).await?;
             send(self.phase, Request::CreateStack(self.input(name.clone()))).await?;
             self.find(cx).await?.ok_or_else(|| missing(&name))
         })
@@ -219,7 +224,54 @@ async fn send(phase: &Phase<'_>, request: Request) -> Result<(), Failure> {
             .clone(),
         depth: parent.depth() + 1,
     });
-    crate::actions::execute(&call, &request).await.map(drop)
+    call.origin = Some(origin(phase));
+    // The audit record omits the parameters, which can be secret.
+    let (name, url) = match &request {
+        Request::CreateStack(input) => (&input.stack_name, input.template_url.as_ref()),
+        Request::UpdateStack(input) => (&input.stack_name, input.template_url.as_ref()),
+        Request::DeleteStack(input) => (&input.stack_name, None),
+        _ => return Err(AwsError::internal_failure().into()),
+    };
+    let members = [("StackName", name)]
+        .into_iter()
+        .chain(url.map(|url| ("TemplateURL", url)));
+    let audited = http::Request::post("/")
+        .header(CONTENT_TYPE, Protocol::Json11.content_type())
+        .header(USER_AGENT, SERVICE_PRINCIPAL)
+        .header(
+            "x-amz-target",
+            format!("CloudFormation.{}", request.action()),
+        )
+        .body(encode(&BTreeMap::from_iter(members)))
+        .map_err(|_| AwsError::internal_failure())?;
+    let execution = Box::pin(async {
+        let response = crate::actions::execute(&call, &request).await?;
+        Ok(response.encode(Protocol::Json11, ""))
+    });
+    phase
+        .host
+        .audited(&caller, audited, execution)
+        .await
+        .map(drop)
+}
+
+/// The lease key of the client's operation that this one is a part of.
+fn origin(phase: &Phase<'_>) -> String {
+    let origin = phase.stack.operation.origin.clone();
+    origin.unwrap_or_else(|| phase.lease_key())
+}
+
+/// Counts a new child toward the limit of the client's operation. A child that is rolled back still counts.
+#[boxed]
+async fn admit(phase: &Phase<'_>, name: &str) -> Result<(), Failure> {
+    let group = Group::children(&origin(phase));
+    phase.store.commit(&[group.put(name, &true)]).await?;
+    if phase.store.all(&group).await?.len() > NESTED_STACKS_MAX {
+        return Err(invalid(format!(
+            "One operation can create at most {NESTED_STACKS_MAX} nested stacks, on all levels together."
+        )));
+    }
+    Ok(())
 }
 
 #[boxed]

@@ -112,6 +112,7 @@ async fn execute(host: &Host, state: &State, lease: &Lease, stored: Bytes) -> Re
             Ok::<_, Failure>(())
         };
         futures::future::try_join(phases, notifications::publish(host, lease, is_finished)).await?;
+        store.clear(&Group::children(&key)).await?;
         store.clear(&Group::responses(&key)).await
     };
     writer.run(work.boxed()).await?;

@@ -1,9 +1,9 @@
 //! Delivery streams with their sources and destinations in the topology.
 
 use futures::future::{BoxFuture, join_all};
-use levada_broker::Broker;
 use levada_host::Host;
 use levada_host::admin::ViewError;
+use levada_host::delivery::Route;
 use levada_host::regions::is_internal;
 use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
@@ -11,6 +11,7 @@ use levada_types::AccountId;
 use super::status;
 use crate::destination::Destination;
 use crate::model::{DeliveryStream, StreamHeader, StreamKey};
+use crate::workers::context::SENDER;
 
 pub(crate) struct DeliveryStreams;
 
@@ -24,17 +25,17 @@ impl Topology for DeliveryStreams {
         host: &'a Host,
         account: AccountId,
     ) -> BoxFuture<'a, Result<Graph, ViewError>> {
-        Box::pin(async move { Ok(graph(host.broker(), account).await) })
+        Box::pin(async move { Ok(graph(host, account).await) })
     }
 }
 
-async fn graph(broker: &Broker, account: AccountId) -> Graph {
-    let mut keys = Vec::from_iter(StreamHeader::all(broker).into_keys());
+async fn graph(host: &Host, account: AccountId) -> Graph {
+    let mut keys = Vec::from_iter(StreamHeader::all(host.broker()).into_keys());
     keys.retain(|key| key.account == account && !is_internal(&key.region));
     keys.truncate(NODES_MAX);
     let mut graph = Graph::default();
     for batch in keys.chunks(CONCURRENCY) {
-        let described = join_all(batch.iter().map(|key| describe(broker, key))).await;
+        let described = join_all(batch.iter().map(|key| describe(host, key))).await;
         for (node, edges) in described.into_iter().flatten() {
             graph.nodes.push(node);
             graph.edges.extend(edges);
@@ -43,7 +44,8 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     graph
 }
 
-async fn describe(broker: &Broker, key: &StreamKey) -> Option<(Node, Vec<Edge>)> {
+async fn describe(host: &Host, key: &StreamKey) -> Option<(Node, Vec<Edge>)> {
+    let broker = host.broker();
     let (row, arn) = (DeliveryStream::find(broker, key)?, key.arn());
     let mut node = Node::new(
         Kind::DeliveryStream,
@@ -63,6 +65,13 @@ async fn describe(broker: &Broker, key: &StreamKey) -> Option<(Node, Vec<Edge>)>
         Some(bucket) => format!("arn:{}:s3:::{bucket}", key.region.partition()),
         None => status.destination.clone(),
     };
+    let route = Route {
+        role: row
+            .destination
+            .settings()
+            .and_then(|settings| settings.role_arn.as_deref()),
+        ..SENDER.route(key.account, &arn, &target)
+    };
     let mut edges = vec![Edge {
         backlog: status.waiting,
         // Records are not late while they are being buffered.
@@ -70,7 +79,7 @@ async fn describe(broker: &Broker, key: &StreamKey) -> Option<(Node, Vec<Edge>)>
             .oldest_age_ms
             .filter(|age| *age > 2 * status.buffer_interval_ms),
         error: status.last_error.map(|error| error.message),
-        ..Edge::new(&arn, &target)
+        ..host.edge(&route)
     }];
     edges.extend(status.source.map(|source| Edge::new(&source, &arn)));
     if let Some(function) = &destination.processors.function {

@@ -4,10 +4,12 @@ use futures::future::{BoxFuture, join_all};
 
 use levada_host::Host;
 use levada_host::admin::{ViewError, whole};
+use levada_host::delivery::Route;
 use levada_host::topology::{CONCURRENCY, Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::AccountId;
 
 use super::backlog;
+use crate::destination::SENDER;
 use crate::dispatch::dispatcher::fetch_status;
 use crate::dispatch::pool::{OK, PROBLEM};
 use crate::model::function::Function;
@@ -113,6 +115,13 @@ async fn describe(
         if let Some(arn) = &mapping.on_failure {
             edges.push(Edge::dead_letter(&node.id, arn));
         }
+    }
+    for edge in edges.iter_mut().filter(|edge| edge.from == node.id) {
+        let route = Route {
+            role: function.role(),
+            ..SENDER.route(key.account, &node.id, &edge.to)
+        };
+        edge.note = host.edge(&route).note;
     }
     Some((node, edges))
 }

@@ -9,7 +9,7 @@ import pytest
 from support.aws import eventually, refused
 from support.endpoints import HttpEndpoint
 from support.events import Rule
-from support.guarded import ROLE, guarded_cluster
+from support.guarded import ROLE, User, denied, fresh, guarded_cluster, may, may_not
 from support.pipes import API_KEY, PASSWORD, api_destination, messages
 from support.tracing import Account
 
@@ -169,3 +169,30 @@ def test_validation_errors_have_the_text_that_aws_returns(events):
         events.create_connection(Name="a", AuthorizationType="NONE", AuthParameters=API_KEY)
     with refused("ValidationException", "2 validation errors detected: Value 'arn' at 'connectionArn' failed to satisfy constraint"):
         events.create_api_destination(Name="a", ConnectionArn="arn", InvocationEndpoint="https://example.com", HttpMethod="FETCH")
+
+
+@pytest.mark.parametrize("has_uuid", [False, True])
+def test_a_policy_can_name_a_connection_or_destination_with_or_without_its_uuid(root, events, server, has_uuid):
+    destination = api_destination(events, server.url, name=(name := fresh()))
+    connection = events.describe_connection(Name=name)["ConnectionArn"]
+    names = [arn if has_uuid else arn.rsplit("/", 1)[0] for arn in (connection, destination)]
+    user = User(root.nodes[0], may("*"), may_not("events:*", on=names))("events")
+    with denied("events:CreateApiDestination"):
+        user.create_api_destination(Name=fresh(), ConnectionArn=connection, InvocationEndpoint=server.url, HttpMethod="POST")
+    with denied("events:InvokeApiDestination"):
+        rule(user, destination)
+    User(root.nodes[0], may("*"), {"Effect": "Deny", "Action": "*", "NotResource": names})("events").describe_connection(Name=name)
+
+
+def test_a_new_authorization_endpoint_gets_no_stored_secret(events, server):
+    client, http = {"ClientID": "user", "ClientSecret": PASSWORD}, {"HeaderParameters": [{"Key": "a", "Value": PASSWORD, "IsValueSecret": True}]}
+    oauth = {"AuthorizationEndpoint": server.url, "HttpMethod": "POST", "ClientParameters": client, "OAuthHttpParameters": http}
+    api_destination(events, server.url, "OAUTH_CLIENT_CREDENTIALS", {"OAuthParameters": oauth}, name := fresh())
+    update = {"AuthorizationEndpoint": server.url}
+    events.update_connection(Name=name, AuthParameters={"OAuthParameters": update})
+    update["AuthorizationEndpoint"] += "/other"
+    for missing, addition in (("ClientSecret", {"ClientParameters": {"ClientSecret": "new"}}), ("OAuthHttpParameters", {"OAuthHttpParameters": {}})):
+        with refused("ValidationException", missing):
+            events.update_connection(Name=name, AuthParameters={"OAuthParameters": update})
+        update |= addition
+    events.update_connection(Name=name, AuthParameters={"OAuthParameters": update})

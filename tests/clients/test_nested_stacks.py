@@ -19,8 +19,13 @@ LEAF = template(Queue=queue(QueueName={"Ref": "Name"})) | {
 
 
 @pytest.fixture(scope="module")
-def server():
-    with guarded_cluster() as cluster:
+def audit(tmp_path_factory):
+    return tmp_path_factory.mktemp("nested") / "audit.log"
+
+
+@pytest.fixture(scope="module")
+def server(audit):
+    with guarded_cluster(LEVADA_AUDIT_FILE=str(audit)) as cluster:
         yield cluster.nodes[0]
 
 
@@ -97,11 +102,29 @@ def test_many_parents_do_not_block_their_children(stacks, child):
     delete(stacks, stack["StackId"])
 
 
-def test_a_recursive_template_fails_and_leaves_no_stacks(stacks, child):
-    name = fresh()
-    deploy(stacks, name, template(Child=child(template(Child=child({}, "self")), "self")), "ROLLBACK_COMPLETE")
-    assert "at most 5 levels" in reasons(stacks, name)
+@pytest.mark.parametrize(
+    ("width", "suffix", "reason"), [(10, "", "nests itself"), (1, "x", "at most 5 levels"), pytest.param(10, "x", "200 nested stacks", marks=pytest.mark.slow)]
+)
+def test_a_recursive_template_fails_and_leaves_no_stacks(stacks, child, width, suffix, reason):
+    name, inner = fresh(), child({}, "self", Parameters={"Path": {"Fn::Sub": "${Path}" + suffix}})
+    body = template(**{f"Child{number}": inner for number in range(width)}) | {"Parameters": {"Path": {"Type": "String", "Default": "x"}}}
+    child(body, "self")
+    deploy(stacks, name, body, "ROLLBACK_COMPLETE")
+    assert reason in reasons(stacks, name)
     assert [stack["StackName"] for stack in stacks.describe_stacks()["Stacks"] if name in stack["StackName"]] == [name]
+
+
+def test_the_requests_of_a_parent_are_audited(stacks, child, audit):
+    name = fresh()
+    for suffix in "ab":
+        deploy(stacks, name, parent(child(LEAF, Parameters={"Name": name + suffix})))
+    delete(stacks, name)
+
+    def actions():
+        records = [json.loads(line) for line in audit.read_text().splitlines() if f"{name}-Child" in line]
+        return [record["eventName"] for record in records if record["userAgent"] == "cloudformation.amazonaws.com" and "Stack" in record["eventName"]]
+
+    eventually(lambda: actions() == ["CreateStack", "UpdateStack", "DeleteStack"])
 
 
 def test_a_child_has_the_roots_permissions_capabilities_and_protection(server, stacks, child):

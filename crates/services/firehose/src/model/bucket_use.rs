@@ -1,6 +1,6 @@
 //! Lists the buckets in a destination's settings.
 
-use crate::shapes::DestinationSettings;
+use crate::shapes::{DestinationSettings, ProcessorParameterName};
 
 /// A bucket that receives records, backups or errors.
 #[derive(PartialEq, Eq)]
@@ -18,6 +18,19 @@ impl BucketUse<'_> {
 }
 
 impl DestinationSettings {
+    /// The role that invokes the transformation function: the processor's own, or else the destination's.
+    pub(crate) fn processor_role(&self) -> Option<&str> {
+        let processors = self
+            .processing_configuration
+            .iter()
+            .flat_map(|processing| processing.processors.iter().flatten());
+        let mut parameters = processors.flat_map(|processor| processor.parameters.iter().flatten());
+        let own = parameters
+            .find(|parameter| parameter.parameter_name == ProcessorParameterName::RoleArn);
+        own.map(|parameter| parameter.parameter_value.as_str())
+            .or(self.role_arn.as_deref())
+    }
+
     /// Includes the buckets of disabled features.
     pub(crate) fn buckets(&self) -> Vec<BucketUse<'_>> {
         let own = [

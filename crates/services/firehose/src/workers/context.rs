@@ -13,7 +13,7 @@ use levada_outbound::Invocation;
 use levada_worker::{BatchLimit, compute};
 use tokio::sync::{Mutex, MutexGuard, Semaphore};
 
-use crate::model::{StreamHeader, StreamKey};
+use crate::model::{DeliveryStream, StreamHeader, StreamKey};
 use crate::store::Stores;
 
 pub(crate) const SENDER: Sender = Sender::with_role("firehose");
@@ -86,8 +86,11 @@ impl WorkerContext {
     /// Evaluates a function's current policy for the principal who configured the processor.
     pub(crate) fn authorize_function(&self, key: &StreamKey, arn: &str) -> Result<(), String> {
         let requester = StreamHeader::find(&self.broker, key).and_then(|row| row.requester);
-        let source = key.arn();
+        let (source, row) = (key.arn(), DeliveryStream::find(&self.broker, key));
         let route = Route {
+            role: row
+                .as_ref()
+                .and_then(|row| row.destination.settings()?.processor_role()),
             grantee: Some(
                 requester
                     .as_ref()

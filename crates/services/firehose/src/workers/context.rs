@@ -83,6 +83,35 @@ impl WorkerContext {
         (permit, Some(oversized.lock().await))
     }
 
+    /// As when a delivery stream is configured, only `enforce` requires a grant.
+    fn grant(&self) -> Grant {
+        match self.host.identity().mode() {
+            AuthMode::Enforce => Grant::CrossAccount,
+            AuthMode::Open | AuthMode::Report => Grant::Never,
+        }
+    }
+
+    /// Checks that a delivery stream may still read its Kinesis stream.
+    pub(crate) fn authorize_source(
+        &self,
+        key: &StreamKey,
+        row: &DeliveryStream,
+    ) -> Result<(), String> {
+        let (Some(source), arn) = (&row.source, key.arn()) else {
+            return Ok(());
+        };
+        let route = Route {
+            role: Some(&*source.role_arn).filter(|role| !role.is_empty()),
+            grantee: Some(Grantee::AnyOf(key.account)),
+            grant: self.grant(),
+            ..SENDER.route(key.account, &arn, &source.arn)
+        };
+        match self.host.check_source(&route) {
+            Err(error) if error.kind == ErrorKind::Denied => Err(error.message),
+            _ => Ok(()),
+        }
+    }
+
     /// Evaluates a function's current policy for the principal who configured the processor.
     pub(crate) fn authorize_function(&self, key: &StreamKey, arn: &str) -> Result<(), String> {
         let requester = StreamHeader::find(&self.broker, key).and_then(|row| row.requester);
@@ -96,12 +125,7 @@ impl WorkerContext {
                     .as_ref()
                     .map_or(Grantee::AnyOf(key.account), Grantee::Creator),
             ),
-            // As when the processor is configured, only `enforce` requires a grant.
-            grant: if self.host.identity().mode() == AuthMode::Enforce {
-                Grant::CrossAccount
-            } else {
-                Grant::Never
-            },
+            grant: self.grant(),
             ..SENDER.route(key.account, &source, arn)
         };
         let is_denied = |target| {

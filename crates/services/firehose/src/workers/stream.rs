@@ -140,6 +140,7 @@ impl levada_worker::Worker<Config> for Worker<'_> {
                 .map_err(to_message)?;
             return Ok(Step::Idle);
         };
+        self.context.authorize_source(stream_key, row)?;
         let is_unread = |shard, end| source.next(&progress, shard) < end;
         let closed = progress.closed.updated(&source.stream, is_unread);
         if closed != progress.closed {

@@ -51,7 +51,10 @@ fn compile(directory_of: impl Fn(&str) -> PathBuf) -> Result<(), Box<dyn Error>>
         .retain(|file| file.package() == "levada.v1.cluster");
     Config::new()
         .bytes(["."])
-        .btree_map([".levada.v1.cluster.HealthGossip"])
+        .btree_map([
+            ".levada.v1.cluster.HealthGossip",
+            ".levada.v1.cluster.ReportReply.memory_wait_ms",
+        ])
         .extern_path(".levada.v1.Outcome", "::levada_engine::proto::Outcome")
         .out_dir(&router)
         .compile_fds(files)?;

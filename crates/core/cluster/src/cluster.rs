@@ -1,5 +1,6 @@
 //! This node as a member of the cluster: what it knows of its own membership, and what it does for the others.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -13,6 +14,9 @@ use tokio_util::sync::CancellationToken;
 use crate::backup::{self, Cuts, Sessions, incremental};
 use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_copies, membership, rejoin, removal, report};
+
+/// Reads for how many milliseconds each account's routes have waited for memory.
+pub type ReadMemoryWaits = Box<dyn Fn() -> BTreeMap<u64, u64> + Send + Sync>;
 
 /// A node's handle on the cluster that it is part of; cheap to clone.
 #[derive(Clone)]
@@ -42,6 +46,7 @@ pub struct State {
     pub(crate) workers_paused: AtomicBool,
     /// Reads the utilization of the node's signing threads.
     pub(crate) signing_percent: OnceLock<Box<dyn Fn() -> u32 + Send + Sync>>,
+    pub(crate) memory_waits: OnceLock<ReadMemoryWaits>,
     /// The node's data directory.
     pub(crate) data_dir: PathBuf,
     /// Asks how much free space the directory's file system has.
@@ -63,6 +68,7 @@ impl State {
             backup_runs: incremental::Runs::default(),
             workers_paused: AtomicBool::new(false),
             signing_percent: OnceLock::new(),
+            memory_waits: OnceLock::new(),
             data_dir,
             space,
             health: Health::new(repair_after),
@@ -123,6 +129,11 @@ impl Cluster {
     /// Includes the utilization of the signing threads in this node's reports.
     pub fn report_signing_percent(&self, read: impl Fn() -> u32 + Send + Sync + 'static) {
         self.state.signing_percent.get_or_init(|| Box::new(read));
+    }
+
+    /// Includes the accounts whose routes wait for memory in this node's reports.
+    pub fn report_memory_waits(&self, read: ReadMemoryWaits) {
+        self.state.memory_waits.get_or_init(|| read);
     }
 
     /// Includes in this node's reports that its service workers are paused.

@@ -39,7 +39,7 @@ pub use addresses::readdress;
 pub use admission::answer_join;
 pub use bootstrap::Bootstrap;
 pub use clocks::compare_clocks;
-pub use cluster::{Cluster, State};
+pub use cluster::{Cluster, ReadMemoryWaits, State};
 pub use disk_watch::watch_disk;
 pub use formats::keep_formats;
 pub use founding::{Own, settle};

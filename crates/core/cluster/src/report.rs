@@ -60,6 +60,8 @@ pub struct NodeReport {
     pub workers_paused: bool,
     /// The recent utilization of its SNS signing threads.
     pub signing_percent: u32,
+    /// By account: the age of the oldest request of a route that waits for memory.
+    pub memory_wait_ms: BTreeMap<u64, u64>,
     /// The background tasks that panicked recently.
     pub failed_tasks: Vec<String>,
     /// Free bytes of the file system that has its data.
@@ -210,6 +212,10 @@ fn of_this_node(cluster: &Cluster) -> proto::ReportReply {
             .collect(),
         workers_paused: state.workers_paused.load(Ordering::Relaxed),
         signing_percent: state.signing_percent.get().map_or(0, |read| read()),
+        memory_wait_ms: state
+            .memory_waits
+            .get()
+            .map_or_else(BTreeMap::new, |read| read()),
         health: Some(state.health.gossip(router)),
         ..clocks_of_this_node(router)
     }
@@ -361,6 +367,7 @@ fn add_reply(
         failed_tasks: reply.failed_tasks,
         workers_paused: reply.workers_paused,
         signing_percent: reply.signing_percent,
+        memory_wait_ms: reply.memory_wait_ms,
         clock_skewed: reply.clock_skewed,
         disk_stalled: reply.disk_stalled,
         disk_free_bytes: reply.disk_free_bytes,

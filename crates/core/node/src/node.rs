@@ -66,6 +66,11 @@ impl Node {
         self.cluster.report_signing_percent(read);
     }
 
+    /// Includes the accounts whose routes wait for memory in this node's reports.
+    pub fn report_memory_waits(&self, read: levada_cluster::ReadMemoryWaits) {
+        self.cluster.report_memory_waits(read);
+    }
+
     /// Includes in this node's reports that its service workers are paused.
     pub fn report_workers_paused(&self) {
         self.cluster.report_workers_paused();

@@ -251,6 +251,9 @@ pub struct ReportReply {
     pub failed_tasks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "20")]
     pub health: ::core::option::Option<HealthGossip>,
+    /// By account: the age of the oldest request of a route that waits for memory.
+    #[prost(btree_map = "uint64, uint64", tag = "21")]
+    pub memory_wait_ms: ::prost::alloc::collections::BTreeMap<u64, u64>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HealthGossip {

@@ -58,6 +58,9 @@ pub struct Health {
     /// The recent utilization of its SNS signing threads.
     #[serde(default)]
     pub signing_percent: u32,
+    /// By account: the age of the oldest request of a route that waits for memory.
+    #[serde(default)]
+    pub memory_wait_ms: BTreeMap<String, u64>,
     /// The background tasks that panicked in the last ten minutes.
     #[serde(default)]
     pub failed_tasks: Vec<String>,

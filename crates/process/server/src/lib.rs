@@ -31,6 +31,7 @@ mod prometheus;
 mod quotas;
 mod resource_types;
 mod restart;
+mod route_memory;
 mod scrub;
 mod serve;
 mod services;

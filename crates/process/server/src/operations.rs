@@ -281,12 +281,14 @@ fn health(report: &NodeReport) -> report::Health {
         lost_partitions: data.lost.clone(),
         unverified_partitions: data.unverified.clone(),
     });
+    let waits = report.memory_wait_ms.iter();
     report::Health {
         version: report.version.clone(),
         format: report.format,
         dropped: dropped.collect(),
         workers_paused: report.workers_paused,
         signing_percent: report.signing_percent,
+        memory_wait_ms: waits.map(|(id, ms)| (format!("{id:012}"), *ms)).collect(),
         failed_tasks: report.failed_tasks.clone(),
         clock_skewed: report.clock_skewed,
         disk_stalled: report.disk_stalled,

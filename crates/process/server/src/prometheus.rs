@@ -60,6 +60,7 @@ pub(crate) fn page(
     if let Some(host) = host {
         crate::quotas::write_metrics(&mut page, &host.quotas);
         host.deliveries.write_metrics(&mut page);
+        crate::route_memory::write_metrics(&mut page, &host.memory);
         host.tracer.write_metrics(&mut page);
     }
     for service in host.into_iter().flat_map(Host::services) {

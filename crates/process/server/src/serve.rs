@@ -346,6 +346,7 @@ pub(crate) async fn run(
         ways.senders().transports,
         services,
     );
+    crate::route_memory::add_to_reports(&node, &host);
     let may_work = if config.pause_workers {
         warn!("service workers are paused; restart without pause_workers to resume deliveries");
         node.report_workers_paused();

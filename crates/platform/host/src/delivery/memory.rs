@@ -9,9 +9,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use levada_types::{AccountId, boxed};
 use tokio::sync::{oneshot, watch};
+use tokio::time::Instant;
 
 use super::kind::{Owner, RouteKind};
 use crate::limits::{ROUTE_INPUT_BYTES_MAX, ROUTE_OUTPUT_BYTES_MAX, ROUTE_RESPONSE_BYTES_MAX};
@@ -70,6 +72,7 @@ struct Account {
 struct Waiter {
     kind: RouteKind,
     bytes: usize,
+    since: Instant,
     sender: oneshot::Sender<Permit>,
 }
 
@@ -190,6 +193,7 @@ impl MemoryBudget {
             queue.push_back(Waiter {
                 kind,
                 bytes,
+                since: Instant::now(),
                 sender,
             });
             state.update(owner.account);
@@ -212,6 +216,15 @@ impl MemoryBudget {
     /// The size of the budget.
     pub fn capacity(&self) -> usize {
         self.lock().capacity
+    }
+
+    /// The age of each account's oldest waiting request.
+    pub fn longest_waits(&self) -> Vec<(AccountId, Duration)> {
+        let state = self.lock();
+        let oldest = state.waiters.iter();
+        oldest
+            .map(|(account, queue)| (*account, queue[0].since.elapsed()))
+            .collect()
     }
 
     /// The current use.

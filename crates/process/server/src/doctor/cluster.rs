@@ -275,6 +275,18 @@ mod tests {
     }
 
     #[test]
+    fn only_long_waits_for_route_memory_are_reported() {
+        let at = |ms: u64| {
+            let waits = json!({ "000000000001": 10, "000000000002": ms });
+            worst(|_, report| report["members"][1]["memory_wait_ms"] = waits)
+        };
+        assert_eq!(at(59_000).0, Severity::Note);
+        let (_, text) = at(61_000);
+        let expected = "routes of account 000000000002 have waited up to 61 s for memory on b:";
+        assert!(text.starts_with(expected), "{text}");
+    }
+
+    #[test]
     fn busy_signing_threads_are_reported() {
         let at = |percent: u32| {
             worst(|_, report| report["members"][1]["signing_percent"] = json!(percent))

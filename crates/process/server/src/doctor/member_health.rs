@@ -5,6 +5,11 @@ use levada_admin_model::status::Status;
 
 use super::Finding;
 
+/// Shorter waits are normal while routes work through a backlog.
+const MEMORY_WAIT_MS_MAX: u64 = 60_000;
+/// The accounts that a warning names.
+const ACCOUNTS_MAX: usize = 5;
+
 pub(super) fn findings(node: &str, health: &Health, status: &Status) -> Vec<Finding> {
     let mut findings = Vec::new();
     // The responding node's readiness has a finding of its own.
@@ -33,7 +38,24 @@ pub(super) fn findings(node: &str, health: &Health, status: &Status) -> Vec<Find
         )));
     }
     findings.extend(health.diverged_data.iter().map(|data| diverged(node, data)));
+    findings.extend(memory_waits(node, health));
     findings
+}
+
+fn memory_waits(node: &str, health: &Health) -> Option<Finding> {
+    let waits = health.memory_wait_ms.iter();
+    let mut late: Vec<_> = waits.filter(|(_, ms)| **ms >= MEMORY_WAIT_MS_MAX).collect();
+    late.sort_by_key(|(_, ms)| std::cmp::Reverse(**ms));
+    let seconds = late.first()?.1 / 1_000;
+    let named = late.iter().take(ACCOUNTS_MAX);
+    let mut accounts = Vec::from_iter(named.map(|(account, _)| format!("account {account}")));
+    if late.len() > ACCOUNTS_MAX {
+        accounts.push(format!("{} more", late.len() - ACCOUNTS_MAX));
+    }
+    Some(Finding::warning(format!(
+        "routes of {} have waited up to {seconds} s for memory on {node}, which delays their deliveries; look for slow targets and large batches of the kinds in levada_route_memory_bytes",
+        accounts.join(", ")
+    )))
 }
 
 fn diverged(node: &str, data: &DivergedData) -> Finding {

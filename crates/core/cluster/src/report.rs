@@ -54,7 +54,7 @@ pub struct NodeReport {
     pub clock_skewed: bool,
     /// Whether the disk has stopped completing syncs.
     pub disk_stalled: bool,
-    /// The records that it discarded, most recent first.
+    /// The records that it discarded. The most recent counter of each account comes first.
     pub dropped: Vec<proto::DroppedRecords>,
     /// Whether its service workers are paused.
     pub workers_paused: bool,
@@ -225,8 +225,16 @@ fn recently_dropped(router: &Router) -> Vec<proto::DroppedRecords> {
     let now_ms = router.replicas().clock().now_or_wall().as_millis();
     let mut all = router.dropped().all();
     all.sort_by_key(|dropped| std::cmp::Reverse(dropped.last_at_ms));
-    let recent = all.into_iter().take(DROPPED_MAX);
-    let recent = recent.map(|dropped| proto::DroppedRecords {
+    // Accounts take turns, so that one cannot displace the others.
+    let (mut counts, mut ranked) = (BTreeMap::<String, usize>::new(), Vec::new());
+    for dropped in all {
+        let rank = counts.entry(dropped.account().to_owned()).or_default();
+        *rank += 1;
+        ranked.push((*rank, dropped));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let recent = ranked.into_iter().take(DROPPED_MAX);
+    let recent = recent.map(|(_, dropped)| proto::DroppedRecords {
         resource: dropped.resource,
         reason: dropped.reason.as_str().to_owned(),
         count: dropped.count,

@@ -7,7 +7,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Counters that name their resource. Further resources share [`OTHER_RESOURCES`].
 const COUNTERS_MAX: usize = 1_000;
-/// The resource label used once [`COUNTERS_MAX`] is reached.
+/// An account's limit once half of the counters are used, so that one account cannot take them all.
+const ACCOUNT_COUNTERS_MIN: usize = 10;
+/// The resource label used beyond these limits.
 const OTHER_RESOURCES: &str = "other";
 
 /// Why a record was discarded.
@@ -50,7 +52,32 @@ pub struct Dropped {
     pub last_at_ms: u64,
 }
 
-type Counters = BTreeMap<(&'static str, String, DropReason), Dropped>;
+impl Dropped {
+    /// The account in the resource's ARN, or an empty string.
+    pub fn account(&self) -> &str {
+        self.resource.split(':').nth(4).unwrap_or_default()
+    }
+}
+
+#[derive(Default)]
+struct Counters {
+    all: BTreeMap<(&'static str, String, DropReason), Dropped>,
+    /// The number of counters of each account.
+    by_account: BTreeMap<String, usize>,
+}
+
+impl Counters {
+    /// Reserves a new counter for an account, if the limits allow it.
+    fn reserve(&mut self, account: &str) -> bool {
+        if self.all.len() >= COUNTERS_MAX {
+            return false;
+        }
+        let own = self.by_account.entry(account.to_owned()).or_default();
+        let is_allowed = self.all.len() < COUNTERS_MAX / 2 || *own < ACCOUNT_COUNTERS_MIN;
+        *own += usize::from(is_allowed);
+        is_allowed
+    }
+}
 
 /// A node's counters.
 #[derive(Default)]
@@ -65,17 +92,20 @@ impl DropCounters {
     pub fn add(&self, mut dropped: Dropped) {
         let key = |dropped: &Dropped| (dropped.service, dropped.resource.clone(), dropped.reason);
         let mut counters = self.lock();
-        if counters.len() >= COUNTERS_MAX && !counters.contains_key(&key(&dropped)) {
+        if !counters.all.contains_key(&key(&dropped)) && !counters.reserve(dropped.account()) {
             dropped.resource = OTHER_RESOURCES.to_owned();
         }
-        let before = counters.get(&key(&dropped)).map_or(0, |known| known.count);
+        let before = counters
+            .all
+            .get(&key(&dropped))
+            .map_or(0, |known| known.count);
         dropped.count = dropped.count.saturating_add(before);
-        counters.insert(key(&dropped), dropped);
+        counters.all.insert(key(&dropped), dropped);
     }
 
     /// All counters.
     pub fn all(&self) -> Vec<Dropped> {
-        self.lock().values().cloned().collect()
+        self.lock().all.values().cloned().collect()
     }
 }
 
@@ -83,21 +113,43 @@ impl DropCounters {
 mod tests {
     use super::*;
 
+    fn arn(account: usize, queue: usize) -> String {
+        format!("arn:aws:sqs:us-east-1:{account}:{queue}")
+    }
+
+    #[test]
+    fn one_account_leaves_counters_for_others() {
+        let counters = DropCounters::default();
+        for resource in (0..2 * COUNTERS_MAX).map(|n| arn(1, n)).chain([arn(2, 0)]) {
+            counters.add(Dropped {
+                service: "sqs",
+                resource,
+                reason: DropReason::Expired,
+                count: 1,
+                last_at_ms: 0,
+            });
+        }
+        assert!(counters.all().iter().any(|d| d.resource == arn(2, 0)));
+    }
+
     #[test]
     fn resources_beyond_the_limit_share_one_counter() {
         let counters = DropCounters::default();
         for resource in (0..COUNTERS_MAX + 5).chain([0]) {
             counters.add(Dropped {
                 service: "sqs",
-                resource: resource.to_string(),
+                resource: arn(resource, resource),
                 reason: DropReason::Expired,
                 count: 2,
                 last_at_ms: 0,
             });
         }
         let all = counters.all();
-        let count = |resource| all.iter().find(|d| d.resource == resource).unwrap().count;
+        let count = |resource: &str| all.iter().find(|d| d.resource == resource).unwrap().count;
         assert_eq!(all.len(), COUNTERS_MAX + 1);
-        assert_eq!((count("0"), count("1"), count(OTHER_RESOURCES)), (4, 2, 10));
+        assert_eq!(
+            (count(&arn(0, 0)), count(&arn(1, 1)), count(OTHER_RESOURCES)),
+            (4, 2, 10)
+        );
     }
 }

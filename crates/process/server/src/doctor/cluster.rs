@@ -160,12 +160,7 @@ fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
             "service workers are paused on {node}, while retention periods keep running; restart it without --pause-workers"
         )));
     }
-    findings.extend(
-        health
-            .dropped
-            .iter()
-            .map(|records| dropped::finding(records, node)),
-    );
+    findings.extend(dropped::findings(&health.dropped, node));
     findings
 }
 

@@ -5,8 +5,21 @@ use levada_cluster::Finding;
 
 /// A loss is a warning for this long, and a note afterwards.
 const WARNING_MS: u64 = 3_600_000;
+/// The counters that are listed for one member.
+const FINDINGS_MAX: usize = 10;
 
-pub(super) fn finding(dropped: &DroppedRecords, node: &str) -> Finding {
+pub(super) fn findings(dropped: &[DroppedRecords], node: &str) -> Vec<Finding> {
+    let listed = dropped.iter().take(FINDINGS_MAX);
+    let mut findings: Vec<_> = listed.map(|records| finding(records, node)).collect();
+    if dropped.len() > FINDINGS_MAX {
+        findings.push(Finding::note(format!(
+            "{node} dropped records of further resources; see levada_records_dropped_total"
+        )));
+    }
+    findings
+}
+
+fn finding(dropped: &DroppedRecords, node: &str) -> Finding {
     let cause = match dropped.reason.as_str() {
         "expired" => {
             "expired before delivery; check the consumer or destination, and the retention period"

@@ -1,7 +1,7 @@
 //! The list of health checks on resources.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use levada_admin_model::topology::{Check, Checks, Kind, Node, QueueTotals, Severity};
 use levada_console::words::{age, beginning, of, rate};
@@ -14,6 +14,8 @@ const BACKLOG_AGE_MS: u64 = 5 * 60_000;
 const BLOCKED_MS: u64 = 60_000;
 /// The largest number of findings in a response. Those with the lowest priority are only counted.
 const FINDINGS_MAX: usize = 50;
+/// The findings about one kind of resource that are listed before it is the next kind's turn.
+const TURN_FINDINGS: usize = 5;
 /// The largest number of notes that name their connection.
 const NOTES_MAX: usize = 5;
 /// Error messages can quote a destination's response.
@@ -57,21 +59,29 @@ pub(super) fn run(visible: &Visible<'_>) -> Checks {
             );
         }
     }
-    // Many old queues must not displace the other kinds of findings.
-    found.sort_by_cached_key(|(finding, index, node)| {
-        let is_backlog = node.kind == Kind::Queue && !is_dead_letter_queue(visible, *index, node);
-        (
+    // Many findings about one kind of resource, such as old queues, must not displace the others.
+    found
+        .sort_by_key(|(finding, _, node)| (Reverse(finding.severity), Reverse(node.oldest_age_ms)));
+    let mut counts = BTreeMap::<_, usize>::new();
+    let mut found = Vec::from_iter(found.into_iter().map(|(finding, index, node)| {
+        let is_backlog = node.kind == Kind::Queue && !is_dead_letter_queue(visible, index, node);
+        let group = (finding.severity, is_backlog, node.kind.noun());
+        let count = counts.entry(group).or_default();
+        let priority = (
             Reverse(finding.severity),
+            *count / TURN_FINDINGS,
             is_backlog,
-            Reverse(node.oldest_age_ms),
-        )
-    });
+        );
+        *count += 1;
+        (finding, index, node, priority)
+    }));
+    found.sort_by_key(|(.., priority)| *priority);
     let problems = found.partition_point(|(finding, ..)| finding.severity == Severity::Problem);
     let warnings = found.len() - problems;
     let checks = found
         .into_iter()
         .take(FINDINGS_MAX)
-        .map(|(finding, index, node)| Check {
+        .map(|(finding, index, node, _)| Check {
             severity: finding.severity,
             summary: finding.summary,
             detail: finding.detail,

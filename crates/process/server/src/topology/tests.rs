@@ -65,6 +65,24 @@ fn a_target_is_missing_only_if_its_service_responded() {
 }
 
 #[test]
+fn many_failures_of_one_kind_do_not_displace_another() {
+    let failing = |node| Node {
+        error: Some("denied".to_owned()),
+        ..node
+    };
+    let topic = Node::new(Kind::Topic, TOPIC.to_owned(), REGION, "news");
+    let nodes = (0..1_000).map(|n| queue(n, 0)).chain([topic]).map(failing);
+    let graph = Graph {
+        nodes: nodes.collect(),
+        edges: Vec::new(),
+    };
+    let snapshot = Snapshot::new(AccountId::DEFAULT, 0, vec![("all", Some(graph))]);
+    let checks = checks::run(&Visible::new(&snapshot, &|_| true));
+    assert_eq!((checks.problems, checks.findings.len()), (1_001, 50));
+    assert!(checks.findings.iter().any(|f| f.resource.name == "news"));
+}
+
+#[test]
 fn resources_that_the_caller_may_not_list_are_hidden() {
     let snapshot = fan_out(0, Some(vec![queue(0, 5), queue(1, 5)]), 1);
     let topics = Visible::new(&snapshot, &|permission| permission.action == "topics");

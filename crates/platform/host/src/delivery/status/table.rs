@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 const FAILURE_TTL_MS: u64 = 600_000;
 /// How long a recovery is retained to override the failures that peers still report.
 const RECOVERY_TTL_MS: u64 = 60_000;
+/// The age from which a failure can be evicted.
+const IDLE_MS: u64 = 30_000;
 const ROUTES_MAX: usize = 16_384;
 const ACCOUNT_ROUTES_MAX: usize = 1_024;
 /// An account's limit once the table is half full, so that a few accounts cannot fill it.
@@ -99,17 +101,7 @@ impl Table {
             }
             return;
         }
-        let limit = if self.len < ROUTES_MAX / 2 {
-            ACCOUNT_ROUTES_MAX
-        } else {
-            ACCOUNT_ROUTES_MIN
-        };
-        if self.len < ROUTES_MAX
-            && self
-                .counts
-                .get(&entry.account)
-                .is_none_or(|count| *count < limit)
-        {
+        if !self.is_full(entry.account) {
             self.len += 1;
             *self.counts.entry(entry.account).or_default() += 1;
             self.routes
@@ -119,10 +111,29 @@ impl Table {
         }
     }
 
+    /// Whether the table accepts no further route of this account.
+    fn is_full(&self, account: u64) -> bool {
+        let limit = if self.len < ROUTES_MAX / 2 {
+            ACCOUNT_ROUTES_MAX
+        } else {
+            ACCOUNT_ROUTES_MIN
+        };
+        self.len >= ROUTES_MAX || self.counts.get(&account).is_some_and(|n| *n >= limit)
+    }
+
+    /// Removes old entries. A full account also loses a few idle ones, so that its deleted routes do not hide a new failure.
     pub(super) fn expire(&mut self, now_ms: u64) {
+        let full = self.counts.iter().filter(|(id, _)| self.is_full(**id));
+        let mut evictions: BTreeMap<_, _> = full.map(|(id, n)| (*id, n.div_ceil(8))).collect();
         self.counts.clear();
         self.routes.retain(|_, targets| {
             targets.retain(|_, entry| {
+                if now_ms.saturating_sub(entry.at_ms) >= IDLE_MS
+                    && let Some(left @ 1..) = evictions.get_mut(&entry.account)
+                {
+                    *left -= 1;
+                    return false;
+                }
                 now_ms.saturating_sub(entry.at_ms)
                     < if entry.error.is_some() {
                         FAILURE_TTL_MS
@@ -206,6 +217,18 @@ mod tests {
         ));
         table.merge(failure(1, 0, 700));
         assert!(table.targets("1").unwrap()["0"].error.is_some());
+    }
+
+    #[test]
+    fn idle_entries_of_a_full_account_make_space_for_a_new_failure() {
+        let mut table = Table::default();
+        (0..ACCOUNT_ROUTES_MAX).for_each(|target| table.insert(failure(1, target, 0)));
+        for (now_ms, is_stored) in [(IDLE_MS - 1, false), (IDLE_MS, true)] {
+            table.expire(now_ms);
+            table.insert(failure(1, 9_999, now_ms));
+            assert_eq!(table.targets("1").unwrap().contains_key("9999"), is_stored);
+        }
+        assert!(table.len > ACCOUNT_ROUTES_MAX / 2);
     }
 
     #[test]

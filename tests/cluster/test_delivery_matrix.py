@@ -6,7 +6,6 @@ Records are sent through the first node, and the status is read from the last.
 import html
 import re
 import secrets
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -19,7 +18,7 @@ from support.quotas import Tenant, throttled
 from support.remotes import remote_config
 from support.routes import (
     Alarm, ApiDestination, Bucket, Bus, DefaultBus, DeliveryStream, Endpoint, Function, LogGroup, Pipe, Queue, Remote, RemoteStream, RemoteTopic,
-    Rule, Schedule, Served, Server, Site, Stack, Stream, StreamPipe, Table, TablePipe, Topic,
+    Rule, Schedule, Served, Server, Site, Stack, Stream, StreamPipe, Table, TablePipe, Topic, each,
 )
 
 TARGETS = {
@@ -150,11 +149,6 @@ class Pair:
     def is_reported(self, report):
         lines = [line for line in report.splitlines() if "cannot deliver to" in line or "failing to process" in line]
         return any(self.source.name in line and self.target.name in line for line in lines)
-
-
-def each(items, step):
-    with ThreadPoolExecutor(6) as pool:
-        return list(pool.map(step, items))
 
 
 @contextmanager

@@ -18,7 +18,7 @@ from support import boto, costly
 from support.aws import arn_of, eventually, receive_one
 from support.guarded import KEYS
 from support.keys import ROOT, client, new_user
-from support.limited import status_bytes
+from support.limited import CHART_MEMORY_BYTES, status_bytes
 from support.logs import LogGroup
 from support.models.largest import create, creating_actions, largest_request
 from support.models.service import SERVICES, Resources, load_service
@@ -29,8 +29,6 @@ from support.released import FORMAT_5
 pytestmark = pytest.mark.slow
 
 NOISY, QUIET = "111122223333", "444455556666"
-# The limit of the Helm chart.
-MEMORY_BYTES_MAX = 2 << 30
 THROTTLED_ATTEMPTS_MAX = 20
 
 
@@ -101,7 +99,7 @@ class Site:
         assert sender.exitcode == 0
         peak = max(status_bytes(node, "VmHWM") for node in self.nodes)
         print(f"{phase}: {time.monotonic() - started:.0f} s, send p99 {results.get() * 1000:.1f} ms, peak memory {peak >> 20} MiB")
-        assert peak < MEMORY_BYTES_MAX
+        assert peak < CHART_MEMORY_BYTES
 
     def restart(self):
         for node in self.nodes:

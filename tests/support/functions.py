@@ -81,12 +81,12 @@ def wanted(name, **settings):
 class Running:
     """A function that runs beside the broker, one event at a time unless said otherwise."""
 
-    def __init__(self, directory, endpoint, name, *options, concurrency=1, key=("any", "any")):
+    def __init__(self, directory, endpoint, name, *options, concurrency=1, key=("any", "any"), source=APP):
         self.key = key
         self.directory = Path(directory)
         self.directory.mkdir(parents=True, exist_ok=True)
         self.name = name
-        (self.directory / "app.py").write_text(APP)
+        (self.directory / "app.py").write_text(source)
         self.do({})
         self.command = [str(binary()), "functions", "run", name, "--endpoint", endpoint]
         self.command += ["--concurrency", str(concurrency), *options, "--"]

@@ -7,6 +7,8 @@ from pathlib import Path
 
 from support.nodes import Cluster
 
+# The limit of the Helm chart.
+CHART_MEMORY_BYTES = 2 << 30
 GROWTH_BYTES_MAX = 1536 << 20
 # By default jemalloc keeps freed pages for ten seconds, so the peak would depend on how fast the requests arrive.
 # The quick build uses glibc's allocator, which retains large freed blocks unless its mmap threshold is fixed.

@@ -4,10 +4,12 @@ import base64
 import contextlib
 import functools
 import gzip
+import itertools
 import json
 import re
 import secrets
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import ClientError
 from support import boto
@@ -15,12 +17,18 @@ from support.endpoints import HttpEndpoint, follow
 from support.functions import wanted
 from support.guarded import ACCOUNT, ROLE, fresh, may, may_not, policy
 from support.keys import ROOT
-from support.kinesis import wait_active
+from support.kinesis import iterator, wait_active
 from support.operate import eventually
 from support.pipes import api_destination, create_pipe, item, schedule, streamed_table
 from support.remotes import remote_arn
 
 NO_BUFFERING = {"IntervalInSeconds": 0, "SizeInMBs": 1}
+_numbers = itertools.count()
+
+
+def each(items, step):
+    with ThreadPoolExecutor(6) as pool:
+        return list(pool.map(step, items))
 
 
 def tokens_in(data):
@@ -37,25 +45,31 @@ class Server(HttpEndpoint):
 
     def __init__(self):
         super().__init__(self.respond)
-        self.server.socket.listen(128)
-        self.statuses, self.accepted = {}, []
+        self.server.socket.listen(1024)
+        self.statuses, self.accepted = {}, {}
 
     def respond(self, request):
         name = re.search(r"n-[0-9a-f]{12}", request.path)[0]
         if request.kind == "SubscriptionConfirmation":
             follow(request.document["SubscribeURL"])
         if (status := self.statuses[name]) == 200:
-            self.accepted.append((name, request.body))
+            self.accepted.setdefault(name, []).extend(tokens_in(request.body))
+        # The base class retains every request.
+        request.body = ""
         body = {"requestId": request.headers.get("X-Amz-Firehose-Request-Id"), "timestamp": 1}
         return status, json.dumps(body), {"Content-Type": "application/json"}
 
 
 class Site:
-    """The clients of one node, the server, and the site of the remote endpoint."""
+    """One account's clients of one node, the server, and the site of the remote endpoint."""
+
+    account, key, role = ACCOUNT, ROOT, ROLE
+    # The timeout of functions, and the visibility timeout of source queues.
+    timeout_s = 3
 
     def __init__(self, node, server, remote=None):
-        self.server, self.remote = server, remote
-        self.client = functools.cache(lambda service: boto.client(service, node.endpoint, *ROOT, retries={"total_max_attempts": 3}))
+        self.node, self.server, self.remote, self.resources = node, server, remote, []
+        self.client = functools.cache(lambda service: boto.client(service, node.endpoint, *self.key, retries={"total_max_attempts": 3}))
 
 
 class Resource:
@@ -65,16 +79,28 @@ class Resource:
 
     def __init__(self, site):
         self.site, self.name, self.seen = site, fresh(), set()
-        self.arn = f"arn:aws:{self.service}:us-east-1:{ACCOUNT}:{self.prefix}{self.name}"
+        self.arn = f"arn:aws:{self.service}:us-east-1:{site.account}:{self.prefix}{self.name}"
         self.create()
+        site.resources.append(self)
 
     @property
     def api(self):
         return self.site.client(self.service)
 
-    def deny(self, is_denied):
+    def deny(self, is_denied, **members):
         statement = may_not if is_denied else may
-        self.set_policy(policy(statement(self.action, on=self.policy_resource(), Sid="test", Principal={"AWS": "*"})))
+        self.set_policy(policy(statement(self.action, on=self.policy_resource(), Sid="test", Principal={"AWS": "*"}, **members)))
+
+    def fail(self, is_failing):
+        """Deletes the resource, or creates it again."""
+        self.delete() if is_failing else self.create()
+
+    def close(self):
+        """Deletes the resource with its routes and data."""
+        self.delete()
+
+    def route_name(self):
+        return f"{self.name}-{next(_numbers)}"
 
     def policy_resource(self):
         return self.arn
@@ -108,8 +134,11 @@ class Queue(Resource):
 
     def connect(self, target):
         self.action = "sqs:ReceiveMessage"
-        self.api.set_queue_attributes(QueueUrl=self.url, Attributes={"VisibilityTimeout": "3"})
-        target.api.create_event_source_mapping(FunctionName=target.name, EventSourceArn=self.arn)
+        self.shorten_timeout()
+        target.map(self)
+
+    def shorten_timeout(self):
+        self.api.set_queue_attributes(QueueUrl=self.url, Attributes={"VisibilityTimeout": str(self.site.timeout_s)})
 
     def send(self, text):
         self.api.send_message(QueueUrl=self.url, MessageBody=text)
@@ -136,7 +165,7 @@ class Topic(Resource):
 
     def connect(self, target):
         retries = json.dumps({"healthyRetryPolicy": {"minDelayTarget": 2, "maxDelayTarget": 2, "numRetries": 100}})
-        attributes = {"firehose": {"SubscriptionRoleArn": ROLE}, "http": {"DeliveryPolicy": retries}}.get(target.service, {})
+        attributes = {"firehose": {"SubscriptionRoleArn": self.site.role}, "http": {"DeliveryPolicy": retries}}.get(target.service, {})
         self.api.subscribe(TopicArn=self.arn, Protocol=target.service, Endpoint=target.arn, Attributes=attributes)
         eventually(lambda: self.api.get_topic_attributes(TopicArn=self.arn)["Attributes"]["SubscriptionsPending"] == "0")
 
@@ -150,15 +179,14 @@ class Stream(Resource):
     def create(self):
         self.api.create_stream(StreamName=self.name, ShardCount=1)
         wait_active(self.api, self.name)
-        start = self.api.get_shard_iterator(StreamName=self.name, ShardId="shardId-000000000000", ShardIteratorType="TRIM_HORIZON")
-        self.iterator = start["ShardIterator"]
+        self.iterator = None
 
     def delete(self):
         self.api.delete_stream(StreamName=self.name)
-        eventually(lambda: self.name not in self.api.list_streams()["StreamNames"])
+        eventually(lambda: self.name not in self.api.list_streams(ExclusiveStartStreamName=self.name[:-1], Limit=1)["StreamNames"])
 
     def set_policy(self, text):
-        self.api.put_resource_policy(ResourceARN=self.arn, Policy=text.replace('"*"', f'"{ACCOUNT}"'))
+        self.api.put_resource_policy(ResourceARN=self.arn, Policy=text.replace('"*"', f'"{self.site.account}"'))
 
     def saturate(self):
         """Uses up the shard's write capacity for the moment."""
@@ -166,14 +194,14 @@ class Stream(Resource):
 
     def payloads(self):
         with contextlib.suppress(self.api.exceptions.ProvisionedThroughputExceededException):
-            response = self.api.get_records(ShardIterator=self.iterator)
+            response = self.api.get_records(ShardIterator=self.iterator or iterator(self.api, self.name))
             self.iterator = response["NextShardIterator"]
             return [record["Data"] for record in response["Records"]]
         return []
 
     def connect(self, target):
         self.action = "kinesis:GetRecords"
-        target.api.create_event_source_mapping(FunctionName=target.name, EventSourceArn=self.arn, StartingPosition="TRIM_HORIZON")
+        target.map(self, StartingPosition="TRIM_HORIZON")
 
     def send(self, text):
         self.api.put_record(StreamName=self.name, PartitionKey="k", Data=text)
@@ -195,9 +223,16 @@ class Bucket(Resource):
     def set_policy(self, text):
         self.api.put_bucket_policy(Bucket=self.name, Policy=text)
 
+    def keys(self):
+        return [entry["Key"] for entry in self.api.list_objects_v2(Bucket=self.name).get("Contents", [])]
+
     def payloads(self):
-        listed = self.api.list_objects_v2(Bucket=self.name).get("Contents", [])
-        return [self.api.get_object(Bucket=self.name, Key=each["Key"])["Body"].read() for each in listed]
+        return [self.api.get_object(Bucket=self.name, Key=key)["Body"].read() for key in self.keys()]
+
+    def close(self):
+        for key in self.keys():
+            self.api.delete_object(Bucket=self.name, Key=key)
+        self.delete()
 
     def connect(self, target):
         kind = {"sqs": "Queue", "sns": "Topic", "lambda": "LambdaFunction"}.get(target.service)
@@ -215,7 +250,7 @@ class DeliveryStream(Resource):
 
     def create(self, target=None):
         self.bucket = target if isinstance(target, Bucket) else Bucket(self.site)
-        bucket = {"RoleARN": ROLE, "BucketARN": self.bucket.arn, "BufferingHints": NO_BUFFERING}
+        bucket = {"RoleARN": self.site.role, "BucketARN": self.bucket.arn, "BufferingHints": NO_BUFFERING}
         destination = {"ExtendedS3DestinationConfiguration": bucket}
         if isinstance(target, Endpoint):
             endpoint = {"EndpointConfiguration": {"Url": target.arn}, "BufferingHints": NO_BUFFERING, "S3Configuration": bucket}
@@ -236,12 +271,39 @@ class DeliveryStream(Resource):
         self.api.put_record(DeliveryStreamName=self.name, Record={"Data": text})
 
 
+class StreamDelivery(Resource):
+    """Delivery streams that read one Kinesis stream."""
+
+    service = "firehose"
+
+    def create(self):
+        self.source, self.names = Stream(self.site), []
+
+    def close(self):
+        each(self.names, lambda name: self.api.delete_delivery_stream(DeliveryStreamName=name))
+
+    def connect(self, target):
+        self.names.append(name := self.route_name())
+        self.api.create_delivery_stream(
+            DeliveryStreamName=name,
+            DeliveryStreamType="KinesisStreamAsSource",
+            KinesisStreamSourceConfiguration={"KinesisStreamARN": self.source.arn, "RoleARN": self.site.role},
+            ExtendedS3DestinationConfiguration={"RoleARN": self.site.role, "BucketARN": target.arn, "BufferingHints": NO_BUFFERING},
+        )
+
+    def send(self, text):
+        self.source.send(text)
+
+
 class Served(Resource):
+    def fail(self, is_failing):
+        self.respond(503 if is_failing else 200)
+
     def respond(self, status):
         self.site.server.statuses[self.name] = status
 
     def payloads(self):
-        return [body for name, body in self.site.server.accepted if name == self.name]
+        return list(self.site.server.accepted.get(self.name, []))
 
 
 class Endpoint(Served):
@@ -272,11 +334,20 @@ class Function(Served):
 
     def create(self):
         self.respond(200)
-        self.api.create_function(**wanted(self.name))
+        self.mappings = []
+        self.api.create_function(**wanted(self.name, Role=self.site.role, Timeout=self.site.timeout_s))
+
+    def map(self, source, **settings):
+        self.mappings.append(self.api.create_event_source_mapping(FunctionName=self.name, EventSourceArn=source.arn, **settings)["UUID"])
 
     def delete(self):
         self.api.delete_function(FunctionName=self.name)
         self.respond(404)
+
+    def close(self):
+        for mapping in self.mappings:
+            self.api.delete_event_source_mapping(UUID=mapping)
+        self.delete()
 
     def connect(self, target):
         self.respond(500)
@@ -296,7 +367,7 @@ class Bus(Resource):
 
     def observe(self):
         self.queue = Queue(self.site)
-        self.api.put_rule(Name="all", EventBusName=self.name, EventPattern=json.dumps({"account": [ACCOUNT]}))
+        self.api.put_rule(Name="all", EventBusName=self.name, EventPattern=json.dumps({"account": [self.site.account]}))
         self.api.put_targets(Rule="all", EventBusName=self.name, Targets=[{"Id": "1", "Arn": self.queue.arn}])
 
     def delete(self):
@@ -337,7 +408,7 @@ class LogGroup(Resource):
 
     def connect(self, target):
         self.api.create_log_stream(logGroupName=self.name, logStreamName="s")
-        role = {} if target.service == "lambda" else {"roleArn": ROLE}
+        role = {} if target.service == "lambda" else {"roleArn": self.site.role}
         self.api.put_subscription_filter(logGroupName=self.name, filterName="f", filterPattern="", destinationArn=target.arn, **role)
         # The control message must not be lost with a deleted delivery stream.
         eventually(lambda: target.service != "firehose" or target.payloads())
@@ -351,11 +422,20 @@ class Rule(Resource):
 
     def create(self):
         self.api.create_event_bus(Name=self.name)
-        self.arn = self.api.put_rule(Name=self.name, EventBusName=self.name, EventPattern='{"source": ["test"]}')["RuleArn"]
+        self.arn, self.names = f"arn:aws:events:us-east-1:{self.site.account}:event-bus/{self.name}", []
 
-    def connect(self, target):
-        role = {"RoleArn": ROLE} if isinstance(target, ApiDestination) else {}
-        self.api.put_targets(Rule=self.name, EventBusName=self.name, Targets=[{"Id": "1", "Arn": target.arn, **role}])
+    def close(self):
+        def delete(name):
+            self.api.remove_targets(Rule=name, EventBusName=self.name, Ids=["1"])
+            self.api.delete_rule(Name=name, EventBusName=self.name)
+
+        each(self.names, delete)
+
+    def connect(self, target, has_role=False):
+        self.names.append(name := self.route_name())
+        role = {"RoleArn": self.site.role} if has_role or isinstance(target, ApiDestination) else {}
+        self.api.put_rule(Name=name, EventBusName=self.name, EventPattern='{"source": ["test"]}')
+        self.api.put_targets(Rule=name, EventBusName=self.name, Targets=[{"Id": "1", "Arn": target.arn, **role}])
 
     def send(self, text):
         entry = {"EventBusName": self.name, "Source": "test", "DetailType": "test", "Detail": json.dumps({"text": text})}
@@ -402,30 +482,39 @@ class Table(Resource):
     def create(self):
         _, self.arn = streamed_table(self.api, TableName=self.name)
 
+    def delete(self):
+        self.api.delete_table(TableName=self.name)
+
     def connect(self, target):
         if isinstance(target, Stream):
             self.api.enable_kinesis_streaming_destination(TableName=self.name, StreamArn=target.arn)
         else:
-            target.api.create_event_source_mapping(FunctionName=target.name, EventSourceArn=self.arn, StartingPosition="TRIM_HORIZON")
+            target.map(self, StartingPosition="TRIM_HORIZON")
 
     def send(self, text):
-        self.api.put_item(TableName=self.name, Item=item(fresh(), text=text[:400_000]))
+        self.api.put_item(TableName=self.name, Item=item(fresh(), text=text[:409_000]))
 
 
 class Schedule(Resource):
     service = "scheduler"
 
     def create(self):
+        self.requests = []
         self.api.create_schedule_group(Name=self.name)
+
+    def delete(self):
+        self.api.delete_schedule_group(Name=self.name)
 
     def connect(self, target):
         stream, bus = {"KinesisParameters": {"PartitionKey": "k"}}, {"EventBridgeParameters": {"Source": "test", "DetailType": "test"}}
-        self.request = functools.partial(schedule, target.arn, **{"kinesis": stream, "events": bus}.get(target.service, {}))
+        request = functools.partial(schedule, target.arn, RoleArn=self.site.role, **{"kinesis": stream, "events": bus}.get(target.service, {}))
+        self.requests.append(request)
         # The topology shows only pending schedules.
-        self.api.create_schedule(GroupName=self.name, **self.request("at(2100-01-01T00:00:00)"))
+        self.api.create_schedule(GroupName=self.name, **request("at(2100-01-01T00:00:00)"))
 
     def send(self, text):
-        self.api.create_schedule(GroupName=self.name, **self.request(Input=json.dumps({"text": text[:250_000]})))
+        for request in self.requests:
+            self.api.create_schedule(GroupName=self.name, **request(Input=json.dumps({"text": text[:262_000]})))
 
 
 class Remote:
@@ -457,12 +546,17 @@ class Pipe(Resource):
     service, kind = "pipes", Queue
 
     def create(self):
-        self.source = self.kind(self.site)
-        if self.kind is Queue:
-            self.source.api.set_queue_attributes(QueueUrl=self.source.url, Attributes={"VisibilityTimeout": "3"})
+        self.source, self.names = self.kind(self.site), []
+        if issubclass(self.kind, Queue):
+            self.source.shorten_timeout()
 
-    def connect(self, target):
-        create_pipe(self.api, self.source.arn, target.arn, Name=self.name)
+    def close(self):
+        each(self.names, lambda name: self.api.delete_pipe(Name=name))
+
+    def connect(self, target, **parameters):
+        self.names.append(name := self.route_name())
+        members = {"TargetParameters": parameters} if parameters else {}
+        create_pipe(self.api, self.source.arn, target.arn, Name=name, RoleArn=self.site.role, **members)
 
     def send(self, text):
         self.source.send(text)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
-use levada_host::delivery::{self, ErrorKind};
+use levada_host::delivery::{self, ErrorKind, Permit, RouteKind};
 use levada_host::expressions::WorkLimitExceeded;
 use levada_host::quotas::Reservation;
 use levada_host::{Caller, Host};
@@ -18,6 +18,7 @@ use crate::delivery::error::{DeliveryError, ErrorCode};
 use crate::delivery::record::record;
 use crate::delivery::{retry_queue, trace};
 use crate::event::Event;
+use crate::limits::TRANSFORMED_BYTES_MAX;
 use crate::metrics::{Counter, Counters};
 use crate::model::BusKey;
 use crate::rules::cache::RuleCache;
@@ -31,6 +32,8 @@ const SUSPENSION_MS: u64 = 30_000;
 /// Concurrent deliveries of one event, and the total size of their copies of it.
 const IN_FLIGHT_MAX: usize = 64;
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
+/// The error in the dead letter of an event that went directly to its retry queue.
+const NOT_ATTEMPTED: &str = "The event expired before its first attempt.";
 
 /// The state that requests and workers share on one node.
 #[derive(Default)]
@@ -175,7 +178,7 @@ impl Dispatcher {
         let error = if matches!(target.destination, Destination::Api) {
             // A producer must wait neither for an external endpoint nor for its rate limit.
             trace::queued(host, target, event);
-            ErrorCode::NotAttempted.error("The event expired before its first attempt.")
+            ErrorCode::NotAttempted.error(NOT_ATTEMPTED)
         } else if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
             timed_out()
         } else {
@@ -209,7 +212,11 @@ impl Dispatcher {
         event: &Arc<Event>,
         is_reserved: bool,
     ) -> Result<(), DeliveryError> {
+        let mut permit = acquire_output(host, target, is_reserved).await?;
         let (route, payload) = (target.route(), payload(host, target, event).await);
+        if let (Some(permit), Ok(payload)) = (&mut permit, &payload) {
+            permit.resize(payload.capacity());
+        }
         // Each HTTP parameter can scan the event.
         let scanned = target
             .row
@@ -236,6 +243,27 @@ impl Dispatcher {
 
 const fn is_forward(target: &CompiledTarget) -> bool {
     matches!(target.destination, Destination::Bus(_))
+}
+
+/// Acquires the memory for the output of an input transformer. Other inputs are no larger than their event or their rule.
+/// A first attempt does not wait, because its producer can hold output memory itself. The event goes to the retry queue instead.
+async fn acquire_output(
+    host: &Host,
+    target: &CompiledTarget,
+    is_first_attempt: bool,
+) -> Result<Option<Permit>, DeliveryError> {
+    if !target.has_template() {
+        return Ok(None);
+    }
+    let (output, owner) = (
+        &host.memory.output,
+        RouteKind::Rule.of(target.rule.bus.account),
+    );
+    if !is_first_attempt {
+        return Ok(Some(output.acquire(owner, TRANSFORMED_BYTES_MAX).await));
+    }
+    let permit = output.try_acquire(owner, TRANSFORMED_BYTES_MAX).map(Some);
+    permit.ok_or_else(|| ErrorCode::NotAttempted.error(NOT_ATTEMPTED))
 }
 
 async fn payload(

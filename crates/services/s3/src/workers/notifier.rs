@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
 use levada_host::Host;
-use levada_host::delivery::{BusEvent, DeliveryResult, Record};
+use levada_host::delivery::{Buffer, BusEvent, DeliveryResult, Record, RouteKind};
 use levada_worker::{ConfigSource, Failures, RetryPolicy, Settled, Supervisor, Worker};
 use tokio::time::MissedTickBehavior;
 
@@ -26,6 +26,8 @@ use crate::storage::bucket::{Bucket, page_of};
 const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 /// Notifications in flight to one destination.
 const BATCH_MAX: u64 = 64;
+/// The memory of a notification with the longest key and trace header, in its stored and formatted forms.
+const NOTIFICATION_BYTES_MAX: usize = 32 << 10;
 
 pub(crate) async fn run(service: &S3, host: &Arc<Host>) -> Infallible {
     let broker = host.broker();
@@ -127,13 +129,16 @@ struct Notifier<'a> {
 }
 
 impl Worker<()> for Notifier<'_> {
-    type Batch = Vec<Blob>;
+    type Batch = Buffer<Vec<Blob>>;
     type Error = Error;
     const RETRY: RetryPolicy =
         RetryPolicy::new(Duration::from_millis(250), Duration::from_secs(10))
             .with_age(NOTIFICATION_RETENTION);
 
-    async fn read(&mut self, (): &()) -> Result<Vec<Blob>> {
+    async fn read(&mut self, (): &()) -> Result<Self::Batch> {
+        let owner = RouteKind::BucketNotification.of(self.backlog.bucket.owner());
+        let bytes = BATCH_MAX as usize * NOTIFICATION_BYTES_MAX;
+        let mut permit = self.host.memory.input.acquire(owner, bytes).await;
         // Half of each batch is the oldest notifications, so that they are retried and expire even if the backlog grows.
         let mut batch = self.backlog.peek("", BATCH_MAX / 2);
         let after = |blobs: &[Blob]| {
@@ -147,10 +152,11 @@ impl Worker<()> for Notifier<'_> {
             .peek(after(&batch).as_str().max(&self.cursor), BATCH_MAX / 2);
         self.cursor = after(&later);
         batch.extend(later);
-        Ok(batch)
+        permit.resize(batch.len() * NOTIFICATION_BYTES_MAX);
+        Ok(permit.hold(batch))
     }
 
-    async fn deliver(&mut self, (): &(), batch: Vec<Blob>) -> Result<()> {
+    async fn deliver(&mut self, (): &(), mut batch: Self::Batch) -> Result<()> {
         let Backlog {
             bucket,
             destination,
@@ -158,7 +164,7 @@ impl Worker<()> for Notifier<'_> {
         let is_configured = bucket.reload().await?.destinations()?.contains(destination);
         let results = join_all(batch.iter().map(|blob| self.settle(blob, is_configured))).await;
         let (mut writes, mut failure) = (Vec::new(), None);
-        for (blob, result) in batch.into_iter().zip(results) {
+        for (blob, result) in batch.drain(..).zip(results) {
             match result {
                 Ok(_settled) => writes.push(BlobWrite::delete(blob.key)),
                 Err(error) => failure = Some(error),

@@ -3,12 +3,11 @@
 //! [`reconcile`] starts a [`Worker`] for each route that the node owns, and [`run`] drives it. The worker reads a
 //! [`QueueSource`] or a [`ShardSource`], follows a [`RetryPolicy`], and needs a [`Settled`] to delete a message or advance a checkpoint.
 //!
-//! [`drain_queue`], [`drain_batches`], [`drain_stream`] and [`run_timers`] are complete workers that need only a handler.
+//! [`drain_queue`], [`drain_stream`] and [`run_timers`] are complete workers that need only a handler.
 //!
 //! ADR 61 gives the reasons.
 
 mod commit;
-mod lease;
 mod limits;
 mod ordering;
 mod reconciler;
@@ -21,16 +20,17 @@ mod worker;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use commit::{Settled, delete};
-pub use lease::{LEASE, LEASE_RENEWAL, with_lease};
 pub use levada_broker::Shutdown;
-pub use limits::{BatchLimit, Batching};
+pub use limits::BatchLimit;
 pub use ordering::send_in_order;
 pub use reconciler::{Routes, reconcile};
 pub use retry::{Disposition, Failures, RetryPolicy};
 pub use route_watch::{RouteWatch, RowReader};
-pub use source::batches::{BatchQueue, drain_batches};
 pub use source::internal_queue::InternalQueue;
-pub use source::queue::{QueueHandler, QueueSource, drain_queue};
+pub use source::queue::{
+    LEASE, LEASE_RENEWAL, Message, QueueHandler, QueueSettings, QueueSource, RemoteQueue,
+    drain_queue, receive_part,
+};
 pub use source::stream::checkpoint::{Checkpoint, Progress, Start};
 pub use source::stream::cursor::{ClosedShards, STALE_READ_CANARY, ShardSource, memory_needed};
 pub use source::stream::handler::{ShardBatch, ShardHandler, Stop, StreamReader, pause_holding};

@@ -1,18 +1,5 @@
 //! The size of a batch.
 
-use std::time::Duration;
-
-/// How a worker collects records.
-#[derive(Clone, Copy, Debug)]
-pub struct Batching {
-    /// The size of a full batch.
-    pub limit: BatchLimit,
-    /// How long a partial batch waits for more records.
-    pub window: Duration,
-    /// The total size of the batches in flight.
-    pub in_flight_bytes_max: usize,
-}
-
 /// The maximum size of a batch. A record that exceeds it forms a batch of its own, so that it cannot block its source.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchLimit {

@@ -22,6 +22,7 @@ use crate::workers::checkpoint::Progress;
 use crate::workers::context::mapping_problem;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
+use crate::workers::isolation;
 
 pub(crate) const OPERATIONS: &[AdminOperation] = &[
     AdminOperation::view("functions/list"),
@@ -206,7 +207,8 @@ async fn describe(host: &Host, scope: &Scope, function: &Function) -> model::Fun
             .deliveries
             .failure(&key.arn(), INVOCATION)
             .map(|failure| failure.message)
-            .or_else(|| recursion::recent_error(host, &key, function)),
+            .or_else(|| recursion::recent_error(host, &key, function))
+            .or_else(|| isolation::recent_error(host, &key)),
         undelivered_events: undelivered,
         destination_error: results
             .get(RESULT_KEY)

@@ -12,8 +12,6 @@ pub(crate) const BATCH_EVENT_BYTES_MAX: usize = 6_000_000;
 pub(crate) const FUNCTION_RECORD_BYTES_MAX: usize = 2 * ASYNC_PAYLOAD_BYTES_MAX + 4_096;
 /// Bytes of a tumbling window's state. A larger one ends its window early, because it must fit into a checkpoint.
 pub(crate) const WINDOW_STATE_BYTES_MAX: usize = 300 * 1024;
-/// Bytes of source data at which a mapping stops reading ahead.
-pub(crate) const MAPPING_BYTES_MAX: usize = 128 << 20;
 /// Filters of a mapping. AWS allows five, and ten on request.
 pub(crate) const FILTERS_MAX: usize = 10;
 /// How long a worker's poll waits for a job.

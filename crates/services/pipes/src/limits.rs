@@ -8,7 +8,5 @@ pub(crate) const BATCH_BYTES_MAX: usize = 5 << 20;
 pub(crate) const RENDERED_BYTES_MAX: usize = 1 << 20;
 /// The events in an enrichment's response: the largest batch.
 pub(crate) const ENRICHED_EVENTS_MAX: usize = 10_000;
-/// Source data in flight for one pipe.
-pub(crate) const PIPE_BYTES_MAX: usize = 32 << 20;
 /// The memory that an enrichment reserves for its response. A larger response delays the next enrichments.
 pub(crate) const RESPONSE_BYTES_EXPECTED: usize = 1 << 20;

@@ -1,6 +1,5 @@
 //! The places from which workers read: queues, shards and timers.
 
-pub(crate) mod batches;
 pub(crate) mod internal_queue;
 pub(crate) mod queue;
 pub(crate) mod stream;

@@ -3,18 +3,20 @@
 //! The receive count of a message is the number of its retry, or of its attempt for an API destination.
 //! Each attempt uses the target's current settings.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{DropReason, Queue, ReceivedMessage};
+use futures::FutureExt as _;
+use levada_broker::{DropReason, Queue};
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::Record;
+use levada_host::delivery::{self, Permit, Record, RouteKind};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_wire::message::MessageAttributeValue;
 use levada_worker::{
-    ConfigSource as _, Disposition, Failures, QueueHandler, RetryPolicy, RouteWatch, Settled,
-    drain_queue,
+    ConfigSource as _, Disposition, Failures, Message, QueueHandler, QueueSettings, QueueSource,
+    RetryPolicy, RouteWatch, Settled, drain_queue,
 };
 use prost::Message as _;
 
@@ -30,6 +32,8 @@ use crate::shapes::Target;
 
 /// With these delays, the default number of retries lasts slightly longer than the default maximum age.
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
+/// Concurrent attempts while the target fails, and while it accepts events.
+const CONCURRENCY: RangeInclusive<usize> = 10..=80;
 const RATE_LIMIT_WAIT: RetryPolicy =
     RetryPolicy::new(Duration::from_secs(1), Duration::from_secs(1))
         .with_age(Duration::from_secs(3_600));
@@ -46,7 +50,7 @@ pub(super) async fn run(
         watch,
         queue,
     };
-    drain_queue(retries.host.broker(), &retries.watch, &retries).await;
+    drain_queue(&Arc::clone(&retries.host), retries.watch.clone(), retries).await;
 }
 
 struct Retries {
@@ -56,19 +60,41 @@ struct Retries {
     queue: Arc<Queue>,
 }
 
-impl QueueHandler<Arc<CompiledTarget>> for Retries {
-    const BATCH_MESSAGES_MAX: usize = 10;
-    const BATCHES_MAX: usize = 8;
+impl QueueHandler for Retries {
+    type Config = Arc<CompiledTarget>;
+    type Slot = ();
 
-    fn queue(&self) -> Option<Arc<Queue>> {
-        Some(Arc::clone(&self.queue))
+    fn source(&self, _: &Self::Config) -> Result<QueueSource, delivery::DeliveryError> {
+        Ok(QueueSource::Internal(Arc::clone(&self.queue)))
     }
 
-    async fn handle(&self, target: &Arc<CompiledTarget>, message: ReceivedMessage) -> Disposition {
-        let Ok(FailedDelivery { event, mut error }) =
-            FailedDelivery::decode(message.record.payload)
-        else {
-            return Disposition::Settled(self.drop_event(target, DropReason::Rejected));
+    fn settings(&self, _: &Self::Config) -> QueueSettings {
+        QueueSettings::new(RouteKind::Rule.of(self.queue.account), CONCURRENCY)
+    }
+
+    async fn handle(
+        &self,
+        target: &Self::Config,
+        (): (),
+        mut messages: Vec<Message>,
+        permit: &Permit,
+    ) -> Vec<Option<Disposition>> {
+        vec![self.retry(target, messages.remove(0), permit).await]
+    }
+}
+
+impl Retries {
+    /// Returns `None` if the event only waited for a rate limit.
+    async fn retry(
+        &self,
+        target: &Arc<CompiledTarget>,
+        message: Message,
+        permit: &Permit,
+    ) -> Option<Disposition> {
+        let Ok(FailedDelivery { event, mut error }) = FailedDelivery::decode(message.body) else {
+            return Some(Disposition::Settled(
+                self.drop_event(target, DropReason::Rejected),
+            ));
         };
         let (event, settings) = (Arc::new(event), &target.row.settings);
         let mut failures = Failures {
@@ -83,11 +109,11 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
             if failures.count > 0 {
                 self.count(Counter::Retried, target);
             }
-            let Err(latest) = self.attempt(target, &event).await else {
-                return Disposition::Settled(Settled::confirmed());
+            let Err(latest) = self.attempt(target, &event, permit).await else {
+                return Some(Disposition::Settled(Settled::confirmed()));
             };
             if is_rate_limited(target, &latest) {
-                return Disposition::RetryAfter(Duration::ZERO);
+                return None;
             }
             error = latest;
             failures.count += 1;
@@ -104,18 +130,19 @@ impl QueueHandler<Arc<CompiledTarget>> for Retries {
                 )
             })
             .await
+            .into()
     }
-}
 
-impl Retries {
     /// Waiting for the rate limit of an API destination does not count as an attempt.
     async fn attempt(
         &self,
         target: &Arc<CompiledTarget>,
         event: &Arc<Event>,
+        permit: &Permit,
     ) -> Result<(), DeliveryError> {
         let should_wait = |error: &DeliveryError| {
             is_rate_limited(target, error)
+                && permit.contended().now_or_never().is_none()
                 && !self.host.broker().shutdown().has_begun()
                 && self.watch.current().as_ref() == Some(target)
         };

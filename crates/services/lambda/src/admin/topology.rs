@@ -20,6 +20,7 @@ use crate::recursion;
 use crate::workers::context::mapping_problem;
 use crate::workers::destinations::RESULT_KEY;
 use crate::workers::event_queue::EventQueue;
+use crate::workers::isolation;
 
 pub(crate) struct Functions;
 
@@ -66,7 +67,8 @@ async fn describe(
 ) -> Option<(Node, Vec<Edge>)> {
     let key = ResourceKey::parse(row_name)?;
     let mut node = Node::new(Kind::Function, key.arn(), key.region.as_str(), &key.name);
-    node.error = recursion::recent_error(host, &key, function);
+    node.error = recursion::recent_error(host, &key, function)
+        .or_else(|| isolation::recent_error(host, &key));
     let broker = host.broker();
     let status = fetch_status(broker, &key).await.ok();
     if let Some(status) = &status {

@@ -77,6 +77,7 @@ struct Pools {
     catalog_lease: CatalogLease,
     recent: RecentVersions,
     mappings: MappingIndex,
+    isolated_event: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl std::fmt::Debug for Dispatcher {
@@ -127,7 +128,9 @@ impl Dispatcher {
                 function: ResourceKey::parse(key)?,
             })
         });
-        let pool = Arc::new(Pool::new(external));
+        let mut pool = Pool::new(external);
+        pool.isolated_event = Arc::clone(&self.pools.isolated_event);
+        let pool = Arc::new(pool);
         self.configure_pool(&pool, key);
         pools.insert(key.to_owned(), Arc::clone(&pool));
         pool

@@ -187,6 +187,8 @@ pub(crate) struct Pool {
     /// Jobs in flight. Unlike `busy`, it excludes unused reservations.
     running: AtomicU64,
     running_peak: AtomicU64,
+    /// Held by an event that runs alone because it may crash its host. The functions of a node share it, as they share hosts.
+    pub(crate) isolated_event: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Unregisters a poll when it ends or is cancelled.

@@ -20,7 +20,6 @@ use crate::dispatch::dispatcher::{WorkerLost, follow};
 use crate::dispatch::outcome::Outcome;
 use crate::dispatch::pool::{Job, PROBLEM, Pool, Reservation};
 use crate::format::new_id;
-use crate::limits::MAPPING_BYTES_MAX;
 use crate::metrics::Metric;
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
@@ -110,12 +109,6 @@ impl ConfigSource for ConfigWatch {
     }
 }
 
-/// Waits for an update that this receiver has not seen.
-pub(crate) async fn updated(updates: &mut Updates) {
-    // `updates` owns the sender.
-    let _ = watch::Receiver::changed(updates).await;
-}
-
 /// Checks that a mapping's version or alias exists, and that its source's policy admits it.
 fn check_mapping(
     host: &Host,
@@ -193,17 +186,6 @@ impl WorkerContext {
             () = self.pool.closed() => {}
             () = self.broker.shutdown().begun() => {}
         }
-    }
-
-    /// Bytes of source data at which this mapping stops reading ahead.
-    pub(crate) fn read_ahead_bytes_max(&self) -> usize {
-        MAPPING_BYTES_MAX
-    }
-
-    /// The configuration in the local catalog. `None` if the worker must stop.
-    pub(crate) fn current(&self, updates: &mut Updates) -> Option<Arc<MappingConfig>> {
-        updates.mark_unchanged();
-        updates.watch.current()
     }
 
     /// Runs [`check_mapping`], and counts a denial.

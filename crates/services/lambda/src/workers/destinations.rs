@@ -3,14 +3,18 @@
 //! An event is deleted only after every configured target has accepted it. Until then it is stored in the function's
 //! undelivered queue and retried against the current configuration, without invoking the function again.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{DropReason, Queue, ReceivedMessage, RouteError};
-use levada_host::delivery::{BusEvent, Record};
+use levada_broker::{DropReason, RouteError};
+use levada_host::delivery::{BusEvent, DeliveryError, Permit, Record, RouteKind};
 use levada_host::trace::StepKind;
 use levada_wire::lambda::LATEST;
-use levada_worker::{Disposition, QueueHandler, RetryPolicy, Settled, drain_queue};
+use levada_worker::{
+    Disposition, Message, QueueHandler, QueueSettings, QueueSource, RetryPolicy, Settled,
+    drain_queue,
+};
 use prost::Message as _;
 use tokio::sync::watch;
 use tracing::warn;
@@ -20,28 +24,32 @@ use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::model::version::Version;
 use crate::workers::context::WorkerContext;
-use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
+use crate::workers::event_queue::{EventQueue, StoredEvent};
 use crate::workers::invocation_record::{AGE_EXCEEDED, RECURSIVE_LOOP, SUCCESS, ZERO_CONCURRENCY};
 use crate::{bucket_destination, destination, recursion, trace};
 
 /// The key of the last delivery error among a pool's results. The other keys are mapping ids.
 pub(crate) const RESULT_KEY: &str = "destinations";
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(30));
+/// Concurrent retries while the destination fails, and while it accepts events.
+const CONCURRENCY: RangeInclusive<usize> = 1..=4;
+/// The memory for formatting a byte of a request or response: its JSON escape, in a member and in the record.
+const RENDERED_COPIES: usize = 12;
 
-/// Removes a finished event from the pending queue, after delivering it or storing it for a retry.
+/// Delivers a finished event, or stores it for a retry.
 pub(crate) async fn finish(
     cx: &WorkerContext,
     key: &ResourceKey,
-    mut received: ReceivedEvent,
+    mut event: StoredEvent,
     condition: &str,
-) -> Result<(), RouteError> {
+) -> Result<Settled, RouteError> {
     if condition == ZERO_CONCURRENCY {
         Metric::THROTTLES.record(&cx.host, key, 1);
     }
     if condition == RECURSIVE_LOOP {
         recursion::report(&cx.host, key, 1);
     }
-    let (event, now_ms) = (&mut received.event, cx.broker.now_ms());
+    let now_ms = cx.broker.now_ms();
     if condition != SUCCESS {
         trace::record(
             &cx.host,
@@ -56,20 +64,17 @@ pub(crate) async fn finish(
         _ => Some(recursion::enter(&event.trace, key, now_ms)),
     };
     let Some(trace) = trace else {
-        return received
-            .delete(&cx.broker, cx.drop_records(key, DropReason::Rejected, 1))
-            .await;
+        return Ok(cx.drop_records(key, DropReason::Rejected, 1));
     };
     event.trace = trace;
-    condition.clone_into(&mut received.event.condition);
-    let settled = match deliver(cx, key, &mut received.event).await {
-        Ok(settled) => settled,
+    condition.clone_into(&mut event.condition);
+    match deliver(cx, key, &mut event).await {
+        Ok(settled) => Ok(settled),
         Err(error) => {
             warn!(function = %key, error, "failed to deliver an event to its destination; it will be retried");
-            store(cx, key, &received.event).await?
+            store(cx, key, &event).await
         }
-    };
-    received.delete(&cx.broker, settled).await
+    }
 }
 
 async fn store(
@@ -88,7 +93,7 @@ pub(crate) async fn run(
     key: ResourceKey,
     functions: watch::Receiver<Option<Arc<Function>>>,
 ) {
-    drain_queue(&cx.broker.clone(), &functions, &Retrier { cx, key }).await;
+    drain_queue(&cx.host.clone(), functions, Retrier { cx, key }).await;
 }
 
 struct Retrier {
@@ -96,17 +101,33 @@ struct Retrier {
     key: ResourceKey,
 }
 
-impl QueueHandler<Arc<Function>> for Retrier {
-    const BATCH_MESSAGES_MAX: usize = 1;
-    const BATCHES_MAX: usize = 4;
+impl QueueHandler for Retrier {
+    type Config = Arc<Function>;
+    type Slot = ();
 
-    fn queue(&self) -> Option<Arc<Queue>> {
-        EventQueue::Undelivered.find(&self.cx.broker, &self.key)
+    fn source(&self, _: &Self::Config) -> Result<QueueSource, DeliveryError> {
+        EventQueue::Undelivered.source(&self.cx.broker, &self.key)
     }
 
-    async fn handle(&self, _: &Arc<Function>, message: ReceivedMessage) -> Disposition {
-        let Self { cx, key } = self;
-        let Ok(mut event) = StoredEvent::decode(message.record.payload) else {
+    fn settings(&self, _: &Self::Config) -> QueueSettings {
+        QueueSettings::new(RouteKind::AsyncInvocation.of(self.key.account), CONCURRENCY)
+    }
+
+    async fn handle(
+        &self,
+        _: &Self::Config,
+        (): (),
+        mut messages: Vec<Message>,
+        _: &Permit,
+    ) -> Vec<Option<Disposition>> {
+        vec![Some(self.retry(messages.remove(0)).await)]
+    }
+}
+
+impl Retrier {
+    async fn retry(&self, message: Message) -> Disposition {
+        let Self { cx, key, .. } = self;
+        let Ok(mut event) = StoredEvent::decode(message.body) else {
             return Disposition::Settled(cx.drop_records(key, DropReason::Rejected, 1));
         };
         let progress = |event: &StoredEvent| (event.is_record_sent, event.is_dead_letter_sent);
@@ -196,6 +217,14 @@ async fn deliver(
     Ok(Settled::confirmed())
 }
 
+/// Waits for the memory in which an event is formatted.
+async fn acquire_output(cx: &WorkerContext, key: &ResourceKey, event: &StoredEvent) -> Permit {
+    let bytes = event.payload.len() + event.response.as_ref().map_or(0, |body| body.len());
+    let owner = RouteKind::AsyncInvocation.of(key.account);
+    let output = &cx.host.memory.output;
+    output.acquire(owner, bytes * RENDERED_COPIES).await
+}
+
 async fn send_record(
     cx: &WorkerContext,
     key: &ResourceKey,
@@ -203,7 +232,9 @@ async fn send_record(
     event: &mut StoredEvent,
 ) -> Result<(), String> {
     let bytes_max = destination::record_bytes_max(&cx.host, key, arn);
+    let mut permit = acquire_output(cx, key, event).await;
     let (record, has_request) = event.invocation_record(key, bytes_max, cx.broker.now_ms());
+    permit.resize(record.capacity());
     if event.is_record_sent && !has_request {
         return Err(format!(
             "{arn}: a failed event does not fit in {bytes_max} bytes; raise MaximumMessageSize, use another destination or add a dead-letter queue"
@@ -256,10 +287,12 @@ async fn send_dead_letter(
     arn: &str,
     event: &mut StoredEvent,
 ) -> Result<(), String> {
+    let mut permit = acquire_output(cx, key, event).await;
     let record = Record {
         span: event.span_context(),
         ..event.dead_letter(destination::record_bytes_max(&cx.host, key, arn))
     };
+    permit.resize(record.body.len());
     destination::send(&cx.host, key, arn, record).await?;
     event.is_dead_letter_sent = true;
     event.is_payload_sent = true;

@@ -3,19 +3,24 @@
 //! Settings are read from the catalog at each step, so an update applies to events that are already stored.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError};
+use levada_host::delivery::{DeliveryError, Permit, RouteKind};
 use levada_host::trace::StepKind;
-use levada_worker::{Failures, QueueSource, RetryPolicy, Worker, with_lease};
-use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use levada_worker::{
+    Disposition, Failures, Message, QueueHandler, QueueSettings, QueueSource, RetryPolicy, Settled,
+    drain_queue,
+};
+use prost::Message as _;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
 use crate::dispatch::dispatcher::follow;
 use crate::dispatch::outcome::Outcome;
-use crate::dispatch::pool::{Job, Reservation};
+use crate::dispatch::pool::{Interruption, Job, Reservation};
 use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::model::version::{Version, version_of};
@@ -23,10 +28,11 @@ use crate::recursion;
 use crate::trace::{self, InvocationTrace, WORKER_LOST};
 use crate::workers::context::WorkerContext;
 use crate::workers::destinations;
-use crate::workers::event_queue::{EventQueue, ReceivedEvent, StoredEvent};
+use crate::workers::event_queue::{EventQueue, StoredEvent};
 use crate::workers::invocation_record::{
     AGE_EXCEEDED, RECURSIVE_LOOP, RETRIES_EXHAUSTED, SUCCESS, ZERO_CONCURRENCY,
 };
+use crate::workers::isolation::{self, Isolation};
 
 /// The default of `MaximumEventAgeInSeconds`.
 const AGE_SECS_MAX: u32 = 6 * 60 * 60;
@@ -43,9 +49,8 @@ const UNASSIGNED_MAX: usize = 16;
 const WORKER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// How often the queue is swept for expired events while no worker is free.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
-/// A sweep ends after skipping this many events, or this many bytes of events, that have not expired.
-const SWEEP_SKIPPED_MAX: usize = 32;
-const SWEEP_SKIPPED_BYTES_MAX: usize = 4 << 20;
+/// Events at the head of the queue that one sweep checks.
+const SWEEP_EVENTS_MAX: usize = 10;
 
 /// Processes a function's events while this node owns it.
 pub(crate) async fn run(
@@ -53,120 +58,107 @@ pub(crate) async fn run(
     key: ResourceKey,
     functions: watch::Receiver<Option<Arc<Function>>>,
 ) {
-    let broker = cx.broker.clone();
-    let mut poller = Poller {
+    let host = Arc::clone(&cx.host);
+    let invoker = Invoker {
         cx,
         key,
-        running: JoinSet::new(),
-        source: QueueSource::default(),
+        isolation: Isolation::new(),
+        is_sweep_due: AtomicBool::new(false),
+        expired: Notify::new(),
     };
-    let _ = levada_worker::run(broker.shutdown(), &functions, &mut poller).await;
-    while poller.running.join_next().await.is_some() {}
+    drain_queue(&host, functions, invoker).await;
 }
 
-struct Poller {
+struct Invoker {
     cx: WorkerContext,
     key: ResourceKey,
-    running: JoinSet<()>,
-    source: QueueSource,
+    isolation: Isolation,
+    is_sweep_due: AtomicBool,
+    /// A sweep has found an expired event, so the next one follows at once.
+    expired: Notify,
 }
 
-enum Arrival {
-    Event,
-    NoWorker,
+/// What an event is received for.
+#[derive(Default)]
+enum Slot {
+    /// An invocation by this worker.
+    Reserved(Reservation),
+    /// An invocation by a worker that depends on the event's version.
+    #[default]
+    Unassigned,
+    /// A check of its age.
+    Sweep,
 }
 
-impl Worker<Arc<Function>> for Poller {
-    type Batch = Arrival;
-    type Error = RouteError;
+impl QueueHandler for Invoker {
+    type Config = Arc<Function>;
+    type Slot = Slot;
 
-    /// Waits for a free worker and then for an event. A throttled function needs no worker: its events fail.
-    async fn read(&mut self, function: &Arc<Function>) -> Result<Arrival, RouteError> {
-        let (WorkerContext { broker, pool, .. }, is_throttled) =
-            (&self.cx, function.is_throttled());
-        while self.running.try_join_next().is_some() {}
-        while self.running.len() >= UNASSIGNED_MAX && (is_throttled || !pool.is_shared()) {
-            self.running.join_next().await;
-        }
-        let queue = EventQueue::Pending.open(broker, &self.key).await?;
-        if !is_throttled
-            && timeout(SWEEP_INTERVAL, pool.wait_for_idle_worker())
-                .await
-                .is_err()
-        {
-            return Ok(Arrival::NoWorker);
-        }
-        self.source.wait(broker, &queue).await?;
-        Ok(Arrival::Event)
+    fn source(&self, _: &Self::Config) -> Result<QueueSource, DeliveryError> {
+        EventQueue::Pending.source(&self.cx.broker, &self.key)
     }
 
-    async fn deliver(
-        &mut self,
-        function: &Arc<Function>,
-        arrival: Arrival,
-    ) -> Result<(), RouteError> {
-        let (cx, key) = (self.cx.clone(), self.key.clone());
-        if matches!(arrival, Arrival::NoWorker) {
-            return sweep(&cx, &key).await;
-        }
-        let Some((reservation, received)) = claim(&cx, &key, function).await? else {
-            self.source.was_empty = true;
-            return Ok(());
-        };
-        let work = cx.broker.shutdown().track_long_work();
-        self.running.spawn(async move {
-            let (_work, queue, receipts) = (work, Arc::clone(&received.queue), [received.receipt]);
-            let attempt = process(&cx, &key, reservation, received);
-            if let Some(Err(error)) = with_lease(&cx.broker, &queue, &receipts, attempt).await {
-                warn!(%error, function = %key, "failed to store an event's result; the event will be retried");
-            }
-        });
-        Ok(())
-    }
-
-    async fn report(&mut self, _: &Arc<Function>, error: RouteError) -> Result<(), RouteError> {
-        debug!(%error, function = %self.key, "failed to receive an event");
-        Ok(())
-    }
-}
-
-/// Receives an event, with a worker unless the choice of worker depends on the event's version.
-async fn claim(
-    cx: &WorkerContext,
-    key: &ResourceKey,
-    function: &Function,
-) -> Result<Option<(Option<Reservation>, ReceivedEvent)>, RouteError> {
-    let mut reservation = None;
-    if cx.pool.is_shared() && !function.is_throttled() {
-        reservation = cx.pool.try_reserve_many(&[], 1).pop();
-        if reservation.is_none() {
-            return Ok(None);
-        }
-    }
-    let received = EventQueue::Pending.receive(&cx.broker, key);
-    Ok(received.await?.map(|received| (reservation, received)))
-}
-
-/// Fails the expired events at the head of the queue.
-async fn sweep(cx: &WorkerContext, key: &ResourceKey) -> Result<(), RouteError> {
-    let (mut skipped, mut bytes) = (Vec::new(), 0);
-    while skipped.len() < SWEEP_SKIPPED_MAX
-        && bytes < SWEEP_SKIPPED_BYTES_MAX
-        && let Some(function) = Function::find(&cx.broker, key)
-        && let Some(mut received) = EventQueue::Pending.receive(&cx.broker, key).await?
-    {
-        if let Err(condition) = next_attempt(key, &function, &received.event, cx.broker.now_ms()) {
-            resolve_version(&function, &mut received.event);
-            destinations::finish(cx, key, received, condition).await?;
+    fn settings(&self, function: &Self::Config) -> QueueSettings {
+        let max = if self.needs_worker_first(function) && !self.isolation.is_full() {
+            usize::MAX
         } else {
-            bytes += received.event.payload.len();
-            skipped.push((received.receipt, 0));
+            UNASSIGNED_MAX
+        };
+        QueueSettings::new(RouteKind::AsyncInvocation.of(self.key.account), max..=max)
+    }
+
+    /// Waits for a free worker or for a sweep. A throttled function needs no worker: its events fail.
+    async fn ready(&self, function: &Self::Config) {
+        let WorkerContext { broker, pool, .. } = &self.cx;
+        if let Err(error) = EventQueue::Pending.upgrade(broker, &self.key).await {
+            debug!(%error, function = %self.key, "failed to raise the retention of events");
+        }
+        let is_sweep_due = !function.is_throttled()
+            && tokio::select! {
+                biased;
+                () = pool.wait_for_idle_worker() => false,
+                () = self.expired.notified() => true,
+                () = sleep(SWEEP_INTERVAL) => true,
+            };
+        self.is_sweep_due.store(is_sweep_due, Ordering::Relaxed);
+    }
+
+    fn try_reserve(&self, function: &Self::Config, max: usize) -> Vec<Slot> {
+        if self.is_sweep_due.load(Ordering::Relaxed) {
+            let count = max.min(SWEEP_EVENTS_MAX);
+            (0..count).map(|_| Slot::Sweep).collect()
+        } else if self.needs_worker_first(function) {
+            let workers = self.cx.pool.try_reserve_many(&[], max);
+            workers.into_iter().map(Slot::Reserved).collect()
+        } else {
+            vec![Slot::Unassigned]
         }
     }
-    if let Some(queue) = EventQueue::Pending.find(&cx.broker, key) {
-        cx.broker.change_visibility(&queue, &skipped).await?;
+
+    async fn handle(
+        &self,
+        _: &Self::Config,
+        slot: Slot,
+        mut messages: Vec<Message>,
+        permit: &Permit,
+    ) -> Vec<Option<Disposition>> {
+        let Self { cx, key, .. } = self;
+        let result = match StoredEvent::decode(messages.remove(0).body) {
+            Ok(event) => self.process(slot, event, permit).await,
+            Err(_) => settled(cx.drop_records(key, DropReason::Rejected, 1)),
+        };
+        vec![result.unwrap_or_else(|error| {
+            warn!(%error, function = %key, "failed to store an event's result; the event will be retried");
+            Some(Disposition::RetryAfter(levada_worker::LEASE))
+        })]
     }
-    Ok(())
+}
+
+/// What happens to the event's message. `None` releases it.
+type Processed = Result<Option<Disposition>, RouteError>;
+
+const fn settled(settled: Settled) -> Processed {
+    Ok(Some(Disposition::Settled(settled)))
 }
 
 /// Gives an event that never ran the version whose dead-letter queue applies to it.
@@ -208,86 +200,146 @@ fn next_attempt(
     }
 }
 
-/// Makes one attempt.
-async fn process(
-    cx: &WorkerContext,
-    key: &ResourceKey,
-    reservation: Option<Reservation>,
-    mut received: ReceivedEvent,
-) -> Result<(), RouteError> {
-    let broker = &cx.broker;
-    // The queue of a deleted function is deleted too.
-    let Some(function) = Function::find(broker, key) else {
-        return Ok(());
-    };
-    if let Err(condition) = next_attempt(key, &function, &received.event, cx.broker.now_ms()) {
-        drop(reservation);
-        resolve_version(&function, &mut received.event);
-        return destinations::finish(cx, key, received, condition).await;
+impl Invoker {
+    fn needs_worker_first(&self, function: &Function) -> bool {
+        self.cx.pool.is_shared() && !function.is_throttled()
     }
-    let groups = function.worker_groups(received.event.qualifier.as_deref());
-    let reservation = match reservation {
-        Some(reservation) => Some(reservation),
-        None => tokio::select! {
-            reserved = timeout(WORKER_WAIT_MAX, cx.pool.reserve(&groups)) => reserved.ok(),
-            () = cx.ownership_ending() => None,
-        },
-    };
-    let Some(reservation) = reservation else {
-        return received.hide_for(broker, PAUSE).await;
-    };
-    let version = version_of(&groups).to_owned();
-    let published = Version::find(broker, key, &version);
-    let function = published.map_or(function, |version| version.function);
-    let (event, secs) = (&received.event, function.timeout_secs());
-    let trace =
-        InvocationTrace::start(&cx.host, key, &function, &event.id, &[event.span_context()]);
-    let job = Job {
-        id: event.id.clone(),
-        event: event.payload.clone(),
-        timeout: Duration::from_secs(secs),
-        client_context: event.client_context.clone(),
-        trace: trace.header(&event.trace, key, broker.now_ms()),
-        groups,
-        qualifier: event.qualifier.clone(),
-    };
-    // The loss of a worker does not count as an attempt.
-    let Ok(outcome) = follow(broker, key, reservation.run(&job).await).await else {
-        trace.fail(&cx.host, WORKER_LOST);
-        return received.hide_for(broker, PAUSE).await;
-    };
-    let event = &mut received.event;
-    let outcome = outcome.unwrap_or_else(|| Outcome::timed_out(&event.id, secs));
-    trace.finish_with(&cx.host, &outcome);
-    event.record_attempt(version, &outcome);
-    cx.record_invocation(
-        key,
-        outcome.is_error.then(|| outcome.error_summary()).as_deref(),
-    );
-    if !outcome.is_error {
-        return destinations::finish(cx, key, received, SUCCESS).await;
+
+    /// Waits for `wait`, unless the event must return to the queue first.
+    async fn hold<T>(&self, permit: &Permit, wait: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.cx.ownership_ending() => None,
+            output = wait => Some(output),
+            () = permit.contended() => None,
+        }
     }
-    let Some(function) = Function::find(broker, key) else {
-        return Ok(());
-    };
-    let delay = match next_attempt(key, &function, event, broker.now_ms()) {
-        // The extra pause ensures that an event delayed until its maximum age has reached it.
-        Ok(delay) => RETRY.delay(event.attempts).min(delay + PAUSE),
-        Err(condition) => return destinations::finish(cx, key, received, condition).await,
-    };
-    let requeued = EventQueue::Pending
-        .send(broker, key, event, Some(delay))
-        .await?;
-    trace::record(
-        &cx.host,
-        key,
-        event.span_context(),
-        StepKind::Returned,
-        &format!(
-            "Attempt {} follows in {} s.",
-            event.attempts + 1,
-            delay.as_secs()
-        ),
-    );
-    received.delete(broker, requeued).await
+
+    /// Makes one attempt.
+    async fn process(&self, mut slot: Slot, mut event: StoredEvent, permit: &Permit) -> Processed {
+        let Self { cx, key, .. } = self;
+        let (is_sweep, losses) = (matches!(slot, Slot::Sweep), event.losses);
+        let mut turn = self.isolation.try_enter(losses);
+        if turn.is_none() && !is_sweep {
+            slot = Slot::Unassigned;
+            turn = self
+                .hold(permit, self.isolation.enter(&cx.pool, losses))
+                .await;
+            if turn.is_none() {
+                return Ok(None);
+            }
+        }
+        // The queue of a deleted function is deleted too.
+        let Some(function) = Function::find(&cx.broker, key) else {
+            return Ok(None);
+        };
+        if let Err(condition) = next_attempt(key, &function, &event, cx.broker.now_ms()) {
+            drop((slot, turn));
+            if is_sweep {
+                self.expired.notify_one();
+            }
+            resolve_version(&function, &mut event);
+            return settled(destinations::finish(cx, key, event, condition).await?);
+        }
+        let groups = function.worker_groups(event.qualifier.as_deref());
+        let worker = match slot {
+            Slot::Reserved(worker) => worker,
+            Slot::Sweep => return Ok(Some(Disposition::RetryAfter(Duration::ZERO))),
+            Slot::Unassigned => {
+                let reserve = timeout(WORKER_WAIT_MAX, cx.pool.reserve(&groups));
+                match self.hold(permit, reserve).await {
+                    Some(Ok(worker)) => worker,
+                    Some(Err(_)) => return Ok(Some(Disposition::RetryAfter(PAUSE))),
+                    None => return Ok(None),
+                }
+            }
+        };
+        let version = version_of(&groups).to_owned();
+        let published = Version::find(&cx.broker, key, &version);
+        let function = published.map_or(function, |version| version.function);
+        let outcome = self.invoke(&function, worker, groups, &mut event).await;
+        drop(turn);
+        let Some(outcome) = outcome else {
+            if event.losses == losses {
+                return Ok(Some(Disposition::RetryAfter(PAUSE)));
+            }
+            let delay = Some(isolation::RETRY.delay(event.losses));
+            return settled(
+                EventQueue::Pending
+                    .send(&cx.broker, key, &event, delay)
+                    .await?,
+            );
+        };
+        event.record_attempt(version, &outcome);
+        let error = outcome.is_error.then(|| outcome.error_summary());
+        cx.record_invocation(key, error.as_deref());
+        drop(outcome);
+        match error {
+            None => settled(destinations::finish(cx, key, event, SUCCESS).await?),
+            Some(_) => self.retry(event).await,
+        }
+    }
+
+    /// Runs the function. Returns `None` if the worker was lost, and that does not count as an attempt.
+    async fn invoke(
+        &self,
+        function: &Function,
+        worker: Reservation,
+        groups: Vec<String>,
+        event: &mut StoredEvent,
+    ) -> Option<Outcome> {
+        let Self { cx, key, .. } = self;
+        let secs = function.timeout_secs();
+        let trace =
+            InvocationTrace::start(&cx.host, key, function, &event.id, &[event.span_context()]);
+        let job = Job {
+            id: event.id.clone(),
+            event: event.payload.clone(),
+            timeout: Duration::from_secs(secs),
+            client_context: event.client_context.clone(),
+            trace: trace.header(&event.trace, key, cx.broker.now_ms()),
+            groups,
+            qualifier: event.qualifier.clone(),
+        };
+        let result = worker.run(&job).await;
+        // A job that is lost while its owner changes or stops proves nothing about its event.
+        let is_suspect = result == Err(Interruption::Lost) && !cx.broker.shutdown().has_begun();
+        let Ok(outcome) = follow(&cx.broker, key, result).await else {
+            trace.fail(&cx.host, WORKER_LOST);
+            event.losses += u32::from(is_suspect);
+            return is_suspect
+                .then(|| isolation::failure(&cx.host, key, &event.id, event.losses))?;
+        };
+        event.losses = 0;
+        let outcome = outcome.unwrap_or_else(|| Outcome::timed_out(&event.id, secs));
+        trace.finish_with(&cx.host, &outcome);
+        Some(outcome)
+    }
+
+    /// Stores a failed event for its next attempt, or finishes it.
+    async fn retry(&self, event: StoredEvent) -> Processed {
+        let Self { cx, key, .. } = self;
+        let Some(function) = Function::find(&cx.broker, key) else {
+            return Ok(None);
+        };
+        let delay = match next_attempt(key, &function, &event, cx.broker.now_ms()) {
+            // The extra pause ensures that an event delayed until its maximum age has reached it.
+            Ok(delay) => RETRY.delay(event.attempts).min(delay + PAUSE),
+            Err(condition) => {
+                return settled(destinations::finish(cx, key, event, condition).await?);
+            }
+        };
+        let requeued = EventQueue::Pending.send(&cx.broker, key, &event, Some(delay));
+        let requeued = requeued.await?;
+        let (attempt, secs) = (event.attempts + 1, delay.as_secs());
+        let detail = format!("Attempt {attempt} follows in {secs} s.");
+        trace::record(
+            &cx.host,
+            key,
+            event.span_context(),
+            StepKind::Returned,
+            &detail,
+        );
+        settled(requeued)
+    }
 }

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use levada_broker::{
     Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, RouteError, UNDELIVERED_EVENTS_SUFFIX,
 };
+use levada_host::delivery::DeliveryError;
 use levada_host::trace::{SpanContext, StepKind};
 use levada_host::{Caller, Host};
-use levada_types::{AccountId, QueueName, Receipt, Region};
-use levada_worker::{Disposition, InternalQueue, QueueSource, Settled, delete};
+use levada_types::{AccountId, QueueName, Region};
+use levada_worker::{InternalQueue, QueueSource, Settled};
 use prost::Message;
 
 use crate::format::new_id;
@@ -59,6 +60,9 @@ pub(crate) struct StoredEvent {
     /// The span context of a traced event.
     #[prost(bytes = "vec", tag = "16")]
     pub(crate) span: Vec<u8>,
+    /// How often its worker was lost since it last had a result.
+    #[prost(uint32, tag = "17")]
+    pub(crate) losses: u32,
 }
 
 impl StoredEvent {
@@ -99,30 +103,6 @@ impl StoredEvent {
     }
 }
 
-/// An event in flight.
-pub(crate) struct ReceivedEvent {
-    pub(crate) queue: Arc<Queue>,
-    pub(crate) receipt: Receipt,
-
-    pub(crate) event: StoredEvent,
-}
-
-impl ReceivedEvent {
-    pub(crate) async fn delete(&self, broker: &Broker, settled: Settled) -> Result<(), RouteError> {
-        delete(broker, &self.queue, &[self.receipt], settled).await
-    }
-
-    pub(crate) async fn hide_for(&self, broker: &Broker, time: Duration) -> Result<(), RouteError> {
-        QueueSource::finish(
-            broker,
-            &self.queue,
-            self.receipt,
-            Disposition::RetryAfter(time),
-        )
-        .await
-    }
-}
-
 /// One of a function's internal queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum EventQueue {
@@ -149,22 +129,31 @@ impl EventQueue {
         broker.known_queue(&self.key(key)?)
     }
 
-    /// Like [`Self::find`], and raises the retention of a queue that an older version created.
-    pub(crate) async fn open(
+    pub(crate) fn source(
         self,
         broker: &Broker,
         key: &ResourceKey,
-    ) -> Result<Arc<Queue>, RouteError> {
+    ) -> Result<QueueSource, DeliveryError> {
+        let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
+        Ok(QueueSource::Internal(queue))
+    }
+
+    /// Raises the retention of a queue that an older version created.
+    pub(crate) async fn upgrade(
+        self,
+        broker: &Broker,
+        key: &ResourceKey,
+    ) -> Result<(), RouteError> {
         let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
         let wanted = InternalQueue::attributes();
         if wanted
             .iter()
             .all(|(name, value)| queue.attributes.get(name) == Some(value))
         {
-            return Ok(queue);
+            return Ok(());
         }
         let changed = broker.set_queue_attributes(&queue, wanted, None).await?;
-        changed.map_err(|_| RouteError::NoSuchQueue)
+        changed.map(drop).map_err(|_| RouteError::NoSuchQueue)
     }
 
     /// Stores an event durably.
@@ -180,30 +169,6 @@ impl EventQueue {
             attribute: None,
         };
         queue.send(broker, event.encode_to_vec(), delay).await
-    }
-
-    /// Receives one event without waiting. A message that is not an event is counted and deleted.
-    pub(crate) async fn receive(
-        self,
-        broker: &Broker,
-        key: &ResourceKey,
-    ) -> Result<Option<ReceivedEvent>, RouteError> {
-        let queue = self.find(broker, key).ok_or(RouteError::NoSuchQueue)?;
-        let options = QueueSource::lease(1);
-        let Some(message) = broker.receive(&queue, options).await?.messages.pop() else {
-            return Ok(None);
-        };
-        let Ok(event) = StoredEvent::decode(message.record.payload) else {
-            let settled = Settled::dropped(broker, SERVICE, &key.arn(), DropReason::Rejected, 1);
-            delete(broker, &queue, &[message.receipt], settled).await?;
-            return Ok(None);
-        };
-        Ok(Some(ReceivedEvent {
-            queue,
-            receipt: message.receipt,
-
-            event,
-        }))
     }
 
     /// Deletes the queues of a deleted function, and counts their events as dropped.

@@ -3,14 +3,12 @@
 mod batch_result;
 pub(crate) mod checkpoint;
 pub(crate) mod context;
-mod deleter;
 pub(crate) mod destinations;
 mod event_poller;
 pub(crate) mod event_queue;
 pub(crate) mod filters;
 mod invocation_record;
-mod limiter;
-mod queue_batch;
+pub(crate) mod isolation;
 mod queue_poller;
 pub(crate) mod reconciler;
 mod shard;

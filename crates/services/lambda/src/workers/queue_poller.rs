@@ -1,295 +1,300 @@
-//! Polls the queue of an event source mapping.
+//! Invokes a function for the messages of an event source mapping's queue.
 //!
-//! Workers are reserved before messages are received, so a function without workers adds no receive counts. Failed
-//! messages return when their visibility timeout expires.
+//! Workers are reserved before messages are received, and messages that are not passed to the function are released, so a
+//! function without workers adds no receive counts. Failed messages return after the queue's visibility timeout, counted from
+//! the start of the invocation.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::join_all;
-use levada_broker::{Queue, RouteError};
+use bytes::Bytes;
+use levada_broker::Queue;
+use levada_host::delivery::{DeliveryError, ErrorKind, Permit, RouteKind};
+use levada_host::expressions::Budget;
+use levada_host::trace::StepKind;
 use levada_types::QueueId;
-use levada_types::limits::RECEIVE_MESSAGES_MAX;
-use levada_worker::{LEASE, QueueSource, Worker};
-use tokio::task::JoinSet;
+use levada_worker::{
+    BatchLimit, ConfigSource as _, Disposition, Message, QueueHandler, QueueSettings, QueueSource,
+    Settled, drain_queue,
+};
+use serde::Deserialize;
+use serde_json::{Map, Value};
 use tokio::time::Instant;
 use tracing::debug;
 
+use crate::dispatch::dispatcher::WorkerLost;
 use crate::dispatch::pool::Reservation;
 use crate::limits::BATCH_EVENT_BYTES_MAX;
-use crate::workers::context::{
-    AUTHORIZE_INTERVAL, ConfigWatch, MappingConfig, Updates, WorkerContext, updated,
-};
-use crate::workers::deleter::Deleter;
-use crate::workers::limiter::{BatchStats, Limiter};
-use crate::workers::queue_batch::{Held, Message, bytes, take_batch};
+use crate::trace::FAILURES_IGNORED;
+use crate::workers::batch_result::{BatchResult, lists_failures};
+use crate::workers::context::{ConfigWatch, MappingConfig, Updates, WorkerContext};
+use crate::workers::filters;
+use crate::{recursion, trace};
 
-/// Concurrent receives of one mapping.
-const RECEIVES_MAX: usize = 16;
-/// Bytes of messages at which one round of receives ends.
-const ROUND_BYTES_MAX: usize = 32 << 20;
+/// What surrounds the records of an event.
+const EVENT_START: &[u8] = b"{\"Records\":[";
+const EVENT_END: &[u8] = b"]}";
+
+/// A reserved worker, and the version and alias to invoke.
+type Slot = (Reservation, Vec<String>);
 
 /// Runs until the mapping stops and its batches in flight have finished.
-pub(crate) async fn run(cx: WorkerContext, mut updates: Updates) {
-    let Some(config) = updates.borrow().clone() else {
-        return;
-    };
-    let (deleter, deleting) =
-        Deleter::spawn(Arc::clone(&cx.host), QueueId(config.mapping.source_id));
-    let watch = ConfigWatch(cx, updates.clone());
-    let mut poller = Poller {
-        watch: &watch,
-        deleter,
-        running: JoinSet::new(),
-        bytes_in_flight: 0,
-        limiter: Limiter::default(),
-        source: QueueSource::default(),
-    };
-    // A mapping can be disabled and enabled again before the reconciler notices.
-    while updates.borrow_and_update().is_some() {
-        let _ = levada_worker::run(watch.0.broker.shutdown(), &watch, &mut poller).await;
-        updated(&mut updates).await;
+pub(crate) async fn run(cx: WorkerContext, updates: Updates) {
+    let watch = || ConfigWatch(cx.clone(), updates.clone());
+    drain_queue(&cx.host, watch(), Invoker(watch())).await;
+}
+
+struct Invoker(ConfigWatch);
+
+impl QueueHandler for Invoker {
+    type Config = Arc<MappingConfig>;
+    type Slot = Option<Slot>;
+
+    fn source(&self, config: &Self::Config) -> Result<QueueSource, DeliveryError> {
+        let deleted = || format!("the queue {} was deleted", config.mapping.source_arn);
+        let source = self.queue(config).map(QueueSource::Local);
+        source.ok_or_else(|| ErrorKind::NotFound.error(deleted()))
     }
-    while poller.running.join_next().await.is_some() {}
-    drop(poller);
-    let _ = deleting.await;
-}
 
-struct Poller<'a> {
-    watch: &'a ConfigWatch,
-    deleter: Deleter,
-    running: JoinSet<BatchStats>,
-    bytes_in_flight: usize,
-    limiter: Limiter,
-    source: QueueSource,
-}
-
-impl Poller<'_> {
-    /// Collects finished batches, and waits until another one may start.
-    async fn wait_for_capacity(&mut self, config: &MappingConfig) {
-        loop {
-            let is_full = self.limiter.capacity(&config.mapping, self.running.len()) == 0
-                || self.bytes_in_flight >= self.watch.0.read_ahead_bytes_max();
-            let stats = if is_full {
-                self.running.join_next().await
-            } else {
-                self.running.try_join_next()
-            };
-            let Some(stats) = stats else { return };
-            if let Ok(stats) = stats {
-                self.bytes_in_flight -= stats.bytes;
-                self.limiter.observe(stats);
-            }
-            if self.running.is_empty() {
-                self.bytes_in_flight = 0;
-            }
+    fn settings(&self, config: &Self::Config) -> QueueSettings {
+        let mapping = &config.mapping;
+        let max = mapping.concurrency_max;
+        let max = max.map_or(usize::MAX, |max| max as usize);
+        QueueSettings {
+            owner: RouteKind::QueueMapping.of(config.key.account),
+            // The event replaces the bodies.
+            copies: 1,
+            batch: BatchLimit {
+                records: mapping.batch_size.max(1) as usize,
+                bytes: BATCH_EVENT_BYTES_MAX - EVENT_START.len() - EVENT_END.len(),
+            },
+            window: Duration::from_secs(mapping.window_secs.into()),
+            // As on AWS, errors do not lower the concurrency of a mapping with `ReportBatchItemFailures`.
+            concurrency: if mapping.reports_failures { max } else { 1 }..=max,
+            prefetches: true,
+            failure_pause: Duration::ZERO,
         }
     }
-}
 
-impl Worker<Arc<MappingConfig>> for Poller<'_> {
-    /// The queue, and the version and alias to invoke.
-    type Batch = (Arc<Queue>, Vec<String>);
-    type Error = String;
+    fn authorize(&self, config: &Self::Config) -> bool {
+        self.cx().authorize(config).is_ok()
+    }
 
-    async fn read(&mut self, config: &Arc<MappingConfig>) -> Result<Self::Batch, String> {
-        let (cx, mapping, groups) = (&self.watch.0, &config.mapping, config.worker_groups());
-        self.wait_for_capacity(config).await;
+    fn report(&self, config: &Self::Config, error: Option<&DeliveryError>) {
+        if let Some(error) = error {
+            self.record_result(config, Some(error.message.clone()));
+        }
+    }
+
+    async fn ready(&self, config: &Self::Config) {
         // Released at once, because the queue may stay empty.
-        drop(cx.pool.reserve(&groups).await);
-        let queue = cx.broker.queue(QueueId(mapping.source_id));
-        let queue = queue.ok_or_else(|| format!("the queue {} was deleted", mapping.source_arn))?;
-        let ready = self.source.wait(&cx.broker, &queue);
-        ready.await.map_err(|error| error.to_string())?;
-
-        // Batches that failed meanwhile lower the limit.
-        self.wait_for_capacity(config).await;
-        Ok((queue, groups))
+        drop(self.cx().pool.reserve(&config.worker_groups()).await);
     }
 
-    async fn deliver(
-        &mut self,
-        config: &Arc<MappingConfig>,
-        (queue, groups): Self::Batch,
-    ) -> Result<(), String> {
-        let ConfigWatch(cx, updates) = self.watch;
-        if cx.authorize(config).is_err() {
-            tokio::time::sleep(AUTHORIZE_INTERVAL).await;
-            return Ok(());
+    fn try_reserve(&self, config: &Self::Config, max: usize) -> Vec<Self::Slot> {
+        // A weighted alias chooses a version for each batch.
+        let qualifier = config.mapping.qualifier.as_deref();
+        let is_weighted = config.function.is_weighted(qualifier);
+        let max = if is_weighted { max.min(1) } else { max };
+        let groups = config.worker_groups();
+        let workers = self.cx().pool.try_reserve_many(&groups, max);
+        let slot = |worker| Some((worker, groups.clone()));
+        workers.into_iter().map(slot).collect()
+    }
+
+    /// A stopped mapping finishes its messages if the function is still running.
+    async fn reserve(&self, config: &Self::Config) -> Option<Self::Slot> {
+        let (cx, groups) = (self.cx(), config.worker_groups());
+        tokio::select! {
+            biased;
+            () = cx.ownership_ending() => None,
+            worker = cx.pool.reserve(&groups) => Some(Some((worker, groups.clone()))),
+            () = async {}, if self.0.current().is_none() && cx.pool.stats().busy == 0 => None,
         }
-        let capacity = self.limiter.capacity(&config.mapping, self.running.len());
-        let batches = claim(
-            cx,
-            (config, updates),
-            &queue,
-            (capacity, &self.limiter, &groups),
-        )
-        .await;
-        let batches = batches.map_err(|error| error.to_string())?;
-        self.source.was_empty = batches.is_empty();
-        for (reservation, held) in batches {
-            self.bytes_in_flight += bytes(&held.messages);
-            let context = (cx.clone(), updates.clone(), Arc::clone(config));
-            let worker = reservation.map(|reservation| (reservation, groups.clone()));
-            self.running
-                .spawn(held.process(context, worker, self.deleter.clone()));
-        }
-        Ok(())
     }
 
-    async fn report(&mut self, config: &Arc<MappingConfig>, error: String) -> Result<(), String> {
-        let mapping = &config.mapping.uuid;
-        debug!(mapping, error, "failed to receive messages");
-        self.watch.0.pool.record_result(mapping, Some(error));
-        Ok(())
-    }
-}
-
-/// Batches with their reserved workers. A batch without one waits for the next idle worker.
-type Batches = Vec<(Option<Reservation>, Held)>;
-
-/// Reserves idle workers and receives messages for them.
-async fn claim(
-    cx: &WorkerContext,
-    (config, updates): (&MappingConfig, &Updates),
-    queue: &Arc<Queue>,
-    (capacity, limiter, groups): (usize, &Limiter, &[String]),
-) -> Result<Batches, RouteError> {
-    let mapping = &config.mapping;
-    let batch = mapping.batch_size.max(1) as usize;
-    // A weighted alias chooses a version for each batch.
-    let is_weighted = config.function.is_weighted(mapping.qualifier.as_deref());
-    let capacity = if is_weighted {
-        capacity.min(1)
-    } else {
-        capacity
-    };
-    let has_window = mapping.window_secs > 0;
-    let receiver = Receiver { cx, queue };
-    let held = |messages| Held::new(&cx.broker, queue, messages);
-    if queue.settings.fifo {
-        // Each receive returns distinct message groups, in order.
-        let reservations = cx.pool.try_reserve_many(groups, capacity.min(RECEIVES_MAX));
-        let receives = reservations.into_iter().map(|reservation| async {
-            // An error must not discard the messages of other receives.
-            let received = receiver.receive(batch).await.unwrap_or_default();
-            (Some(reservation), held(received))
-        });
-        let mut batches = join_all(receives).await;
-        batches.retain(|(_, held)| !held.messages.is_empty());
-        return Ok(batches);
-    }
-    let reservations = cx.pool.try_reserve_many(groups, capacity);
-    if reservations.is_empty() {
-        return Ok(Vec::new());
-    }
-    let free = reservations.len();
-    let tasks = free + limiter.prefetch(free).min(capacity - free);
-    let bytes_max = BATCH_EVENT_BYTES_MAX
-        .saturating_mul(tasks)
-        .min(ROUND_BYTES_MAX)
-        .min(cx.read_ahead_bytes_max());
-    let mut messages = receiver
-        .receive_many(batch.saturating_mul(tasks), bytes_max)
-        .await?;
-    if has_window
-        && (1..batch).contains(&messages.len())
-        && bytes(&messages) < BATCH_EVENT_BYTES_MAX
-    {
-        // Releases the workers for the duration of the batching window.
-        drop(reservations);
-        return Ok(vec![(
-            None,
-            receiver.gather(held(messages), updates.clone()).await,
-        )]);
-    }
-    // Batches without a worker wait for one. The last task takes all that is left, to stay within the concurrency limit.
-    let (mut reservations, mut batches) = (reservations.into_iter(), Vec::new());
-    while !messages.is_empty() {
-        let share = if batches.len() + 1 < tasks {
-            take_batch(&mut messages, mapping.batch_size)
-        } else {
-            std::mem::take(&mut messages)
+    async fn handle(
+        &self,
+        config: &Self::Config,
+        slot: Self::Slot,
+        messages: Vec<Message>,
+        _: &Permit,
+    ) -> Vec<Option<Disposition>> {
+        let mut results = vec![None; messages.len()];
+        let (Some(slot), Some(queue)) = (slot, self.queue(config)) else {
+            return results;
         };
-        batches.push((reservations.next(), held(share)));
+        let mut batch: Vec<_> = messages.into_iter().enumerate().collect();
+        self.withhold_loops(config, &queue, &mut batch, &mut results);
+        self.filter(config, &mut batch, &mut results).await;
+        if batch.is_empty() {
+            return results;
+        }
+        let timeout = Duration::from_secs(queue.settings.visibility_timeout_secs.into());
+        let visible_at = Instant::now() + timeout;
+        let (indexes, mut batch): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+        let invoked = self.invoke(config, slot, &mut batch).await;
+        let retry = Disposition::RetryAfter(visible_at - Instant::now());
+        for (index, message) in indexes.into_iter().zip(&batch) {
+            results[index] = match &invoked {
+                Ok(result) if result.error_of(&message.id).is_some() => Some(retry),
+                Ok(_) => Some(Disposition::Settled(Settled::confirmed())),
+                // The receive counts, so a message that crashes its host still reaches the dead-letter queue.
+                Err(lost) => lost
+                    .may_have_run
+                    .then_some(Disposition::RetryAfter(Duration::ZERO)),
+            };
+        }
+        results
     }
-    Ok(batches)
 }
 
-/// Receives messages for one mapping.
-struct Receiver<'a> {
-    cx: &'a WorkerContext,
-    queue: &'a Arc<Queue>,
+impl Invoker {
+    const fn cx(&self) -> &WorkerContext {
+        &self.0.0
+    }
+
+    fn queue(&self, config: &MappingConfig) -> Option<Arc<Queue>> {
+        self.cx().broker.queue(QueueId(config.mapping.source_id))
+    }
+
+    fn record_result(&self, config: &MappingConfig, error: Option<String>) {
+        self.cx().pool.record_result(&config.mapping.uuid, error);
+    }
+
+    /// Fails the messages of a recursive loop without an invocation, and removes their successors in a FIFO group. As on AWS,
+    /// the queue's redrive policy or retention ends the loop.
+    fn withhold_loops(
+        &self,
+        config: &MappingConfig,
+        queue: &Queue,
+        batch: &mut Vec<(usize, Message)>,
+        results: &mut [Option<Disposition>],
+    ) {
+        let (host, key) = (&self.cx().host, &config.key);
+        let timeout = Duration::from_secs(queue.settings.visibility_timeout_secs.max(1).into());
+        let (mut count, mut blocked_groups) = (0, HashSet::new());
+        batch.retain(|(index, message)| {
+            if !recursion::is_loop(&message.trace, key, &config.function) {
+                return blocked_groups.is_empty() || !blocked_groups.contains(&group(message));
+            }
+            count += 1;
+            let error = recursion::LOOP_ERROR;
+            trace::record(host, key, message.span, StepKind::Failed, error);
+            blocked_groups.extend(queue.settings.fifo.then(|| group(message)));
+            results[*index] = Some(Disposition::RetryAfter(timeout));
+            false
+        });
+        if count > 0 {
+            recursion::report(host, key, count);
+            self.record_result(config, Some(recursion::LOOP_ERROR.to_owned()));
+        }
+    }
+
+    /// Settles the messages that the mapping's filters reject.
+    async fn filter(
+        &self,
+        config: &MappingConfig,
+        batch: &mut Vec<(usize, Message)>,
+        results: &mut [Option<Disposition>],
+    ) {
+        if config.filters.is_empty() {
+            return;
+        }
+        let (host, count) = (&self.cx().host, batch.len());
+        let filtering =
+            host.expressions
+                .filter(config.key.account, batch, |(_, message), budget| {
+                    let input = filter_input(message, budget);
+                    config.filters.matches(input, budget)
+                });
+        let mut matches = filtering.await.into_iter();
+        for (index, message) in batch.extract_if(.., |_| matches.next() == Some(false)) {
+            config.trace_rejection(host, message.span, |budget| filter_input(&message, budget));
+            results[index] = Some(Disposition::Settled(Settled::skipped()));
+        }
+        config.count_filtered(host, count - batch.len());
+    }
+
+    async fn invoke(
+        &self,
+        config: &MappingConfig,
+        (worker, groups): Slot,
+        batch: &mut [Message],
+    ) -> Result<BatchResult, WorkerLost> {
+        let (cx, event) = (self.cx(), take_event(batch));
+        // With the longest chain, unrelated messages would inherit its depth and eventually be mistaken for a loop.
+        let traces = batch.iter().map(|message| message.trace.as_str());
+        let trace = traces
+            .min_by_key(|trace| recursion::depth(trace, &config.key))
+            .unwrap_or_default();
+        let spans: Vec<_> = batch.iter().map(|message| message.span).collect();
+        let (_, outcome, trace) = config
+            .run(&cx.host, worker, groups, event, (trace, &spans))
+            .await?;
+        let reports_failures = config.mapping.reports_failures;
+        let ids = batch.iter().map(|message| message.id.as_str());
+        let result = BatchResult::new(outcome.as_ref(), reports_failures, ids);
+        let ignores_failures = !reports_failures
+            && spans.iter().any(Option::is_some)
+            && outcome.as_ref().is_some_and(lists_failures);
+        trace.finish(&cx.host, |index| {
+            result
+                .error_of(&batch[index].id)
+                .or(ignores_failures.then_some(FAILURES_IGNORED))
+        });
+        cx.count_batch(config, &result, batch.len());
+        let error = match &result {
+            BatchResult::Success => None,
+            BatchResult::PartialFailure(failed) => Some(format!(
+                "{} of {} messages failed",
+                failed.len(),
+                batch.len()
+            )),
+            BatchResult::Failed(reason) => {
+                debug!(function = %config.key, reason, "a batch failed and will be redelivered");
+                Some(reason.clone())
+            }
+        };
+        self.record_result(config, error);
+        Ok(result)
+    }
 }
 
-impl Receiver<'_> {
-    async fn receive(&self, max: usize) -> Result<Vec<Message>, RouteError> {
-        let options = QueueSource::lease(max);
-        let host = &self.cx.host;
-        host.ports
-            .queues()?
-            .receive(host, self.queue, options)
-            .await
+fn filter_input(message: &Message, budget: &Budget) -> Option<Value> {
+    let mut record: Map<_, _> = serde_json::from_slice(&message.body).unwrap_or_default();
+    match record.remove("body") {
+        Some(Value::String(body)) => filters::event("body", &body, record.into(), budget),
+        _ => None,
     }
+}
 
-    /// Receives up to `max` available messages, and stops once they have `bytes_max` bytes.
-    async fn receive_many(&self, max: usize, bytes_max: usize) -> Result<Vec<Message>, RouteError> {
-        // The first messages must not become visible while more are received.
-        let deadline = Instant::now() + LEASE / 4;
-        let mut messages = self.receive(max).await?;
-        let whole = RECEIVE_MESSAGES_MAX as usize;
-        while (1..max).contains(&messages.len())
-            && messages.len().is_multiple_of(whole)
-            && Instant::now() < deadline
-        {
-            let (before, bytes) = (messages.len(), bytes(&messages));
-            // Assumes that the next messages are as large as those so far.
-            let fitting = bytes_max.saturating_sub(bytes).div_ceil(bytes / before);
-            let left = (max - before).min(fitting);
-            let more = left.div_ceil(whole).min(RECEIVES_MAX);
-            let receives = (0..more).map(|index| self.receive(left - index * whole));
-            for received in join_all(receives).await {
-                // An error must not discard the messages already received.
-                messages.extend(received.unwrap_or_default());
-            }
-            if messages.len() == before {
-                break;
-            }
-        }
-        Ok(messages)
+fn group(message: &Message) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Record {
+        attributes: Attributes,
     }
+    #[derive(Deserialize)]
+    struct Attributes {
+        #[serde(rename = "MessageGroupId")]
+        group: String,
+    }
+    let record: Record = serde_json::from_slice(&message.body).ok()?;
+    Some(record.attributes.group)
+}
 
-    /// Receives more messages until the batch is full, the window ends or the mapping stops.
-    async fn gather(&self, mut held: Held, mut updates: Updates) -> Held {
-        let (cx, start) = (self.cx, Instant::now());
-        let mut was_empty = false;
-        while let Some(config) = cx.current(&mut updates)
-            && cx.authorize(&config).is_ok()
-        {
-            let end = start + Duration::from_secs(config.mapping.window_secs.into());
-            let count = (config.mapping.batch_size as usize).saturating_sub(held.messages.len());
-            let capacity = BATCH_EVENT_BYTES_MAX.saturating_sub(bytes(&held.messages));
-            let now = Instant::now();
-            if count == 0 || capacity == 0 || now >= end {
-                break;
-            }
-            if now >= held.renew_at {
-                held.renew(&cx.broker).await;
-            } else if was_empty {
-                was_empty = false;
-                let wait = end.min(held.renew_at) - now;
-                tokio::select! {
-                    waited = cx.broker.await_claimable(self.queue, true, wait) => if waited.is_err() { break },
-                    () = updated(&mut updates) => {}
-                }
-            } else {
-                let Ok(more) = self.receive_many(count, capacity).await else {
-                    break;
-                };
-                was_empty = more.is_empty();
-                held.messages.extend(more);
-            }
+/// Moves the bodies into an event.
+fn take_event(batch: &mut [Message]) -> Bytes {
+    let bytes: usize = batch.iter().map(|message| message.body.len() + 1).sum();
+    let mut event = Vec::with_capacity(EVENT_START.len() + bytes + EVENT_END.len());
+    event.extend_from_slice(EVENT_START);
+    for (index, message) in batch.iter_mut().enumerate() {
+        if index > 0 {
+            event.push(b',');
         }
-        held
+        event.extend_from_slice(&std::mem::take(&mut message.body));
     }
+    event.extend_from_slice(EVENT_END);
+    event.into()
 }

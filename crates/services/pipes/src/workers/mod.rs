@@ -1,6 +1,5 @@
 //! Runs a worker for each running pipe that this node owns.
 
-mod context;
 mod queue;
 mod stream;
 
@@ -9,9 +8,8 @@ use std::sync::Arc;
 
 use levada_broker::{Changes, Document as _, RouteError};
 use levada_host::Host;
-use levada_worker::{Routes, RowReader, drain_batches, reconcile};
+use levada_worker::{Routes, RowReader, reconcile};
 
-use self::context::Context;
 use crate::model::PipeRow;
 use crate::pipe::{Pipe, PipeWatch};
 
@@ -52,14 +50,10 @@ impl Routes for Pipes {
     }
 
     async fn run(&self, _: String, pipe: Arc<Pipe>, watch: PipeWatch) {
-        let host = &self.0;
-        let cx = Context {
-            host: Arc::clone(host),
-            watch,
-        };
+        let host = Arc::clone(&self.0);
         match pipe.row.stream {
-            Some(id) => stream::run(cx.host, cx.watch, &pipe.row, id).await,
-            None => drain_batches(host.broker(), cx).await,
+            Some(id) => stream::run(host, watch, &pipe.row, id).await,
+            None => queue::run(host, watch).await,
         }
     }
 }

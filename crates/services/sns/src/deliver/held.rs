@@ -11,10 +11,11 @@ use levada_broker::{
 };
 use levada_engine::Subscription;
 use levada_host::Host;
+use levada_host::delivery::RouteKind;
 use levada_host::trace::StepKind;
 use levada_types::{PartitionId, QueueArn, Timestamp};
 use levada_wire::message::StoredMessage;
-use levada_worker::{Disposition, QueueSource, Settled};
+use levada_worker::{Settled, receive_part};
 use tokio_util::sync::CancellationToken;
 
 use crate::recipients;
@@ -77,15 +78,10 @@ impl HeldCopies<'_> {
         // A copy must not be dropped because this node has yet to learn of a queue or a redrive policy.
         broker.catch_up_catalog().await?;
         let row = find().await?;
-        let received = broker
-            .receive_from_part(
-                self.queue,
-                self.partition,
-                QueueSource::lease(BATCH_MESSAGES_MAX),
-            )
-            .await?;
+        let owner = RouteKind::Subscription.of(topic.account);
+        let part = (&**self.queue, self.partition);
+        let received = receive_part(self.host, owner, part, BATCH_MESSAGES_MAX, 1).await?;
         let moves = received
-            .messages
             .iter()
             .map(|message| self.forward_one(&topic, &row, message));
         Ok(try_join_all(moves).await?.into_iter().collect())
@@ -128,13 +124,8 @@ impl HeldCopies<'_> {
         {
             Ok(admitted) => admitted,
             Err(reason) => {
-                QueueSource::finish(
-                    broker,
-                    self.queue,
-                    message.receipt,
-                    Disposition::RetryAfter(RETRY_PAUSE),
-                )
-                .await?;
+                let change = [(message.receipt, RETRY_PAUSE.as_millis() as u64)];
+                broker.change_visibility(self.queue, &change).await?;
                 return Ok(Err(reason));
             }
         };

@@ -13,15 +13,16 @@ use levada_broker::{
 };
 use levada_engine::Subscription;
 use levada_host::Host;
+use levada_host::delivery::{Buffer, RouteKind};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_outbound::{Report, Verdict};
 use levada_types::{PartitionId, QueueArn, QueueName, Receipt, Timestamp};
-use levada_worker::{Disposition, QueueSource, Settled};
+use levada_worker::{Settled, receive_part};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::endpoint_shown;
-use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN};
+use super::limits::{DEAD_LETTER_RETRY_MAX, DEAD_LETTER_RETRY_MIN, RENDERED_COPIES};
 use super::outbound_message::{OutboundMessage, asks_to_confirm};
 use super::settings::Settings;
 use super::wakeup::Wakeup;
@@ -157,29 +158,26 @@ impl PartInbox {
     }
 
     /// Claims messages. Dropping the future releases them.
-    async fn receive(&self, max: usize) -> Result<Vec<ReceivedMessage>, RouteError> {
-        let options = QueueSource::lease(max);
-        let received = self
-            .broker
-            .receive_from_part(&self.queue, self.partition, options);
-        Ok(received.await?.messages)
+    async fn receive(&self, max: usize) -> Result<Vec<Buffer<ReceivedMessage>>, RouteError> {
+        let owner = RouteKind::Subscription.of(self.known().topic.account);
+        let part = (&*self.queue, self.partition);
+        receive_part(&self.host, owner, part, max, RENDERED_COPIES).await
     }
 
     fn claimed(
         &self,
         known: &Known,
-        messages: Vec<ReceivedMessage>,
+        messages: Vec<Buffer<ReceivedMessage>>,
     ) -> Vec<Claimed<Claim, OutboundMessage>> {
         self.under_way.fetch_add(messages.len(), Ordering::Relaxed);
-        let to_claimed = |message: ReceivedMessage| {
+        let to_claimed = |message: Buffer<ReceivedMessage>| {
             let span = message.record.span_context();
-            let payload = message.record.payload;
             let published = Duration::from_millis(message.record.sent_at);
             let first_claimed = Duration::from_millis(message.first_received_at.as_millis());
             Claimed {
                 claim: Claim {
                     receipt: message.receipt,
-                    is_confirmation: asks_to_confirm(&payload),
+                    is_confirmation: asks_to_confirm(&message.record.payload),
                     first_claimed_at: message.first_received_at,
                     span,
                 },
@@ -190,7 +188,7 @@ impl PartInbox {
                     topic: known.topic.clone(),
                     row: known.row.clone(),
                     content_type: self.settings.content_type.clone(),
-                    payload,
+                    payload: message.map(|message| message.record.payload),
                     span,
                 },
             }
@@ -249,13 +247,9 @@ impl PartInbox {
     }
 
     async fn hide(&self, claim: &Claim, delay: Duration) -> Result<(), RouteError> {
-        QueueSource::finish(
-            &self.broker,
-            &self.queue,
-            claim.receipt,
-            Disposition::RetryAfter(delay),
-        )
-        .await
+        let change = [(claim.receipt, delay.as_millis() as u64)];
+        let changed = self.broker.change_visibility(&self.queue, &change);
+        changed.await.map(drop)
     }
 
     async fn dead_letter_queue(&self) -> Result<DeadLetterQueue, RouteError> {

@@ -13,6 +13,8 @@ pub(super) const TURN_CHECK_EVERY: Duration = Duration::from_secs(1);
 pub(super) const LINGER: Duration = Duration::from_secs(30);
 /// How long an idle worker stays while other parts wait for a worker: the period of its rate limit.
 pub(super) const CONTENDED_LINGER: Duration = Duration::from_secs(1);
+/// The memory of a delivery, in multiples of its stored message: that message, and an envelope in which JSON escapes every byte.
+pub(super) const RENDERED_COPIES: usize = 8;
 
 /// The shortest wait of a message that neither its endpoint nor its dead-letter queue has accepted.
 pub(super) const DEAD_LETTER_RETRY_MIN: Duration = Duration::from_secs(5);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Topic};
 use levada_engine::Subscription;
+use levada_host::delivery::Buffer;
 use levada_outbound::{Invocation, Report};
 use levada_types::{SpanContext, Timestamp};
 use levada_wire::message::StoredMessage;
@@ -29,13 +30,13 @@ const CONFIRMATION_SUBJECT: &str = "AWS Notification - Subscription Confirmation
 const NAME_IN_TEXT_LEN_MAX: usize = 10;
 
 /// A message, and the subscription that it is for.
-#[derive(Clone, Debug)]
 pub(super) struct OutboundMessage {
     pub(super) topic: Arc<Topic>,
     pub(super) row: Arc<Subscription>,
     /// The content type of HTTP posts.
     pub(super) content_type: String,
-    pub(super) payload: Bytes,
+    /// Its permit also covers the form that its protocol sends.
+    pub(super) payload: Buffer<Bytes>,
     pub(super) span: Option<SpanContext>,
 }
 

@@ -1,25 +1,24 @@
-//! Adapts a queue mapping's concurrency and prefetching to the function's failures and speed.
+//! Adapts a worker's concurrency and prefetching to its handler's failures and speed.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
-
-use crate::model::mapping::Mapping;
 
 /// The concurrency limit that the first failure halves.
 const FAILING_MAX: usize = 1_024;
-/// Prefetches only as many batches as the workers can process in this time.
+/// Prefetches only as many batches as the free slots can process in this time.
 const PREFETCH_TIME_MAX: Duration = Duration::from_millis(50);
 const PREFETCH_BATCHES_MAX: usize = 64;
 const PREFETCH_BYTES_MAX: usize = 16 << 20;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BatchStats {
-    pub(crate) has_failed: bool,
-    pub(crate) elapsed: Duration,
-    pub(crate) bytes: usize,
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct BatchStats {
+    pub(super) has_settled: bool,
+    pub(super) has_failed: bool,
+    pub(super) elapsed: Duration,
+    pub(super) bytes: usize,
 }
 
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Limiter {
+pub(super) struct Limiter {
     max: usize,
     /// Moving averages of a batch's duration and size.
     elapsed: Option<Duration>,
@@ -38,15 +37,13 @@ impl Default for Limiter {
 
 impl Limiter {
     /// How many more batches may start.
-    pub(crate) fn capacity(&self, mapping: &Mapping, running: usize) -> usize {
-        let configured = mapping
-            .concurrency_max
-            .map_or(usize::MAX, |max| max as usize);
-        self.max.min(configured).saturating_sub(running)
+    pub(super) fn capacity(&self, range: &RangeInclusive<usize>, running: usize) -> usize {
+        let max = self.max.max(*range.start()).min(*range.end());
+        max.saturating_sub(running)
     }
 
-    /// How many batches to receive beyond those for `free` workers. Zero until a batch has finished.
-    pub(crate) fn prefetch(&self, free: usize) -> usize {
+    /// How many batches to receive beyond those for `free` slots. Zero until a batch has finished.
+    pub(super) fn prefetch(&self, free: usize) -> usize {
         let Some(elapsed) = self.elapsed else {
             return 0;
         };
@@ -60,9 +57,9 @@ impl Limiter {
     }
 
     /// Halves the limit after a failure, and raises it by one after a success.
-    pub(crate) fn observe(&mut self, stats: BatchStats) {
+    pub(super) fn observe(&mut self, range: &RangeInclusive<usize>, stats: BatchStats) {
         self.max = if stats.has_failed {
-            (self.max.min(FAILING_MAX) / 2).max(1)
+            (self.max.min(*range.end()).min(FAILING_MAX) / 2).max(1)
         } else {
             self.max.saturating_add(1)
         };
@@ -78,8 +75,11 @@ impl Limiter {
 mod tests {
     use super::*;
 
+    const ANY: RangeInclusive<usize> = 1..=usize::MAX;
+
     fn stats(ms: u64, bytes: usize, has_failed: bool) -> BatchStats {
         BatchStats {
+            has_settled: !has_failed,
             has_failed,
             elapsed: Duration::from_millis(ms),
             bytes,
@@ -87,17 +87,17 @@ mod tests {
     }
 
     #[test]
-    fn prefetches_only_for_fast_functions() {
+    fn prefetches_only_for_fast_handlers() {
         let mut limiter = Limiter::default();
         assert_eq!(limiter.prefetch(8), 0);
-        limiter.observe(stats(10, 1_000, false));
+        limiter.observe(&ANY, stats(10, 1_000, false));
         assert_eq!(limiter.prefetch(8), 40);
         for _ in 0..100 {
-            limiter.observe(stats(1, 16 << 20, false));
+            limiter.observe(&ANY, stats(1, 16 << 20, false));
         }
         assert_eq!(limiter.prefetch(8), 1);
         for _ in 0..100 {
-            limiter.observe(stats(60, 10, false));
+            limiter.observe(&ANY, stats(60, 10, false));
         }
         assert_eq!(limiter.prefetch(8), 0);
     }
@@ -105,16 +105,16 @@ mod tests {
     #[test]
     fn failures_lower_the_concurrency_limit() {
         let mut limiter = Limiter::default();
-        let mapping = Mapping::default();
-        assert_eq!(limiter.capacity(&mapping, 5), usize::MAX - 5);
+        assert_eq!(limiter.capacity(&ANY, 5), usize::MAX - 5);
         for _ in 0..20 {
-            limiter.observe(stats(1, 1, true));
+            limiter.observe(&ANY, stats(1, 1, true));
         }
         assert_eq!(
-            (limiter.capacity(&mapping, 0), limiter.capacity(&mapping, 1)),
+            (limiter.capacity(&ANY, 0), limiter.capacity(&ANY, 1)),
             (1, 0)
         );
-        limiter.observe(stats(1, 1, false));
-        assert_eq!(limiter.capacity(&mapping, 0), 2);
+        assert_eq!(limiter.capacity(&(10..=80), 0), 10);
+        limiter.observe(&ANY, stats(1, 1, false));
+        assert_eq!(limiter.capacity(&ANY, 0), 2);
     }
 }

@@ -5,7 +5,7 @@ import json
 import pytest
 from support.aws import eventually, refused
 from support.events import Rule
-from support.guarded import ACCOUNT, User, denied, fresh, may, may_not, policy
+from support.guarded import ACCOUNT, User, denied, fresh, may, may_not, policy, stream
 from support.pipes import create_pipe, messages, schedule, size
 
 IAM = f"arn:aws:iam::{ACCOUNT}"
@@ -110,6 +110,19 @@ def test_a_mapping_acts_as_the_role_of_its_function(root, role, holder):
         role.grant(may_not("sqs:ReceiveMessage"))
     uuid = functions.create_event_source_mapping(FunctionName=function, EventSourceArn=source.arn)["UUID"]
     assert "Access denied" in functions.get_event_source_mapping(UUID=uuid).get("LastProcessingResult", "")
+
+
+def test_a_delivery_stream_reads_its_source_as_its_role(root, role):
+    source, bucket = stream(root.nodes[0]), fresh()
+    root.aws("s3").create_bucket(Bucket=bucket)
+    role.grant(may_not("kinesis:GetRecords"))
+    root.aws("firehose").create_delivery_stream(
+        DeliveryStreamName=fresh(),
+        DeliveryStreamType="KinesisStreamAsSource",
+        KinesisStreamSourceConfiguration={"KinesisStreamARN": source, "RoleARN": role.arn},
+        S3DestinationConfiguration={"RoleARN": role.arn, "BucketARN": f"arn:aws:s3:::{bucket}"},
+    )
+    eventually(lambda: f"denies kinesis:GetRecords on {source}" in json.dumps(root.document("doctor")))
 
 
 def test_a_creator_is_checked_in_the_region_of_the_source_and_of_the_target(root, role):

@@ -15,7 +15,7 @@ use levada_wire::sqs::SqsError;
 
 use crate::auth::caller::Caller;
 use crate::buckets::{BucketActor, ObjectLocation};
-use crate::delivery::Target;
+use crate::delivery::{Credit, Target};
 use crate::encryption::{KeyRefusal, KeyUse};
 use crate::host::Host;
 use crate::service::Pending;
@@ -83,6 +83,8 @@ pub struct Claimed {
     pub span: Option<SpanContext>,
     /// The message as a JSON record of a function's event.
     pub record: Bytes,
+    /// The storage that its deletion frees.
+    pub credit: Credit,
 }
 
 /// SNS.

@@ -17,7 +17,10 @@ use crate::clock;
 use crate::delivery::Sender;
 
 /// Delivers changes to Kinesis destinations.
-pub const SENDER: Sender = Sender::with_role("dynamodb");
+pub const SENDER: Sender = Sender {
+    can_loop: true,
+    ..Sender::with_role("dynamodb")
+};
 
 /// The stream of one change feed.
 #[derive(Clone, Debug)]

@@ -71,9 +71,12 @@ impl Target for EventBridge {
                 .rules_for(host, &key, &event)
                 .await?
                 .ok_or_else(|| ErrorKind::NotFound.error(key.not_found().message))?;
-            let _reservation = if is_reserved {
+            let _reservation = if is_reserved || rules.is_empty() {
                 None
             } else {
+                host.quotas
+                    .admit_write(SERVICE, write.caller, key.account, event.json.len())
+                    .await?;
                 dispatcher
                     .reserve(host, key.account, &rules, &event)
                     .await?

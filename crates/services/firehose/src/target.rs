@@ -34,6 +34,10 @@ impl Target for Firehose {
 
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
+            let (quotas, owner) = (&write.host.quotas, write.target.owner);
+            quotas
+                .admit_write("firehose", write.caller, owner, record.body.len())
+                .await?;
             let result = match StreamKey::from_arn(&write.target.arn) {
                 Some(key) => ingest::put(write.host, write.caller, &key, vec![record.body]).await,
                 None => Err(PutError::NotFound),

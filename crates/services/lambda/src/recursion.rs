@@ -1,6 +1,7 @@
 //! Stops functions that invoke themselves in a loop, directly or through other resources.
 
 use levada_host::Host;
+use levada_host::delivery::RECURSION;
 use levada_host::delivery::lineage::{self, HOPS_MAX};
 
 use crate::destination::SENDER;
@@ -9,7 +10,6 @@ use crate::model::function::Function;
 use crate::model::name::ResourceKey;
 use crate::shapes::RecursiveLoop;
 
-const STATUS_TARGET: &str = "recursion";
 pub(crate) const LOOP_ERROR: &str = "Lambda stopped a recursive loop: one chain of requests has invoked the function 16 times. Remove the loop, or allow it with PutFunctionRecursionConfig";
 
 /// How often the chain of requests in `trace` has invoked the function.
@@ -42,14 +42,14 @@ pub(crate) fn skip(trace: &str, key: &ResourceKey, now_ms: u64) -> Option<String
 pub(crate) fn report(host: &Host, key: &ResourceKey, count: u64) {
     Metric::RECURSIVE_DROPPED.record(host, key, count);
     host.deliveries.set(
-        &SENDER.route(key.account, &key.arn(), STATUS_TARGET),
+        &SENDER.route(key.account, &key.arn(), RECURSION),
         Some(LOOP_ERROR),
     );
 }
 
 /// The error, if a loop was stopped recently and is still not allowed.
 pub(crate) fn recent_error(host: &Host, key: &ResourceKey, function: &Function) -> Option<String> {
-    let failure = host.deliveries.failure(&key.arn(), STATUS_TARGET)?;
+    let failure = host.deliveries.failure(&key.arn(), RECURSION)?;
     (!is_allowed(function)).then_some(failure.message)
 }
 

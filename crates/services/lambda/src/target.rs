@@ -7,6 +7,7 @@ use levada_host::delivery::{
     DeliveryError, DeliveryResult, ErrorKind, Record, Route, Target, TargetInfo, TargetKind, Write,
 };
 use levada_outbound::{Invocation, Standing};
+use prost::Message as _;
 
 use crate::dispatch::dispatcher::{Dispatcher, InvokeError};
 use crate::format::new_id;
@@ -59,6 +60,14 @@ impl Target for Dispatcher {
             }
             if write.target.exists {
                 let event = StoredEvent::new(record.body, &target, write.caller, host.now_ms());
+                host.quotas
+                    .admit_write(
+                        "lambda",
+                        write.caller,
+                        target.key.account,
+                        event.encoded_len(),
+                    )
+                    .await?;
                 event.enqueue(host, write.caller, &target.key).await?;
                 return Ok(None);
             }

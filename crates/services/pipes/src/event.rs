@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use levada_engine::proto::{Record, ShardRow};
+use levada_host::delivery::Credit;
 use levada_host::expressions::JsonPath;
 use levada_host::remote::Message;
 use levada_host::table_streams::TableStream;
@@ -35,7 +36,7 @@ pub(crate) struct Event {
     pub(crate) is_ordered: bool,
     pub(crate) deduplication_id: Option<String>,
     /// The storage that its deletion frees in this cluster.
-    pub(crate) freed_bytes: usize,
+    pub(crate) credit: Credit,
     pub(crate) trace: String,
     pub(crate) span: Option<SpanContext>,
 }

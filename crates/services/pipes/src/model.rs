@@ -17,6 +17,8 @@ pub(crate) const SERVICE: &str = "pipes";
 const SENDER: Sender = Sender {
     needs_source_condition: true,
     can_forward: true,
+    can_loop: true,
+    may_overdraw: false,
     ..Sender::with_principal(SERVICE, "pipes.amazonaws.com")
 };
 

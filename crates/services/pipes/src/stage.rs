@@ -111,11 +111,6 @@ impl Stage {
         matches!(self.kind, Kind::Queue | Kind::Topic) && self.arn.ends_with(".fifo")
     }
 
-    /// Whether its records count toward the storage quota.
-    pub(crate) fn stores_locally(&self) -> bool {
-        !(self.awaits_response || self.kind == Kind::Api || is_remote(&self.arn))
-    }
-
     /// An estimate of the size of an event's record.
     pub(crate) fn size(&self, event: &Event) -> usize {
         self.template
@@ -159,6 +154,7 @@ impl Stage {
         let mut record = Record {
             trace: event.trace.clone(),
             span: event.span,
+            credit: event.credit,
             ..Record::new(body)
         };
         let (settings, mut parameters) = (

@@ -14,6 +14,7 @@ use crate::universal::{self, bus_event};
 
 const SENDER: Sender = Sender {
     needs_source_condition: true,
+    can_loop: true,
     ..Sender::with_principal(SERVICE, "scheduler.amazonaws.com")
 };
 
@@ -55,9 +56,14 @@ impl<'a> Invocation<'a> {
     }
 
     pub(crate) fn route(&'a self, target: &'a str) -> Route<'a> {
+        // A one-time schedule must fire in a full account, which may be full of schedules.
+        let sender = Sender {
+            may_overdraw: self.is_one_time,
+            ..SENDER
+        };
         Route {
             role: Some(&self.target.role_arn),
-            ..SENDER.route(self.group.account, &self.group_arn, target)
+            ..sender.route(self.group.account, &self.group_arn, target)
         }
     }
 

@@ -6,6 +6,7 @@ use levada_broker::{BlobStore, RouteError};
 use levada_engine::proto::{Blob, ListBlobs};
 use levada_host::Host;
 use levada_host::admin::ViewError;
+use levada_host::delivery::RECURSION;
 use levada_host::topology::{Edge, Graph, Kind, Node};
 use levada_types::AccountId;
 use levada_worker::Timers;
@@ -49,7 +50,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
                 continue;
             }
             let mut edges = pending_edges(host, key, &sample).await?;
-            for (_, target) in failing.iter().filter(|(source, _)| *source == arn) {
+            for (_, target) in failing.iter().filter(|(source, target)| *source == arn && target != RECURSION) {
                 edges
                     .entry(target.clone())
                     .or_insert_with(|| Edge::new(&arn, target));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError, decode_row};
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::{DeliveryError, ErrorKind, Record, Route};
+use levada_host::delivery::{DeliveryError, ErrorKind, Record};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_host::{Caller, Host, clock};
 use levada_wire::message::MessageAttributeValue;
@@ -160,24 +160,10 @@ impl Schedules {
         );
         for (arn, record) in records.into_iter().skip(*delivered as usize) {
             let route = invocation.route(&arn);
-            self.admit(invocation, &route, &record).await?;
             host.deliver(&route, Record { span, ..record }).await?;
             *delivered += 1;
         }
         Ok(())
-    }
-
-    /// A one-time schedule was admitted when it was stored. It must fire in a full account, which may be full of schedules.
-    async fn admit(
-        &self,
-        invocation: &Invocation<'_>,
-        route: &Route<'_>,
-        record: &Record,
-    ) -> Result<(), DeliveryError> {
-        if invocation.is_one_time {
-            return Ok(());
-        }
-        self.0.admit_copy(route, record.body.len()).await
     }
 
     async fn give_up(
@@ -202,7 +188,6 @@ impl Schedules {
         route
             .role
             .take_if(|_| Arn::parse(queue).is_some_and(|queue| queue.account == route.account));
-        self.admit(invocation, &route, &record).await.ok()?;
         host.deliver(&route, record)
             .await
             .ok()

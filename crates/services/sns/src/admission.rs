@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use levada_broker::{Broker, Outgoing, Queue, Topic};
-use levada_host::Host;
 use levada_host::quotas::{QuotaExceeded, Reservation};
+use levada_host::{Caller, Host};
 use levada_types::{AccountId, QueueId};
+use levada_wire::AwsError;
 
 /// Reserves the space for the copies until it is dropped.
 #[derive(Default)]
@@ -26,13 +27,14 @@ struct Demand {
     further_copies: usize,
 }
 
-/// `is_from_client` is false for data that a quota has already admitted.
+/// There is no `caller` for data that a quota has already admitted.
 pub(crate) async fn admit(
     host: &Host,
     topic: &Topic,
     messages: &mut [Outgoing],
-    is_from_client: bool,
-) -> Result<Admitted, QuotaExceeded> {
+    caller: Option<&Caller>,
+) -> Result<Admitted, AwsError> {
+    let error = |exceeded: QuotaExceeded| exceeded.error("sns", "Publish");
     let (broker, quotas) = (host.broker(), &host.quotas);
     let (mut admitted, mut full) = (Admitted::default(), BTreeSet::new());
     if quotas.is_enabled() {
@@ -50,7 +52,7 @@ pub(crate) async fn admit(
                 Err(_) if broker.can_defer(topic) => {
                     full.insert(owner);
                 }
-                Err(exceeded) => return Err(exceeded),
+                Err(exceeded) => return Err(error(exceeded)),
             }
         }
     }
@@ -67,12 +69,16 @@ pub(crate) async fn admit(
         let demand = demands(topic, messages)
             .remove(&topic.account)
             .unwrap_or_default();
-        if is_from_client && !quotas.try_store(topic.account, demand.first_copies).await {
-            return Err(quotas.reject_write(topic.account));
+        if let Some(caller) = caller {
+            quotas
+                .admit_write("sns", caller, topic.account, demand.first_copies)
+                .await?;
         }
-        admitted
-            .reservations
-            .push(quotas.reserve_copies(topic.account, demand.further_copies)?);
+        admitted.reservations.push(
+            quotas
+                .reserve_copies(topic.account, demand.further_copies)
+                .map_err(error)?,
+        );
     }
     Ok(admitted)
 }

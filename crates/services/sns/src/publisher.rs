@@ -99,8 +99,6 @@ pub(crate) struct Publisher<'a> {
     pub(crate) caller: Option<&'a Caller>,
     /// Counts copies that queues' policies have refused.
     pub(crate) refused: &'a AtomicU64,
-    /// Whether the messages are new data, and not a worker's delivery.
-    pub(crate) is_from_client: bool,
 }
 
 impl Publisher<'_> {
@@ -168,16 +166,10 @@ impl Publisher<'_> {
                 }
                 outgoing.push(copies);
             }
-            let admitted = match admit(
-                self.host,
-                &audience.topic,
-                &mut outgoing,
-                self.is_from_client,
-            )
-            .await
+            let admitted = match admit(self.host, &audience.topic, &mut outgoing, self.caller).await
             {
                 Ok(admitted) => admitted,
-                Err(exceeded) => return Ok(Err(exceeded.error("sns", "Publish"))),
+                Err(error) => return Ok(Err(error)),
             };
             tally.delivered = tally.delivered.saturating_sub(admitted.held);
             let published = match (messages, &outgoing[..]) {

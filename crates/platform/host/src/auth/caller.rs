@@ -12,6 +12,7 @@ use levada_wire::message::StoredMessage;
 use levada_wire::sigv4::Signature;
 
 use crate::options::Options;
+use crate::quotas::Charge;
 use crate::web::hostnames::may_be_told;
 
 /// What queue URLs begin with when a client says no host (HTTP/1.0).
@@ -45,6 +46,8 @@ pub struct Caller {
     traceparent: Option<HeaderValue>,
     /// The traced delivery that this internal request is part of.
     pub(crate) span: Option<SpanContext>,
+    /// The cost of the delivery, if its target's owner has a storage quota.
+    pub(crate) charge: Option<Arc<Charge>>,
     user_agent: Option<HeaderValue>,
     referer: Option<HeaderValue>,
     /// Overrides [`Self::base_url`] and [`Self::link_url`], in that order.
@@ -106,6 +109,7 @@ impl Caller {
             trace: headers.get(TRACE).cloned(),
             traceparent: headers.get(TRACEPARENT).cloned(),
             span: None,
+            charge: None,
             user_agent: headers.get(header::USER_AGENT).cloned(),
             referer: headers.get(header::REFERER).cloned(),
             urls: None,
@@ -126,6 +130,7 @@ impl Caller {
             trace: None,
             traceparent: None,
             span: None,
+            charge: None,
             user_agent: None,
             referer: None,
             urls: None,

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
-use levada_types::boxed;
+use levada_types::{SpanContext, boxed};
 
 use super::authorization::invalid_target;
 use super::error::{DeliveryError, DeliveryResult, ErrorKind};
+use super::loops;
 use super::record::Record;
 use super::route::{AuthorizationCache, Route, TargetInfo};
 use super::target::{Target, Write};
 use crate::auth::caller::Caller;
 use crate::auth::resource::Resource;
 use crate::host::Host;
+use crate::quotas::{Charge, RouteTraffic};
 use crate::remote;
 use crate::trace::{Span, StepKind};
 
@@ -22,7 +24,15 @@ impl Host {
     /// # Errors
     /// The target has not confirmed the record.
     #[boxed]
-    pub async fn deliver(&self, route: &Route<'_>, mut record: Record) -> DeliveryResult {
+    pub async fn deliver(&self, route: &Route<'_>, record: Record) -> DeliveryResult {
+        if route.sender.can_loop {
+            // There is a result for each record.
+            return self.deliver_batch(route, vec![record]).await.remove(0);
+        }
+        self.deliver_admitted(route, record).await
+    }
+
+    async fn deliver_admitted(&self, route: &Route<'_>, mut record: Record) -> DeliveryResult {
         let parent = record
             .span
             .or_else(|| self.tracer.invocation_in(&record.trace, route.account));
@@ -61,6 +71,76 @@ impl Host {
         route: &Route<'_>,
         records: Vec<Record>,
     ) -> Vec<DeliveryResult> {
+        if !route.sender.can_loop {
+            return self.deliver_all(route, records).await;
+        }
+        let (mut admitted, mut results) = (Vec::new(), Vec::new());
+        for mut record in records {
+            let span = record.span;
+            results.push(match loops::count_hop(route, &mut record, self.now_ms()) {
+                Ok(()) => {
+                    admitted.push(record);
+                    None
+                }
+                Err(error) => Some(self.reject(route, span, error)),
+            });
+        }
+        let mut delivered = self.deliver_paced(route, admitted).await.into_iter();
+        let results = results.into_iter();
+        results
+            .filter_map(|result| result.or_else(|| delivered.next()))
+            .collect()
+    }
+
+    /// Applies the account's rate quotas. A batch counts as one request.
+    async fn deliver_paced(&self, route: &Route<'_>, records: Vec<Record>) -> Vec<DeliveryResult> {
+        if !self.quotas.is_enabled() || records.is_empty() {
+            return self.deliver_all(route, records).await;
+        }
+        let sizes: Vec<_> = records.iter().map(Record::size).collect();
+        let admitted = RouteTraffic {
+            requests: 1,
+            bytes: sizes.iter().sum(),
+        };
+        if let Err(error) = loops::pace(&self.quotas, &self.deliveries, route, admitted).await {
+            let records = records.iter();
+            return records
+                .map(|record| self.reject(route, record.span, error.clone()))
+                .collect();
+        }
+        let results = self.deliver_all(route, records).await;
+        let mut delivered = RouteTraffic::default();
+        for (size, _) in sizes
+            .iter()
+            .zip(&results)
+            .filter(|(_, result)| result.is_ok())
+        {
+            (delivered.requests, delivered.bytes) = (1, delivered.bytes + size);
+        }
+        self.quotas.settle_route(route.account, admitted, delivered);
+        results
+    }
+
+    /// Records a delivery that a guard against loops has rejected.
+    fn reject(
+        &self,
+        route: &Route<'_>,
+        parent: Option<SpanContext>,
+        error: DeliveryError,
+    ) -> DeliveryResult {
+        loops::report(&self.deliveries, route, &error.message);
+        let (kind, result) = (self.target_kind(route), Err(error));
+        let span = parent.map(|parent| self.tracer.child(parent));
+        self.record_result(
+            route,
+            kind.map_or("unknown", |(service, _)| service),
+            span,
+            &result,
+        );
+        result
+    }
+
+    async fn deliver_all(&self, route: &Route<'_>, records: Vec<Record>) -> Vec<DeliveryResult> {
         if remote::is_remote(route.target) {
             return self.forward(route, records).await;
         }
@@ -72,30 +152,9 @@ impl Host {
         join_all(
             records
                 .into_iter()
-                .map(|record| self.deliver(&route, record)),
+                .map(|record| self.deliver_admitted(&route, record)),
         )
         .await
-    }
-
-    /// Applies the storage quota to a delivery that adds data to the route's account, instead of moving it.
-    ///
-    /// # Errors
-    /// The account is full.
-    #[boxed]
-    pub async fn admit_copy(&self, route: &Route<'_>, bytes: usize) -> Result<(), DeliveryError> {
-        if bytes == 0 || self.quotas.try_store(route.account, bytes).await {
-            return Ok(());
-        }
-        let error =
-            ErrorKind::QuotaExceeded.error(self.quotas.reject_write(route.account).to_string());
-        self.deliveries.record(
-            route,
-            self.target_kind(route)
-                .map_or("unknown", |(service, _)| service),
-            Some(&error),
-            1,
-        );
-        Err(error)
     }
 
     /// Delivers records to a remote endpoint in batch requests.
@@ -142,15 +201,6 @@ impl Host {
         if !target.exists && !target.is_external {
             return Err(kind.not_found(route));
         }
-        // Within an account, a delivery moves a record that was already admitted. Topics and buses reserve quota for their copies.
-        if target.owner != route.account
-            && self.quotas.is_enabled()
-            && !self.quotas.try_deliver(target.owner, record.body.len())
-        {
-            return Err(
-                ErrorKind::QuotaExceeded.error(self.quotas.reject_write(target.owner).to_string())
-            );
-        }
         // A role's write belongs to the role's account, which must also be allowed to use the target's KMS key.
         let account = if route.sender.principal.is_some() {
             target.owner
@@ -159,6 +209,10 @@ impl Host {
         };
         let mut caller = Caller::internal(account, target.region.clone()).with_trace(&record.trace);
         caller.span = record.span;
+        if self.quotas.limits_storage(target.owner) {
+            let may_overdraw = route.sender.may_overdraw || target.owner != route.account;
+            caller.charge = Some(Charge::new(target.owner, record.credit, may_overdraw).into());
+        }
         kind.write(
             Write {
                 host: self,

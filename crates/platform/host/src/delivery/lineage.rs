@@ -1,7 +1,9 @@
-//! Counts how often a chain of requests has passed each resource, in the `Lineage` field of the trace header.
+//! Counts how often a chain of requests has passed each function and route, in two fields of the trace header.
 //!
-//! AWS's SDKs copy a function's trace header to its requests, and every delivery passes it on, so the count grows in a loop.
-//! The field looks like `Lineage=1a2b3c4d:3,5e6f7a8b:1`. Entries in any other form are ignored.
+//! AWS's SDKs copy a function's trace header to its requests, and every delivery passes it on, so the counts grow in a loop.
+//! A field looks like `Lineage=1a2b3c4d:3,5e6f7a8b:1`. Entries in any other form are ignored.
+//!
+//! An invocation removes the counts of routes, so that the function's own setting decides whether a loop through it is allowed.
 
 use std::fmt::Write as _;
 
@@ -9,23 +11,25 @@ use levada_wire::message::deduplication::hash;
 
 /// The hops through one resource at which a chain counts as a loop. Source: "Use Lambda recursive loop detection to prevent infinite loops".
 pub const HOPS_MAX: u32 = 16;
-/// Resources in one header. The least recently visited one is removed first.
+/// Resources in one field. The least recently visited one is removed first.
 const ENTRIES_MAX: usize = 32;
 /// The size of the other fields, above which a new trace starts.
-const FIELDS_BYTES_MAX: usize = 256;
-const FIELD: &str = "Lineage=";
+const FIELDS_BYTES_MAX: usize = 240;
+/// Larger counts are stored as this one. With the two limits above, it limits a header to 1,024 bytes.
+const COUNT_MAX: u32 = 99;
+const FUNCTIONS: &str = "Lineage=";
+const ROUTES: &str = "Routes=";
 
 fn id_of(resource: &str) -> u32 {
     let [a, b, c, d, ..] = hash(resource.as_bytes());
     u32::from_be_bytes([a, b, c, d])
 }
 
-fn entries(trace: &str) -> impl Iterator<Item = (u32, u32)> {
-    let field = trace
+fn entries<'a>(trace: &'a str, field: &str) -> impl Iterator<Item = (u32, u32)> + use<'a> {
+    let list = trace
         .split(';')
-        .find_map(|field| field.trim().strip_prefix(FIELD));
-    field
-        .unwrap_or_default()
+        .find_map(|each| each.trim().strip_prefix(field));
+    list.unwrap_or_default()
         .split(',')
         .take(ENTRIES_MAX)
         .filter_map(|entry| {
@@ -34,46 +38,70 @@ fn entries(trace: &str) -> impl Iterator<Item = (u32, u32)> {
         })
 }
 
-/// How often the chain has passed `resource`.
-pub fn hops(trace: &str, resource: &str) -> u32 {
-    let mut own = None;
-    entries(trace)
-        .find(|(id, _)| *id == *own.get_or_insert_with(|| id_of(resource)))
+fn count(trace: &str, field: &str, own: u32) -> u32 {
+    entries(trace, field)
+        .find(|(id, _)| *id == own)
         .map_or(0, |(_, hops)| hops)
 }
 
-/// The header after a further hop through `resource`. Without a valid header, a trace starts.
+/// How often the chain has passed the function `resource`.
+pub fn hops(trace: &str, resource: &str) -> u32 {
+    if trace.contains(FUNCTIONS) {
+        count(trace, FUNCTIONS, id_of(resource))
+    } else {
+        0
+    }
+}
+
+/// The header without its counts. Without a valid header, a trace starts.
+fn other_fields(trace: &str, now_ms: u64) -> String {
+    let fields = trace.split(';').map(str::trim).filter(|field| {
+        field.contains('=') && !field.starts_with(FUNCTIONS) && !field.starts_with(ROUTES)
+    });
+    let header = fields.collect::<Vec<_>>().join(";");
+    if header.contains("Root=")
+        && header.len() <= FIELDS_BYTES_MAX
+        && header.bytes().all(|byte| byte.is_ascii_graphic())
+    {
+        return header;
+    }
+    format!(
+        "Root=1-{:08x}-{:024x};Parent={:016x};Sampled=0",
+        now_ms / 1_000,
+        rand::random::<u128>() >> 32,
+        rand::random::<u64>()
+    )
+}
+
+/// Copies a field of `trace` to `header`, with a further hop through `own`.
+fn copy_field(header: &mut String, trace: &str, field: &str, own: Option<u32>) {
+    let first = own.map(|id| (id, count(trace, field, id).saturating_add(1)));
+    let others = entries(trace, field).filter(|(id, _)| Some(*id) != own);
+    for (index, (id, hops)) in first
+        .into_iter()
+        .chain(others)
+        .take(ENTRIES_MAX)
+        .enumerate()
+    {
+        header.extend(if index == 0 { [";", field] } else { [",", ""] });
+        // Writing to a string cannot fail.
+        let _ = write!(header, "{id:08x}:{}", hops.min(COUNT_MAX));
+    }
+}
+
+/// The header after a further hop through the function `resource`.
 pub fn add_hop(trace: &str, resource: &str, now_ms: u64) -> String {
-    let fields = trace
-        .split(';')
-        .map(str::trim)
-        .filter(|field| field.contains('=') && !field.starts_with(FIELD));
-    let mut header = fields.collect::<Vec<_>>().join(";");
-    if !header.contains("Root=")
-        || header.len() > FIELDS_BYTES_MAX
-        || !header.bytes().all(|byte| byte.is_ascii_graphic())
-    {
-        header = format!(
-            "Root=1-{:08x}-{:024x};Parent={:016x};Sampled=0",
-            now_ms / 1_000,
-            rand::random::<u128>() >> 32,
-            rand::random::<u64>()
-        );
-    }
-    let own = id_of(resource);
-    // Writing to a string cannot fail.
-    let _ = write!(
-        header,
-        ";{FIELD}{own:08x}:{}",
-        hops(trace, resource).saturating_add(1)
-    );
-    for (id, hops) in entries(trace)
-        .filter(|(id, _)| *id != own)
-        .take(ENTRIES_MAX - 1)
-    {
-        let _ = write!(header, ",{id:08x}:{hops}");
-    }
+    let mut header = other_fields(trace, now_ms);
+    copy_field(&mut header, trace, FUNCTIONS, Some(id_of(resource)));
     header
+}
+
+/// The header after a further hop on `route`. `None` if that is a loop.
+pub(super) fn add_route(trace: &str, route: &str, now_ms: u64) -> Option<String> {
+    let (mut header, own) = (other_fields(trace, now_ms), id_of(route));
+    copy_field(&mut header, trace, FUNCTIONS, None);
+    copy_field(&mut header, trace, ROUTES, Some(own));
+    (count(trace, ROUTES, own) < HOPS_MAX).then_some(header)
 }
 
 #[cfg(test)]
@@ -95,9 +123,10 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn any_input_gives_a_valid_header(trace in "(Root=|Lineage=|[0-9a-f]{8}:[0-9]{1,11},|;|(?s:.)){0,200}") {
+        fn any_input_gives_a_valid_header(trace in "(Root=|Lineage=|Routes=|[0-9a-f]{8}:[0-9]{1,11},|;|(?s:.)){0,200}") {
             let next = add_hop(&trace, "function", 0);
-            assert_eq!(hops(&next, "function"), hops(&trace, "function") + 1);
+            assert_eq!(hops(&next, "function"), hops(&trace, "function").min(COUNT_MAX - 1) + 1);
+            let next = add_route(&trace, "route", 0).unwrap_or(next);
             assert!(next.len() <= 1_024 && next.bytes().all(|byte| byte.is_ascii_graphic()));
         }
     }

@@ -9,6 +9,7 @@ mod error;
 mod http;
 mod kind;
 pub mod lineage;
+mod loops;
 mod memory;
 mod policy;
 mod record;
@@ -17,8 +18,10 @@ mod source;
 mod status;
 mod target;
 
+pub use crate::quotas::Credit;
 pub use error::{DeliveryError, DeliveryResult, ErrorKind};
 pub use kind::{Owner, RouteKind};
+pub use loops::RECURSION;
 pub use memory::{Buffer, MemoryBudget, MemoryUsage, Permit, RouteMemory};
 pub use record::{BusEvent, HttpParameters, Parameters, Record};
 pub use route::{AuthorizationCache, Grant, Grantee, Route, Sender, TargetInfo, unqualified};

@@ -10,6 +10,7 @@ use levada_wire::message::MessageAttributeMap;
 
 use super::error::{DeliveryError, ErrorKind};
 use crate::expressions::JsonPath;
+use crate::quotas::Credit;
 
 /// A payload with its metadata. A target ignores the fields that it has no use for.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +21,8 @@ pub struct Record {
     pub trace: String,
     /// The step that caused the delivery, if the record is traced.
     pub span: Option<SpanContext>,
+    /// The storage that the source frees or has reserved for this record.
+    pub credit: Credit,
     /// The message group, partition key, log stream or object key.
     pub key: Option<String>,
     /// Identifies a retry to a FIFO queue. If it is set, a topic deduplicates the record by its body.
@@ -167,6 +170,15 @@ impl Record {
             body: body.into(),
             ..Self::default()
         }
+    }
+
+    /// The size of the body and the attributes, as rate quotas count it.
+    pub(super) fn size(&self) -> u64 {
+        let attributes = self.attributes.iter().map(|(name, value)| {
+            let text = value.string_value.as_ref().map_or(0, String::len);
+            name.len() + text + value.binary_value.as_ref().map_or(0, Bytes::len)
+        });
+        (self.body.len() + attributes.sum::<usize>()) as u64
     }
 
     /// Removes the parameters.

@@ -25,6 +25,10 @@ pub struct Sender {
     pub accepts_owner_grant: bool,
     /// Whether it can use the resources of remote endpoints.
     pub can_forward: bool,
+    /// Whether its records can circulate without a client's request. Its deliveries then count hops, and the rate quotas apply.
+    pub can_loop: bool,
+    /// Whether it delivers to a full account, up to the overdraft limit, so that acknowledged records do not expire.
+    pub may_overdraw: bool,
 }
 
 impl Sender {
@@ -47,6 +51,8 @@ impl Sender {
             needs_source_condition: false,
             accepts_owner_grant: false,
             can_forward: false,
+            can_loop: false,
+            may_overdraw: true,
         }
     }
 

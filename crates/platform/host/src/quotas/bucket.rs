@@ -47,6 +47,11 @@ impl Bucket {
         self.spent = self.spent.saturating_add(tokens);
     }
 
+    pub(super) fn refund(&mut self, tokens: u64) {
+        self.balance += tokens as f64;
+        self.spent = self.spent.saturating_sub(tokens);
+    }
+
     pub(super) fn sample(&mut self, elapsed: Duration) {
         self.usage =
             (std::mem::take(&mut self.spent) as f64 / elapsed.as_secs_f64()).round() as u64;

@@ -11,10 +11,10 @@ use levada_broker::{Broker, Channel};
 use levada_types::{AccountId, boxed};
 use levada_wire::AwsError;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::error::QuotaExceeded;
-use super::ledger::{Demand, Ledger};
+use super::ledger::{Ceiling, Demand, Ledger, RouteTraffic};
 use super::settings::{self, Limit, Settings};
 use crate::auth::caller::Caller;
 
@@ -66,7 +66,7 @@ impl Drop for ConnectionPermit {
     }
 }
 
-/// Counts the copies of a message against an account while they are being written.
+/// Counts a delivery, or the copies of a message, against an account while they are being written.
 #[derive(Debug)]
 #[must_use]
 pub struct Reservation {
@@ -259,8 +259,27 @@ impl Quotas {
         )
     }
 
-    /// Admits about `bytes` into a resource of `owner`. A worker's records are always admitted, because they have already been
-    /// acknowledged.
+    /// Admits the deliveries of a route that can loop.
+    pub(crate) fn admit_route(
+        &self,
+        account: AccountId,
+        traffic: RouteTraffic,
+    ) -> Result<(), QuotaExceeded> {
+        self.update(|ledger, now| ledger.admit_route(account, traffic, now))
+    }
+
+    /// Records how much of the admitted traffic was delivered.
+    pub(crate) fn settle_route(
+        &self,
+        account: AccountId,
+        admitted: RouteTraffic,
+        delivered: RouteTraffic,
+    ) {
+        self.update(|ledger, now| ledger.settle_route(account, admitted, delivered, now));
+    }
+
+    /// Admits `bytes`, the stored size of a client's write or of a delivery, into a resource of `owner`. Other internal writes
+    /// are always admitted.
     ///
     /// # Errors
     /// The owner has reached its storage quota. The error is that of the service with the signing name `service`.
@@ -271,11 +290,48 @@ impl Quotas {
         owner: AccountId,
         bytes: usize,
     ) -> Result<(), AwsError> {
-        if self.applies_to(caller) && !self.try_store(owner, bytes).await {
-            // The action selects the error for records in Kinesis and Firehose.
-            return Err(self.reject_write(owner).error(service, "PutRecord"));
+        let admitted = match &caller.charge {
+            Some(charge) => Box::pin(charge.add(self, owner, bytes)).await,
+            None if self.applies_to(caller) && !self.try_store(owner, bytes).await => {
+                Err(self.reject_write(owner))
+            }
+            None => Ok(()),
+        };
+        // The action selects the error for records in Kinesis and Firehose.
+        admitted.map_err(|exceeded| exceeded.error(service, "PutRecord"))
+    }
+
+    /// Reserves the space for a delivery. If only unmeasured writes could have filled it, waits for new measurements.
+    pub(super) async fn reserve_below(
+        &self,
+        account: AccountId,
+        bytes: usize,
+        ceiling: Ceiling,
+    ) -> Result<Reservation, QuotaExceeded> {
+        let bytes = (bytes + RECORD_OVERHEAD_BYTES) as u64;
+        let deadline = Instant::now() + MEASUREMENT_WAIT_MAX;
+        loop {
+            let measured = self.0.measured.notified();
+            {
+                let (mut ledger, is_last) = (self.ledger(), Instant::now() >= deadline);
+                if is_last || !ledger.lacks_measurement(account) {
+                    if ledger.reserve_below(account, bytes, ceiling) {
+                        let quotas = self.clone();
+                        return Ok(Reservation {
+                            quotas,
+                            account,
+                            bytes,
+                        });
+                    }
+                    if is_last || !ledger.fits(account, 0, ceiling) {
+                        break;
+                    }
+                }
+            }
+            self.0.measurement_needed.notify_one();
+            let _ = timeout_at(deadline, measured).await;
         }
-        Ok(())
+        Err(self.reject_write(account))
     }
 
     /// Whether any quota is set, and the caller is a client and not a worker.
@@ -311,7 +367,7 @@ impl Quotas {
             .try_store(owner, (bytes + RECORD_OVERHEAD_BYTES) as u64)
     }
 
-    /// Like [`Self::try_store`], for a delivery from another account. Allows about twice the quota, and never waits.
+    /// Like [`Self::try_store`], for a copy from another account's topic. Allows about twice the quota, and never waits.
     pub fn try_deliver(&self, owner: AccountId, bytes: usize) -> bool {
         let mut ledger = self.ledger();
         ledger.try_store(owner, bytes as u64) || ledger.accepts_delivery(owner)

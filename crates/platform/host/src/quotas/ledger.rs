@@ -26,8 +26,39 @@ const PEER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const THROTTLED_WINDOW: Duration = Duration::from_secs(60);
 /// Writes stop waiting for partitions of unknown size if their number does not change for this long.
 const UNKNOWN_WAIT_MAX: Duration = Duration::from_secs(10);
-/// Topics of other accounts can exceed a storage quota by the quota's size, and at least by this amount.
+/// Deliveries can exceed a storage quota by the quota's size, and at least by this amount.
 const OVERDRAFT_BYTES_MIN: u64 = 1024 * 1024;
+/// A move that enlarges a record can exceed its limit by this fraction of the quota, so that a full account can drain through it.
+const MOVE_ALLOWANCE_DIVISOR: u64 = 16;
+
+/// The usage at which a delivery is rejected. The default is the storage quota.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Ceiling {
+    /// Adds the overdraft.
+    pub(super) may_overdraw: bool,
+    /// Adds the allowance for moves.
+    pub(super) is_move: bool,
+}
+
+impl Ceiling {
+    const OVERDRAFT: Self = Self {
+        may_overdraw: true,
+        is_move: false,
+    };
+
+    fn of(self, quota: u64) -> u64 {
+        let overdraft = u64::from(self.may_overdraw) * quota.max(OVERDRAFT_BYTES_MIN);
+        let allowance = u64::from(self.is_move) * (quota / MOVE_ALLOWANCE_DIVISOR);
+        quota.saturating_add(overdraft).saturating_add(allowance)
+    }
+}
+
+/// Deliveries of routes that can loop. They have a budget of their own, so that a loop cannot lock the account's clients out.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct RouteTraffic {
+    pub(crate) requests: u64,
+    pub(crate) bytes: u64,
+}
 
 /// A node's traffic since its previous report, by account number.
 pub(super) type Report = BTreeMap<u64, Traffic>;
@@ -41,6 +72,7 @@ pub(super) struct Traffic {
     connections: u64,
     /// In the order of [`Quota::ALL`], without `metadata_bytes`. Older nodes require exactly four elements.
     throttled: [bool; 4],
+    routes: RouteTraffic,
 }
 
 /// The cost of a request.
@@ -57,6 +89,8 @@ struct Meter {
     limits: Limits,
     requests: Bucket,
     bytes: Bucket,
+    route_requests: Bucket,
+    route_bytes: Bucket,
     connections: u64,
     peer_connections: BTreeMap<NodeId, (u64, Instant)>,
     /// Rejections on this node, in the order of [`Quota::ALL`].
@@ -96,7 +130,7 @@ pub(super) struct Ledger {
     stored: Option<BTreeMap<AccountId, u64>>,
     /// Bytes that this node has accepted since the latest measurement started.
     written: BTreeMap<AccountId, u64>,
-    /// The bytes of the fan-outs in flight.
+    /// The bytes of the fan-outs and deliveries in flight.
     reserved: BTreeMap<AccountId, u64>,
     /// Bytes accepted before the running measurement started.
     measuring: BTreeMap<AccountId, u64>,
@@ -122,6 +156,10 @@ impl Ledger {
             if limits != meter.limits {
                 meter.requests.set_rate(limits.requests_per_second, now);
                 meter.bytes.set_rate(limits.bytes_per_second, now);
+                meter
+                    .route_requests
+                    .set_rate(limits.requests_per_second, now);
+                meter.route_bytes.set_rate(limits.bytes_per_second, now);
                 (meter.limits, meter.throttled_at) = (limits, [None; _]);
             }
         }
@@ -152,6 +190,8 @@ impl Ledger {
                     limits,
                     requests: Bucket::new(limits.requests_per_second, now),
                     bytes: Bucket::new(limits.bytes_per_second, now),
+                    route_requests: Bucket::new(limits.requests_per_second, now),
+                    route_bytes: Bucket::new(limits.bytes_per_second, now),
                     connections: 0,
                     peer_connections: BTreeMap::new(),
                     throttled: [0; _],
@@ -199,6 +239,55 @@ impl Ledger {
         }
     }
 
+    /// Deducts deliveries that are about to start from this node's budget. [`Self::settle_route`] must follow.
+    pub(super) fn admit_route(
+        &mut self,
+        account: AccountId,
+        traffic: RouteTraffic,
+        now: Instant,
+    ) -> Result<(), QuotaExceeded> {
+        let Some(meter) = self.meter(account, now) else {
+            return Ok(());
+        };
+        let delays = [
+            (Quota::BytesPerSecond, meter.route_bytes.delay(now)),
+            (Quota::RequestsPerSecond, meter.route_requests.delay(now)),
+        ];
+        if let Some((quota, Some(retry_after))) = delays.into_iter().max_by_key(|(_, delay)| *delay)
+        {
+            return Err(self.reject(
+                QuotaExceeded {
+                    account,
+                    quota,
+                    retry_after,
+                },
+                now,
+            ));
+        }
+        meter.route_requests.spend(traffic.requests, now);
+        meter.route_bytes.spend(traffic.bytes, now);
+        Ok(())
+    }
+
+    /// Refunds the deliveries that failed, and reports the others to the peers.
+    pub(super) fn settle_route(
+        &mut self,
+        account: AccountId,
+        admitted: RouteTraffic,
+        delivered: RouteTraffic,
+        now: Instant,
+    ) {
+        if let Some(meter) = self.meter(account, now) {
+            meter
+                .route_requests
+                .refund(admitted.requests - delivered.requests);
+            meter.route_bytes.refund(admitted.bytes - delivered.bytes);
+            let routes = &mut self.unreported.entry(account).or_default().routes;
+            routes.requests += delivered.requests;
+            routes.bytes += delivered.bytes;
+        }
+    }
+
     pub(super) fn byte_delay(&self, account: AccountId, now: Instant) -> Option<Duration> {
         self.meters.get(&account)?.bytes.delay(now)
     }
@@ -235,22 +324,48 @@ impl Ledger {
     }
 
     pub(super) fn accepts_delivery(&self, account: AccountId) -> bool {
-        self.fits_overdraft(account, 0)
+        self.fits(account, 0, Ceiling::OVERDRAFT)
     }
 
-    fn fits_overdraft(&self, account: AccountId, bytes: u64) -> bool {
+    /// Whether the measured usage and `bytes` are below the ceiling.
+    pub(super) fn fits(&self, account: AccountId, bytes: u64, ceiling: Ceiling) -> bool {
         let limit = self.settings.limits(Some(account)).stored_bytes;
-        limit.is_none_or(|limit| {
-            self.stored_by(account) + bytes < limit.saturating_add(limit.max(OVERDRAFT_BYTES_MIN))
-        })
+        limit.is_none_or(|limit| self.stored_by(account).saturating_add(bytes) < ceiling.of(limit))
     }
 
-    pub(super) fn reserve(&mut self, account: AccountId, bytes: u64) -> bool {
-        let unmeasured: u64 = [&self.written, &self.measuring, &self.reserved]
+    fn unmeasured(&self, account: AccountId) -> u64 {
+        [&self.written, &self.measuring, &self.reserved]
             .into_iter()
             .filter_map(|bytes| bytes.get(&account))
-            .sum();
-        let fits = bytes == 0 || self.fits_overdraft(account, unmeasured + bytes);
+            .sum()
+    }
+
+    /// Reserves the copies of a fan-out if all of them fit into the overdraft.
+    pub(super) fn reserve(&mut self, account: AccountId, bytes: u64) -> bool {
+        let fits = bytes == 0
+            || self.fits(
+                account,
+                self.unmeasured(account) + bytes,
+                Ceiling::OVERDRAFT,
+            );
+        if fits {
+            *self.reserved.entry(account).or_default() += bytes;
+        }
+        fits
+    }
+
+    /// Reserves a delivery of any size, unless this node has used up its share of the space below the ceiling.
+    pub(super) fn reserve_below(
+        &mut self,
+        account: AccountId,
+        bytes: u64,
+        ceiling: Ceiling,
+    ) -> bool {
+        let fits = self.fits(
+            account,
+            self.unmeasured(account).saturating_mul(self.members.max(1)),
+            ceiling,
+        );
         if fits {
             *self.reserved.entry(account).or_default() += bytes;
         }
@@ -372,6 +487,8 @@ impl Ledger {
             };
             meter.requests.spend(traffic.requests, now);
             meter.bytes.spend(traffic.bytes, now);
+            meter.route_requests.spend(traffic.routes.requests, now);
+            meter.route_bytes.spend(traffic.routes.bytes, now);
             meter
                 .peer_connections
                 .insert(peer, (traffic.connections, now));
@@ -386,6 +503,8 @@ impl Ledger {
         self.meters.retain(|account, meter| {
             meter.requests.sample(elapsed);
             meter.bytes.sample(elapsed);
+            meter.route_requests.sample(elapsed);
+            meter.route_bytes.sample(elapsed);
             meter
                 .peer_connections
                 .retain(|_, (_, at)| now - *at < PEER_SILENCE_MAX);
@@ -395,6 +514,7 @@ impl Ledger {
             meter.connections > 0
                 || now - meter.active_at < IDLE_MAX
                 || meter.bytes.delay(now).is_some()
+                || meter.route_bytes.delay(now).is_some()
         });
     }
 
@@ -428,8 +548,12 @@ impl Ledger {
                     .stored
                     .as_ref()
                     .map(|stored| stored.get(&account).copied().unwrap_or(0)),
-                Quota::RequestsPerSecond => traffic(|meter| meter.requests.usage),
-                Quota::BytesPerSecond => traffic(|meter| meter.bytes.usage),
+                Quota::RequestsPerSecond => {
+                    traffic(|meter| meter.requests.usage.max(meter.route_requests.usage))
+                }
+                Quota::BytesPerSecond => {
+                    traffic(|meter| meter.bytes.usage.max(meter.route_bytes.usage))
+                }
                 Quota::Connections => traffic(Meter::all_connections),
                 // The broker tracks it.
                 Quota::MetadataBytes => None,

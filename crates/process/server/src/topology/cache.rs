@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_broker::RouteError;
 use levada_host::Host;
-use levada_host::delivery::{INVOCATION, unqualified};
-use levada_host::topology::{Graph, Topology};
+use levada_host::delivery::{INVOCATION, RECURSION, unqualified};
+use levada_host::topology::{Graph, Kind, Topology};
 use levada_types::AccountId;
 use tokio::time::timeout;
 
@@ -159,7 +159,13 @@ fn with_failures(host: &Host, account: AccountId, mut graph: Graph) -> Graph {
     let (status, account) = (&host.deliveries, account.to_string());
     let mut sources = HashSet::new();
     for node in &mut graph.nodes {
-        if let Some(failure) = status.failure(&node.id, INVOCATION) {
+        // A function reports its own loops, unless it allows them.
+        let looped = || {
+            status
+                .failure(&node.id, RECURSION)
+                .filter(|_| node.kind != Kind::Function)
+        };
+        if let Some(failure) = status.failure(&node.id, INVOCATION).or_else(looped) {
             node.error.get_or_insert(failure.message);
         }
         sources.insert(node.id.as_str());

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use levada_broker::RouteError;
-use levada_host::delivery::{self, ErrorKind, Permit, RouteKind};
+use levada_host::delivery::{self, Credit, ErrorKind, Permit, Record, RouteKind};
 use levada_host::expressions::WorkLimitExceeded;
 use levada_host::quotas::Reservation;
 use levada_host::{Caller, Host};
@@ -182,7 +182,7 @@ impl Dispatcher {
         } else if event.ingested_ms < target.suspended_until_ms.load(Relaxed) {
             timed_out()
         } else {
-            let attempt = self.deliver(host, target, event, true);
+            let attempt = self.deliver(host, target, event, None);
             // The next bus limits each of its own attempts. Abandoning a forward would repeat those that succeeded.
             let result = if is_forward(target) {
                 Ok(attempt.await)
@@ -204,15 +204,15 @@ impl Dispatcher {
         Box::pin(retry_queue::store(host.broker(), target, event, error)).await
     }
 
-    /// Makes one delivery attempt.
+    /// Makes one delivery attempt. A retry has the credit of its stored event; the first attempt is part of a reservation.
     pub(crate) async fn deliver(
         &self,
         host: &Host,
         target: &Arc<CompiledTarget>,
         event: &Arc<Event>,
-        is_reserved: bool,
+        retry: Option<Credit>,
     ) -> Result<(), DeliveryError> {
-        let mut permit = acquire_output(host, target, is_reserved).await?;
+        let mut permit = acquire_output(host, target, retry.is_none()).await?;
         let (route, payload) = (target.route(), payload(host, target, event).await);
         if let (Some(permit), Ok(payload)) = (&mut permit, &payload) {
             permit.resize(payload.capacity());
@@ -227,14 +227,15 @@ impl Dispatcher {
         let record = host
             .expressions
             .run_sized(route.account, scanned, || {
-                record(target, event, payload?, is_reserved)
+                record(target, event, payload?, retry.is_none())
             })
             .await
             .inspect_err(|error| {
                 host.deliveries.set(&route, Some(&error.message));
                 trace::failure(host, target, event, error);
             })?;
-        host.deliver(&route, record).await?;
+        let credit = retry.unwrap_or(Credit::reserved(route.account));
+        host.deliver(&route, Record { credit, ..record }).await?;
         self.counters
             .increment(Counter::Delivered, &target.rule_arn);
         Ok(())

@@ -11,7 +11,7 @@ use futures::FutureExt as _;
 use levada_broker::{DropReason, Queue};
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::{self, Permit, Record, RouteKind};
+use levada_host::delivery::{self, Credit, Permit, Record, RouteKind};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_wire::message::MessageAttributeValue;
 use levada_worker::{
@@ -91,6 +91,7 @@ impl Retries {
         message: Message,
         permit: &Permit,
     ) -> Option<Disposition> {
+        let credit = message.credit;
         let Ok(FailedDelivery { event, mut error }) = FailedDelivery::decode(message.body) else {
             return Some(Disposition::Settled(
                 self.drop_event(target, DropReason::Rejected),
@@ -109,7 +110,7 @@ impl Retries {
             if failures.count > 0 {
                 self.count(Counter::Retried, target);
             }
-            let Err(latest) = self.attempt(target, &event, permit).await else {
+            let Err(latest) = self.attempt(target, &event, permit, credit).await else {
                 return Some(Disposition::Settled(Settled::confirmed()));
             };
             if is_rate_limited(target, &latest) {
@@ -125,7 +126,10 @@ impl Retries {
             .retry_or_dead_letter(failures, |reason| {
                 self.give_up(
                     target,
-                    dead_letter(target, &event, error, reason, retries),
+                    Record {
+                        credit,
+                        ..dead_letter(target, &event, error, reason, retries)
+                    },
                     reason,
                 )
             })
@@ -139,6 +143,7 @@ impl Retries {
         target: &Arc<CompiledTarget>,
         event: &Arc<Event>,
         permit: &Permit,
+        credit: Credit,
     ) -> Result<(), DeliveryError> {
         let should_wait = |error: &DeliveryError| {
             is_rate_limited(target, error)
@@ -148,7 +153,10 @@ impl Retries {
         };
         RATE_LIMIT_WAIT
             .run(
-                || self.dispatcher.deliver(&self.host, target, event, false),
+                || {
+                    self.dispatcher
+                        .deliver(&self.host, target, event, Some(credit))
+                },
                 should_wait,
             )
             .await

@@ -257,6 +257,7 @@ async fn send_record(
         Record {
             trace: event.trace.clone(),
             span: event.span_context(),
+            credit: event.credit(key),
             ..record
         },
     )
@@ -290,6 +291,7 @@ async fn send_dead_letter(
     let mut permit = acquire_output(cx, key, event).await;
     let record = Record {
         span: event.span_context(),
+        credit: event.credit(key),
         ..event.dead_letter(destination::record_bytes_max(&cx.host, key, arn))
     };
     permit.resize(record.body.len());

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use levada_broker::{
     Broker, DropReason, PENDING_EVENTS_SUFFIX, Queue, RouteError, UNDELIVERED_EVENTS_SUFFIX,
 };
-use levada_host::delivery::DeliveryError;
+use levada_host::delivery::{Credit, DeliveryError};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_host::{Caller, Host};
 use levada_types::{AccountId, QueueName, Region};
@@ -96,6 +96,16 @@ impl StoredEvent {
                 .record();
         }
         Ok(())
+    }
+
+    /// The event is deleted after its last delivery, so only one delivery replaces its payload.
+    pub(crate) fn credit(&self, key: &ResourceKey) -> Credit {
+        let credit = Credit::of_payload(key.account, &self.payload);
+        if self.is_payload_sent {
+            credit.partial()
+        } else {
+            credit
+        }
     }
 
     pub(crate) fn span_context(&self) -> Option<SpanContext> {

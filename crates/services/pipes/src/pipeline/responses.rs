@@ -35,15 +35,16 @@ pub(super) fn enriched(response: &str, inputs: &[&Event]) -> Result<Vec<Event>, 
             .clone()
             .filter(|_| inputs.iter().all(|event| event.key == first.key))
     });
+    let is_single = values.len() == 1;
     let output = |((index, value), input): ((usize, &str), &&Event)| Event {
         id: sha256_hex(format!("{batch_id} {index} {value}").as_bytes()),
         json: value.to_owned(),
         key: key.clone(),
         is_ordered: input.is_ordered,
-        freed_bytes: if index < inputs.len() {
-            input.freed_bytes
+        credit: if is_single {
+            input.credit
         } else {
-            0
+            input.credit.partial()
         },
         trace: input.trace.clone(),
         span: input.span,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
 use levada_host::Host;
-use levada_host::delivery::{Buffer, BusEvent, DeliveryResult, Record, RouteKind};
+use levada_host::delivery::{Buffer, BusEvent, Credit, DeliveryResult, Record, RouteKind};
 use levada_worker::{ConfigSource, Failures, RetryPolicy, Settled, Supervisor, Worker};
 use tokio::time::MissedTickBehavior;
 
@@ -238,12 +238,15 @@ impl Notifier<'_> {
         } else {
             record(event.message(&envelope))
         };
-        let route = route(self.host, bucket.owner(), &bucket_arn, destination);
+        let mut route = route(self.host, bucket.owner(), &bucket_arn, destination);
+        // A delivery stream can write the notification back to the bucket.
+        route.sender.can_loop = true;
         self.host
             .deliver(
                 &route,
                 Record {
                     trace: event.trace,
+                    credit: Credit::of_payload(bucket.owner(), &blob.value),
                     ..record
                 },
             )

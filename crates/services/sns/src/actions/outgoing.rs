@@ -35,7 +35,6 @@ pub(super) async fn publish(
         trace: cx.caller.trace(),
         caller: Some(cx.caller),
         refused: &cx.state.denied_by_queues,
-        is_from_client: cx.host.quotas.applies_to(cx.caller),
     };
     for _ in 0..PUBLISH_ATTEMPTS_MAX {
         encryption::check_key(cx, &topic)?;

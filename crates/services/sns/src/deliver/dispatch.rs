@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use levada_host::Host;
-use levada_host::delivery::{DeliveryError, ErrorKind, Grant, Grantee, Record, Route, unqualified};
+use levada_host::delivery::{
+    Credit, DeliveryError, ErrorKind, Grant, Grantee, Record, Route, unqualified,
+};
 use levada_host::trace::StepKind;
 use levada_identity::AuthMode;
 use levada_outbound::{NO_FUNCTION_HERE, Report, Standing, Verdict};
@@ -78,6 +80,7 @@ impl Dispatcher {
         mut record: Record,
     ) -> Report {
         record.span = message.span;
+        record.credit = Credit::of_payload(message.topic.account, &message.payload);
         if let Ok(stored) = StoredMessage::from_payload(message.payload.clone()) {
             record.trace = String::from_utf8_lossy(&stored.trace_header).into_owned();
         }

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use levada_broker::{FanOutPage, Outgoing, PendingFanOut, PublishError, RouteError, Topic};
 use levada_engine::proto::{Published, Record};
 use levada_host::Host;
-use levada_host::quotas::QuotaExceeded;
 use levada_host::trace::StepKind;
 use levada_types::boxed;
 use levada_wire::AwsError;
@@ -52,8 +51,8 @@ impl Publisher<'_> {
             .iter()
             .map(|message| self.stored_request(message))
             .collect();
-        if let Err(exceeded) = admit(self.host, topic, &mut stored, self.is_from_client).await {
-            return Ok(Err(exceeded.error("sns", "Publish")));
+        if let Err(error) = admit(self.host, topic, &mut stored, self.caller).await {
+            return Ok(Err(error));
         }
         let spans = self.sample(topic, None, messages);
         for (message, span) in stored.iter_mut().zip(&spans) {
@@ -105,7 +104,7 @@ pub(crate) async fn send_page(
     pending: &PendingFanOut,
     page: &FanOutPage,
     record: &Record,
-) -> Result<Result<bool, QuotaExceeded>, RouteError> {
+) -> Result<Result<bool, AwsError>, RouteError> {
     let unreadable = || RouteError::Unreadable("failed to decode a published message".to_owned());
     let request = StoredRequest::decode(record.payload.clone()).map_err(|_| unreadable())?;
     let attributes = StoredMessage {
@@ -137,7 +136,6 @@ pub(crate) async fn send_page(
         trace: &request.trace,
         caller: None,
         refused,
-        is_from_client: false,
     };
     let topic = &page.audience.topic;
     let wanted = filters::narrowed_page(
@@ -162,9 +160,9 @@ pub(crate) async fn send_page(
     // Tracing every page would evict the account's whole history.
     let span = record.span_context().filter(|_| pending.is_at_start());
     let mut copies = [Outgoing { span, ..copies }];
-    let admitted = match admit(host, topic, &mut copies, false).await {
+    let admitted = match admit(host, topic, &mut copies, None).await {
         Ok(admitted) => admitted,
-        Err(exceeded) => return Ok(Err(exceeded)),
+        Err(error) => return Ok(Err(error)),
     };
     tally.delivered = tally.delivered.saturating_sub(admitted.held);
     let has_advanced = host

@@ -106,6 +106,7 @@ pub(crate) async fn receive_for_function(
                 String::from_utf8_lossy(&stored.trace_header).into_owned(),
             );
             let span = claimed.record.span_context();
+            let credit = levada_host::delivery::Credit::of_message(queue, &claimed.record);
             let message = &message(&cx, (queue, &handles), (claimed, stored), &selection);
             let record = FunctionRecord {
                 message,
@@ -121,6 +122,7 @@ pub(crate) async fn receive_for_function(
                 trace,
                 record: record.into(),
                 span,
+                credit,
             })
         })
         .collect::<Result<_, RouteError>>()?;

@@ -36,8 +36,8 @@ pub(crate) async fn put(
         for sample in &batch {
             exporter.record(&sample.series, &sample.point);
         }
-        match metrics.put(batch).await {
-            Ok(()) => rejected -= count,
+        match metrics.put(batch, false).await {
+            Ok(omitted) => rejected -= count.saturating_sub(omitted),
             Err(PutError::TooManyMetrics) => {}
             Err(PutError::Route(error)) => return Err(error.into()),
         }

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
-/// Series in the cluster.
+/// The custom series of one account, and its built-in ones. All accounts together have half as many again.
 pub(crate) const SERIES_MAX: usize = 200_000;
 /// Memory for their names.
 pub(crate) const SERIES_BYTES_MAX: usize = 64 << 20;
 /// Memory for the owner's unflushed points. Above it, writes are throttled.
 pub(crate) const POINTS_BYTES_MAX: usize = 384 << 20;
+/// The part of that memory that custom metrics cannot use.
+pub(crate) const BUILT_IN_POINTS_BYTES: usize = 64 << 20;
 /// Memory for high-resolution points. Above it, the oldest remain only at one-minute resolution.
 pub(crate) const SECONDS_BYTES_MAX: usize = 64 << 20;
 /// The retention of high-resolution points.

@@ -157,7 +157,7 @@ fn details(view: &View<'_>, node: &Node) -> Vec<String> {
         _ if node.is_missing => Some("does not exist".to_owned()),
         _ if !node.alarms.is_empty() => Some("alarm firing".to_owned()),
         _ if node.is_stopped => Some("not running".to_owned()),
-        _ if node.kind == Kind::Alarm => node.error.as_ref().map(|_| "ALARM".to_owned()),
+        _ if node.kind == Kind::Alarm => node.oldest_age_ms.map(|_| "ALARM".to_owned()),
         (Some(rate), Some(growth)) if node.kind == Kind::Queue => Some(format!(
             "in {} · out {}",
             words::rate(rate),

@@ -28,7 +28,9 @@ fn finding(dropped: &DroppedRecords, node: &str) -> Finding {
             "all retries failed; configure a dead-letter queue or failure destination"
         }
         "rejected" => "rejected by the destination; check that it exists and permits delivery",
-        "overflow" => "a buffer was full; check that the destination keeps up",
+        "overflow" => {
+            "a buffer was full or a limit was reached; check that the destination keeps up, or use fewer metrics"
+        }
         other => other,
     };
     let (count, resource, minutes) = (

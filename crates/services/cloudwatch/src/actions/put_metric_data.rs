@@ -52,8 +52,8 @@ pub(super) async fn put(call: &Call<'_>, input: PutMetricDataInput) -> Result<()
     for sample in &samples {
         call.exporter.record(&sample.series, &sample.point);
     }
-    match call.metrics.put(samples).await {
-        Ok(()) => Ok(()),
+    match call.metrics.put(samples, true).await {
+        Ok(_) => Ok(()),
         Err(PutError::Route(error)) => Err(error.into()),
         Err(error @ PutError::TooManyMetrics) => fail(LimitExceeded, error.to_string()),
     }

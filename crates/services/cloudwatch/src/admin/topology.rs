@@ -9,6 +9,7 @@ use levada_host::topology::{Edge, Graph, Kind, NODES_MAX, Node, Topology};
 use levada_types::{AccountId, Region};
 
 use crate::alarms::notify::route;
+use crate::alarms::threshold::EVALUATION_FAILED;
 use crate::alarms::{Alarms, scopes};
 use crate::model::AlarmMetric;
 use crate::shapes::{AlarmType, StateValue};
@@ -63,6 +64,8 @@ fn graph(host: &Host, account: AccountId) -> Graph {
                         .metric
                         .as_ref()
                         .and_then(|metric| watched_resource(account, region, metric));
+                } else if alarm.reason.starts_with(EVALUATION_FAILED) {
+                    node.error = Some(alarm.reason);
                 }
                 graph.nodes.push(node);
             }

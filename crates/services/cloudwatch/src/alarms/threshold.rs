@@ -21,7 +21,8 @@ const QUOTED_POINTS_MAX: usize = 5;
 /// Data points in the reason data. It is stored in the alarm's row, which holds 256 KiB.
 const REASON_POINTS_MAX: usize = 1_000;
 /// How the reason begins if an alarm's queries are invalid or exceed a limit.
-const EVALUATION_FAILED: &str = "Failed to evaluate the alarm: ";
+pub(crate) const EVALUATION_FAILED: &str = "Failed to evaluate the alarm: ";
+const AT_SERIES_LIMIT: &str = "One of its metrics is not stored, and the account has reached its limit of metrics. Use fewer distinct dimensions.";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -109,12 +110,17 @@ async fn decide(
     let count = (window.periods + EXTRA_PERIODS) as u64;
     let to_ms = now_ms / period_ms * period_ms;
     let from_ms = to_ms.saturating_sub(count * period_ms);
+    let metrics = &metrics.tracking();
     let mut points = read(metrics, alarms, settings, from_ms..to_ms).await?;
     let by_period = (0..count).map(|n| {
         let index = points.binary_search_by_key(&(from_ms + n * period_ms), |point| point.at_ms);
         Some(breaches(settings, points[index.ok()?].value))
     });
-    let Some(state) = window.state(&Vec::from_iter(by_period)) else {
+    let state = window.state(&Vec::from_iter(by_period));
+    if metrics.may_be_incomplete() && state != Some(StateValue::Alarm) {
+        return Err(QueryError::Invalid(AT_SERIES_LIMIT.to_owned()));
+    }
+    let Some(state) = state else {
         return Ok(None);
     };
     points.reverse();

@@ -1,6 +1,7 @@
 //! Any node's handle to the time series store. It forwards requests to the owner.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -53,7 +54,7 @@ pub(crate) enum PutError {
     #[error(transparent)]
     Route(#[from] RouteError),
     #[error(
-        "The cluster has reached its limit of {SERIES_MAX} metrics, or its size limit for metric names and dimensions. Use fewer distinct dimensions."
+        "The account has reached its limit of metrics, which is {SERIES_MAX} or less, or its size limit for metric names and dimensions. Use fewer distinct dimensions."
     )]
     TooManyMetrics,
 }
@@ -78,6 +79,7 @@ pub(crate) struct Metrics {
     readers: Arc<Semaphore>,
     /// Set in the handle that [`Self::reader`] returns, and in its clones.
     _permit: Option<Arc<OwnedSemaphorePermit>>,
+    may_be_incomplete: Arc<AtomicBool>,
 }
 
 impl Metrics {
@@ -91,6 +93,7 @@ impl Metrics {
             owner: Arc::clone(&owner),
             readers: Arc::clone(&readers),
             _permit: None,
+            may_be_incomplete: Arc::default(),
         };
         // Weak, because the owner holds the broker, which holds this handler.
         let owner = Arc::downgrade(&owner);
@@ -122,6 +125,19 @@ impl Metrics {
         })
     }
 
+    /// A handle that tracks [`Self::may_be_incomplete`] for its own reads.
+    pub(crate) fn tracking(&self) -> Self {
+        Self {
+            may_be_incomplete: Arc::default(),
+            ..self.clone()
+        }
+    }
+
+    /// Whether a read may have lacked a metric because its account is at the series limit.
+    pub(crate) fn may_be_incomplete(&self) -> bool {
+        self.may_be_incomplete.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn is_owner(&self) -> bool {
         self.broker.leads_part(self.broker.home_of(OWNER_KEY))
     }
@@ -132,7 +148,12 @@ impl Metrics {
     }
 
     /// Returns once the samples are durable on a majority. After a routing error they may or may not be stored.
-    pub(crate) async fn put(&self, samples: Vec<Sample>) -> Result<(), PutError> {
+    /// At the series limit, an atomic write fails. Any other returns the number of samples that it omitted.
+    pub(crate) async fn put(
+        &self,
+        samples: Vec<Sample>,
+        is_atomic: bool,
+    ) -> Result<usize, PutError> {
         let points = samples.into_iter().map(|item| {
             let second = u32::try_from(item.at_ms % MINUTE_MS / 1_000).ok();
             SeriesPoint {
@@ -144,10 +165,11 @@ impl Metrics {
         });
         let add = rpc::Operation::Add(Add {
             points: points.collect(),
-            is_custom: true,
+            is_atomic,
         });
-        match self.call(add).await?.exceeded {
-            None => Ok(()),
+        let reply = self.call(add).await?;
+        match reply.exceeded {
+            None => Ok(reply.omitted as usize),
             Some(limit) if limit == i32::from(Limit::Series) => Err(PutError::TooManyMetrics),
             Some(_) => Err(RouteError::Overloaded.into()),
         }
@@ -202,7 +224,7 @@ impl Metrics {
             });
             let add = rpc::Operation::Add(Add {
                 points: points.collect(),
-                is_custom: false,
+                is_atomic: false,
             });
             let error = match self.call(add).await {
                 Ok(reply) if reply.exceeded.is_none() => None,
@@ -262,6 +284,8 @@ impl Metrics {
         if reply.is_too_large {
             return Err(QueryError::Invalid(TOO_MANY_POINTS.to_owned()));
         }
+        self.may_be_incomplete
+            .fetch_or(reply.may_be_incomplete, Ordering::Relaxed);
         let pairs = |result: QueryResult| result.begins_ms.into_iter().zip(result.points).collect();
         Ok(reply.results.into_iter().map(pairs).collect())
     }

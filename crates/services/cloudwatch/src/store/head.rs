@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{DAY, HOUR, MINUTE_MS, POINTS_BYTES_MAX};
+use crate::limits::{BUILT_IN_POINTS_BYTES, DAY, HOUR, MINUTE_MS, POINTS_BYTES_MAX};
 use crate::point::Point;
 use crate::series::Series;
 use crate::store::names::Names;
@@ -81,17 +81,27 @@ pub(crate) struct Head {
 }
 
 impl Head {
-    pub(crate) fn is_full(&self) -> bool {
+    /// Whether the points of custom metrics, or of built-in ones, must wait for a flush.
+    pub(crate) fn is_full(&self, is_built_in: bool) -> bool {
         let flushing = self.flushing.iter().map(|hour| hour.points.bytes());
-        self.open.bytes() + flushing.sum::<usize>() > POINTS_BYTES_MAX
+        let reserved = if is_built_in {
+            0
+        } else {
+            BUILT_IN_POINTS_BYTES
+        };
+        self.open.bytes() + flushing.sum::<usize>() + reserved > POINTS_BYTES_MAX
     }
 
-    /// Builds a journal entry, assigning ids to new series.
-    pub(crate) fn entry(&mut self, points: Vec<Put>) -> Entry {
+    /// Builds a journal entry, assigning ids to new series. The series of a point that exceeds the limit is passed to `omit`.
+    pub(crate) fn entry(&mut self, points: Vec<Put>, mut omit: impl FnMut(Series)) -> Entry {
         let mut new_series = Vec::new();
         let points = points.into_iter().filter_map(|(series, minute, point)| {
             Some(StoredPoint {
-                id: self.names.id(series, &mut new_series)?,
+                id: self
+                    .names
+                    .id(series, &mut new_series)
+                    .map_err(|series| omit(*series))
+                    .ok()?,
                 minute,
                 point: Some(point),
             })
@@ -207,7 +217,7 @@ mod tests {
         };
         let item = series("a", "");
         for (position, minute) in [(1, 10), (2, 11), (3, 70), (4, 130)] {
-            let entry = first.entry(vec![named(&item, minute, 1.0)]);
+            let entry = first.entry(vec![named(&item, minute, 1.0)], drop);
             next.replay(position, entry.clone());
             first.apply(position, entry);
         }

@@ -3,18 +3,22 @@
 //! Two nodes may briefly both act as the owner, and could assign one id to different series. Each entry therefore contains its
 //! expected position and is valid only there. An owner that has missed an entry fails the write and reloads.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use levada_broker::RouteError;
+use levada_broker::{DropReason, RouteError};
 use tokio::sync::oneshot;
 
+use crate::builtin;
 use crate::limits::ADDS_WAITING_MAX;
+use crate::series::Series;
 use crate::store::owner::{JournalGuard, Owner, State};
 use crate::store::records::{self, Entry};
 use crate::store::rpc::{Add, Limit};
 
-/// `Ok(None)` if the points are stored; otherwise the limit that rejected them.
-type AddResult = Result<Option<Limit>, RouteError>;
+/// The number of points that were omitted, or the limit that rejected all of them.
+type Added = Result<usize, Limit>;
+type AddResult = Result<Added, RouteError>;
 
 /// Writes that wait for the next group commit.
 #[derive(Default)]
@@ -30,8 +34,9 @@ impl Owner {
                 .0
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner);
-            if waiting.len() >= ADDS_WAITING_MAX {
-                return Ok(Some(Limit::Points));
+            // Custom metrics cannot take the places of built-in ones.
+            if waiting.len() >= ADDS_WAITING_MAX * (1 + usize::from(is_built_in(&add))) {
+                return Ok(Err(Limit::Points));
             }
             if waiting.is_empty() {
                 // Spawned, so that a cancelled request cannot leave ids in memory that the journal lacks.
@@ -57,7 +62,7 @@ impl Owner {
             Err(error) => Err(error),
         };
         for (index, caller) in callers.into_iter().enumerate() {
-            let added = written.as_ref().map(|rejections| rejections[index]);
+            let added = written.as_ref().map(|results| results[index]);
             let _gone = caller.send(added.map_err(Clone::clone));
         }
     }
@@ -66,13 +71,15 @@ impl Owner {
         &self,
         guard: &JournalGuard<'_>,
         adds: Vec<Add>,
-    ) -> Result<Vec<Option<Limit>>, RouteError> {
-        let (mut entries, mut seconds, mut rejections) = (Vec::new(), Vec::new(), Vec::new());
+    ) -> Result<Vec<Added>, RouteError> {
+        let (mut entries, mut seconds, mut results) = (Vec::new(), Vec::new(), Vec::new());
         for add in adds {
             let by_second = add.points.iter().filter(|item| item.second.is_some());
             let by_second: Vec<_> = by_second.cloned().collect();
-            let entry = entry_of(&guard.state, add);
-            rejections.push(entry.as_ref().err().copied());
+            let count = add.points.len();
+            let entry = self.entry_of(&guard.state, add);
+            let stored = entry.as_ref().map(|entry| entry.points.len());
+            results.push(stored.map(|stored| count - stored).map_err(|limit| *limit));
             if let Ok(entry) = entry {
                 entries.push(entry);
                 seconds.extend((!by_second.is_empty()).then_some(by_second));
@@ -80,7 +87,7 @@ impl Owner {
         }
         self.write(guard, entries).await?;
         self.write_seconds(&guard.state, seconds).await?;
-        Ok(rejections)
+        Ok(results)
     }
 
     /// Returns false if a node has already claimed this minute.
@@ -89,7 +96,7 @@ impl Owner {
         if guard.state.head().claimed_minute == minute {
             return Ok(false);
         }
-        let mut entry = guard.state.head().entry(Vec::new());
+        let mut entry = guard.state.head().entry(Vec::new(), drop);
         entry.claimed_minute = Some(minute);
         self.write(&guard, vec![entry]).await.map(|()| true)
     }
@@ -97,7 +104,7 @@ impl Owner {
     /// Records that a minute was sampled completely, which enables its implicit zeros.
     pub(crate) async fn mark_sampled(&self, minute: u64) -> Result<(), RouteError> {
         let guard = self.lock_journal().await?;
-        let mut entry = guard.state.head().entry(Vec::new());
+        let mut entry = guard.state.head().entry(Vec::new(), drop);
         entry.sampled.push(minute);
         self.write(&guard, vec![entry]).await
     }
@@ -128,19 +135,38 @@ impl Owner {
         }
         Ok(())
     }
+
+    /// Assigns ids, and counts the points that exceed the series limit as dropped.
+    fn entry_of(&self, state: &State, add: Add) -> Result<Entry, Limit> {
+        let is_built_in = is_built_in(&add);
+        let named = add.points.into_iter();
+        let points: Vec<_> = named
+            .filter_map(|item| Some((Series::from(item.series?), item.minute, item.point?)))
+            .collect();
+        let (mut head, mut dropped) = (state.head(), BTreeMap::<_, u64>::new());
+        if head.is_full(is_built_in) {
+            return Err(Limit::Points);
+        }
+        let mut count = |series: Series| *dropped.entry(series.account).or_default() += 1;
+        let entry =
+            if add.is_atomic && !head.names.has_capacity_for(points.iter().map(|put| &put.0)) {
+                points.into_iter().for_each(|put| count(put.0));
+                Err(Limit::Series)
+            } else {
+                Ok(head.entry(points, count))
+            };
+        let kind = if is_built_in { "built-in" } else { "custom" };
+        for (account, count) in dropped {
+            let resource = format!("the {kind} metrics of account {account}");
+            self.broker
+                .count_dropped("cloudwatch", &resource, DropReason::Overflow, count);
+        }
+        entry
+    }
 }
 
-fn entry_of(state: &State, add: Add) -> Result<Entry, Limit> {
-    let named = add.points.into_iter();
-    let points: Vec<_> = named
-        .filter_map(|item| Some((item.series?.into(), item.minute, item.point?)))
-        .collect();
-    let mut head = state.head();
-    if head.is_full() {
-        return Err(Limit::Points);
-    }
-    if add.is_custom && !head.names.has_capacity_for(points.iter().map(|put| &put.0)) {
-        return Err(Limit::Series);
-    }
-    Ok(head.entry(points))
+/// The points of a request are either all built-in or all custom.
+fn is_built_in(add: &Add) -> bool {
+    let name = add.points.first().and_then(|first| first.series.clone());
+    name.is_some_and(|name| builtin::is_reserved(&Series::from(name).namespace))
 }

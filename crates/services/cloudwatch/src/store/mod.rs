@@ -15,6 +15,7 @@ mod records;
 mod rpc;
 mod runs;
 mod seconds;
+mod shares;
 #[cfg(test)]
 mod tests;
 

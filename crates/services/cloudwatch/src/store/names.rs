@@ -9,13 +9,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message as _;
 
-use crate::limits::{HOURS_DAYS, LISTED_DAYS, SERIES_BYTES_MAX, SERIES_MAX};
+use crate::limits::{DATA_MAX, HOURS_DAYS, LISTED_DAYS};
 use crate::series::Series;
 use crate::store::records::{self, SeriesBatch, SeriesEntry};
 use crate::store::rpc::SeriesName;
+use crate::store::shares::{Shares, Usage};
 
-/// Idle series are evicted until this fraction of the capacity is free.
-const FREE_DIVISOR: usize = 4;
+/// An account's idle series are evicted until its usage can grow by this fraction.
+const GROWTH_DIVISOR: usize = 3;
 /// The target size of a record.
 const RECORD_BYTES: usize = 256 << 10;
 
@@ -24,7 +25,7 @@ pub(crate) struct Names {
     ids: BTreeMap<Arc<Series>, u32>,
     rows: BTreeMap<u32, Row>,
     pub(crate) next_id: u32,
-    bytes: usize,
+    shares: Shares,
 }
 
 #[derive(Debug)]
@@ -37,18 +38,22 @@ struct Row {
 }
 
 impl Names {
-    /// Looks up or assigns an id, and appends a new series to `new_series`. Returns `None` at the limit.
-    pub(crate) fn id(&mut self, series: Series, new_series: &mut Vec<SeriesEntry>) -> Option<u32> {
+    /// Looks up or assigns an id, and appends a new series to `new_series`. At the limit, the error is the series.
+    pub(crate) fn id(
+        &mut self,
+        series: Series,
+        new_series: &mut Vec<SeriesEntry>,
+    ) -> Result<u32, Box<Series>> {
         if let Some(id) = self.id_of(&series) {
-            return Some(id);
+            return Ok(id);
         }
-        if !self.has_capacity(1, series.bytes()) {
-            return None;
+        if !self.has_capacity(&series, 1) {
+            return Err(series.into());
         }
         let (id, name) = (self.next_id, Some(SeriesName::from(&series)));
         new_series.push(SeriesEntry { id, name, day: 0 });
         self.insert(id, series, 0);
-        Some(id)
+        Ok(id)
     }
 
     pub(crate) fn id_of(&self, series: &Series) -> Option<u32> {
@@ -74,9 +79,20 @@ impl Names {
         }
     }
 
+    /// Whether all of these series fit. They must be of one account, and either all custom or all built-in.
     pub(crate) fn has_capacity_for<'a>(&self, all: impl Iterator<Item = &'a Series>) -> bool {
         let new: BTreeSet<_> = all.filter(|item| !self.ids.contains_key(*item)).collect();
-        new.is_empty() || self.has_capacity(new.len(), new.iter().map(|item| item.bytes()).sum())
+        let usage = Usage {
+            count: new.len(),
+            bytes: new.iter().map(|item| item.bytes()).sum(),
+        };
+        new.first()
+            .is_none_or(|first| self.shares.admits(first, usage))
+    }
+
+    /// Whether no series matches `query`, and its account has no capacity for another full request.
+    pub(crate) fn may_have_rejected(&self, query: &Series) -> bool {
+        !self.has_capacity(query, DATA_MAX) && self.matching(query).is_empty()
     }
 
     pub(crate) fn matching(&self, wanted: &Series) -> Vec<u32> {
@@ -106,7 +122,7 @@ impl Names {
         row.is_some_and(|row| crate::builtin::has_implicit_zeros(&row.series))
     }
 
-    /// Evicts series whose points have all expired and, while capacity is low, the longest idle of the unlisted ones.
+    /// Evicts series whose points have all expired and, while their account is close to its limit, the longest idle of the unlisted ones.
     pub(crate) fn evict_idle(&mut self, today: u64) {
         let idle = self
             .rows
@@ -114,12 +130,14 @@ impl Names {
             .filter(|(_, row)| !is_listed(row.day, today));
         let idle: BTreeSet<_> = idle.map(|(id, row)| (row.day, *id)).collect();
         for (day, id) in idle {
-            let has_capacity =
-                self.has_capacity(SERIES_MAX / FREE_DIVISOR, SERIES_BYTES_MAX / FREE_DIVISOR);
-            if has_capacity && day + HOURS_DAYS >= today {
-                return;
+            let has_capacity = self.rows.get(&id).is_some_and(|Row { series, .. }| {
+                let Usage { count, bytes } = self.shares.usage(series);
+                let (count, bytes) = (count / GROWTH_DIVISOR, bytes / GROWTH_DIVISOR);
+                self.shares.admits(series, Usage { count, bytes })
+            });
+            if !has_capacity || day + HOURS_DAYS < today {
+                self.remove(id);
             }
-            self.remove(id);
         }
     }
 
@@ -150,12 +168,14 @@ impl Names {
         std::iter::from_fn(record).collect()
     }
 
-    fn has_capacity(&self, count: usize, bytes: usize) -> bool {
-        self.rows.len() + count <= SERIES_MAX && self.bytes + bytes <= SERIES_BYTES_MAX
+    /// Whether `count` series like this one fit.
+    fn has_capacity(&self, series: &Series, count: usize) -> bool {
+        let bytes = count * series.bytes();
+        self.shares.admits(series, Usage { count, bytes })
     }
 
     fn insert(&mut self, id: u32, series: Series, day: u64) {
-        self.bytes += series.bytes();
+        self.shares.add(&series);
         self.next_id = self.next_id.max(id.saturating_add(1));
         let series = Arc::new(series);
         self.ids.insert(Arc::clone(&series), id);
@@ -171,7 +191,7 @@ impl Names {
 
     fn remove(&mut self, id: u32) {
         if let Some(row) = self.rows.remove(&id) {
-            self.bytes -= row.series.bytes();
+            self.shares.remove(&row.series);
             self.ids.remove(&row.series);
         }
     }
@@ -184,10 +204,11 @@ const fn is_listed(day: u64, today: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::limits::SERIES_BYTES_MAX;
     use crate::store::tests::series;
 
     fn record(names: &mut Names, series: &Series, day: u64) -> Option<u32> {
-        let id = names.id(series.clone(), &mut Vec::new())?;
+        let id = names.id(series.clone(), &mut Vec::new()).ok()?;
         names.seen(id, day);
         Some(id)
     }

@@ -163,8 +163,9 @@ impl Owner {
 
     pub(crate) async fn handle(self: &Arc<Self>, request: Request) -> Reply {
         let result = match request.operation {
-            Some(Operation::Add(add)) => self.add(add).await.map(|exceeded| Reply {
-                exceeded: exceeded.map(Into::into),
+            Some(Operation::Add(add)) => self.add(add).await.map(|added| Reply {
+                exceeded: added.err().map(Into::into),
+                omitted: added.unwrap_or(0) as u32,
                 ..Reply::default()
             }),
             Some(Operation::List(list)) => {
@@ -201,10 +202,12 @@ impl Owner {
     async fn read(&self, queries: Vec<Query>) -> Result<Reply, RouteError> {
         let state = self.current().await?;
         let mut chunks = crate::store::runs::ChunkCache::default();
-        let mut bytes = 0;
+        let (mut bytes, mut may_be_incomplete) = (0, false);
         let mut results = Vec::with_capacity(queries.len());
         for query in queries {
-            let periods = self.find(&state, &mut chunks, query).await?;
+            let series = Series::from(query.series.clone().unwrap_or_default());
+            may_be_incomplete |= state.head().names.may_have_rejected(&series);
+            let periods = self.find(&state, &mut chunks, &series, query).await?;
             bytes += periods.values().map(Point::memory_bytes).sum::<usize>();
             if bytes > READ_BYTES_MAX {
                 return Ok(too_large());
@@ -216,6 +219,7 @@ impl Owner {
         }
         Ok(Reply {
             results,
+            may_be_incomplete,
             ..Reply::default()
         })
     }
@@ -225,14 +229,14 @@ impl Owner {
         &self,
         state: &State,
         chunks: &mut crate::store::runs::ChunkCache,
+        series: &Series,
         query: Query,
     ) -> Result<BTreeMap<u64, Point>, RouteError> {
-        let series = Series::from(query.series.clone().unwrap_or_default());
-        let since = builtin::zeros_since_ms(&self.broker, &series);
+        let since = builtin::zeros_since_ms(&self.broker, series);
         let mut periods = Periods::new(&query, since);
         let (ids, runs) = {
             let head = state.head();
-            let ids = head.names.matching(&series);
+            let ids = head.names.matching(series);
             periods.add_open(&head, &ids);
             (ids, head.index.runs.clone())
         };

@@ -25,9 +25,9 @@ pub(crate) enum Operation {
 pub(crate) struct Add {
     #[prost(message, repeated, tag = "1")]
     pub(crate) points: Vec<SeriesPoint>,
-    /// Custom metrics are rejected together at the series limit. Of built-in metrics, as many as fit are stored.
+    /// Whether the points are rejected together at the series limit. Otherwise as many as fit are stored.
     #[prost(bool, tag = "2")]
-    pub(crate) is_custom: bool,
+    pub(crate) is_atomic: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -96,6 +96,12 @@ pub(crate) struct Reply {
     /// The read matches too many points, so a retry cannot help.
     #[prost(bool, tag = "5")]
     pub(crate) is_too_large: bool,
+    /// The points that a write omitted at the series limit.
+    #[prost(uint32, tag = "6")]
+    pub(crate) omitted: u32,
+    /// A series of a read is not stored, and its account is at the series limit.
+    #[prost(bool, tag = "7")]
+    pub(crate) may_be_incomplete: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]

@@ -107,7 +107,7 @@ impl Owner {
     ) -> Result<(), RouteError> {
         let add = |points| Add {
             points,
-            is_custom: true,
+            is_atomic: true,
         };
         let adds: Vec<_> = reports.into_iter().map(add).collect();
         let records = adds.iter().map(records::pack).collect();

@@ -57,10 +57,10 @@ async fn put(owner: &Arc<Owner>, name: &str, minute: u64, value: f64) -> bool {
     owner
         .add(Add {
             points,
-            is_custom: true,
+            is_atomic: true,
         })
         .await
-        == Ok(None)
+        == Ok(Ok(0))
 }
 
 async fn compact(owner: &Owner, minute: u64) {

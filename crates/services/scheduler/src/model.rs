@@ -183,7 +183,7 @@ impl Schedule {
 }
 
 /// The next or current invocation of a schedule. Never reuse a field number.
-#[derive(Clone, Copy, PartialEq, prost::Message)]
+#[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Progress {
     /// Its scheduled time; 0 once the schedule has completed.
     #[prost(uint64, tag = "1")]
@@ -199,4 +199,7 @@ pub(crate) struct Progress {
     /// The entries of a batch request that were delivered.
     #[prost(uint32, tag = "5")]
     pub(crate) delivered: u32,
+    /// The trace header of the request that scheduled it, if it continues that request's chain.
+    #[prost(string, tag = "6")]
+    pub(crate) trace: String,
 }

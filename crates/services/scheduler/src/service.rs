@@ -79,7 +79,7 @@ impl Service for Scheduler {
     }
 
     fn run<'a>(&'a self, host: &'a Arc<Host>) -> BoxFuture<'a, Infallible> {
-        Box::pin(run_timers(host.broker(), Schedules(Arc::clone(host))))
+        Box::pin(run_timers(host, Schedules(Arc::clone(host))))
     }
 }
 

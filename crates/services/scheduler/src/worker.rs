@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use levada_broker::{DropReason, RouteError, decode_row};
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::{DeliveryError, ErrorKind, Record};
+use levada_host::delivery::{DeliveryError, ErrorKind, Record, RouteKind};
 use levada_host::trace::{SpanContext, StepKind};
 use levada_host::{Caller, Host, clock};
 use levada_wire::message::MessageAttributeValue;
 use levada_worker::{Disposition, Failures, NextTimer, RetryPolicy, Settled, Timer, TimerHandler};
 use prost::Message as _;
 
-use crate::limits::{EVENT_AGE_SECS_MAX, RETRIES_MAX};
+use crate::limits::{ENTRIES_MAX, EVENT_AGE_SECS_MAX, INPUT_BYTES_MAX, RETRIES_MAX};
 use crate::model::{GroupKey, Progress, SERVICE, Schedule, TIMER_KIND};
 use crate::shapes::ActionAfterCompletion;
 use crate::target::Invocation;
@@ -22,12 +22,21 @@ use crate::timetable::Timetable;
 const RETRY: RetryPolicy = RetryPolicy::new(Duration::from_millis(500), Duration::from_secs(512));
 /// After an outage, every invocation of this period is made. All older ones are made as one.
 const CATCH_UP_MS: u64 = 300_000;
+/// The factor by which context attributes can enlarge an input.
+const INPUT_GROWTH_MAX: usize = 8;
 
 #[derive(Clone)]
 pub(crate) struct Schedules(pub(crate) Arc<Host>);
 
 impl TimerHandler for Schedules {
     const KIND: &'static str = TIMER_KIND;
+    const ROUTE: RouteKind = RouteKind::Schedule;
+
+    /// The stored and the decoded schedule, and the rendered input in each entry of a batch and in the write.
+    fn memory_bytes(data_bytes: usize) -> usize {
+        let input_bytes = (data_bytes * INPUT_GROWTH_MAX).min(INPUT_BYTES_MAX);
+        2 * data_bytes + (ENTRIES_MAX + 2) * input_bytes
+    }
 
     async fn fire(&self, timer: Timer<'_>) -> Result<NextTimer, RouteError> {
         let group = GroupKey {
@@ -103,10 +112,7 @@ impl Schedules {
                 .detail(&format!("The schedule {} is due.", schedule.settings.name))
                 .record()
         });
-        let Err(error) = self
-            .deliver(&invocation, span, &mut progress.delivered)
-            .await
-        else {
+        let Err(error) = self.deliver(&invocation, span, progress).await else {
             return Disposition::Settled(Settled::confirmed());
         };
         progress.failures += 1;
@@ -121,11 +127,14 @@ impl Schedules {
             },
         };
         let policy = invocation.target.retry_policy.clone().unwrap_or_default();
-        // A failure of the cluster does not exhaust the retries.
+        // Neither a failure of the cluster nor a quota exhausts the retries.
         RETRY
             .with_retries(
-                (error.kind != ErrorKind::Unavailable)
-                    .then(|| policy.maximum_retry_attempts.unwrap_or(RETRIES_MAX)),
+                (!matches!(
+                    error.kind,
+                    ErrorKind::Unavailable | ErrorKind::QuotaExceeded
+                ))
+                .then(|| policy.maximum_retry_attempts.unwrap_or(RETRIES_MAX)),
             )
             .with_age(Duration::from_secs(
                 policy
@@ -150,7 +159,7 @@ impl Schedules {
         &self,
         invocation: &Invocation<'_>,
         span: Option<SpanContext>,
-        delivered: &mut u32,
+        progress: &mut Progress,
     ) -> Result<(), DeliveryError> {
         let (host, records) = (
             &self.0,
@@ -158,10 +167,19 @@ impl Schedules {
                 .records(&self.0)
                 .map_err(|message| ErrorKind::Invalid.error(message))?,
         );
-        for (arn, record) in records.into_iter().skip(*delivered as usize) {
+        for (arn, record) in records.into_iter().skip(progress.delivered as usize) {
             let route = invocation.route(&arn);
-            host.deliver(&route, Record { span, ..record }).await?;
-            *delivered += 1;
+            let trace = progress.trace.clone();
+            host.deliver(
+                &route,
+                Record {
+                    trace,
+                    span,
+                    ..record
+                },
+            )
+            .await?;
+            progress.delivered += 1;
         }
         Ok(())
     }

@@ -12,6 +12,8 @@ use futures::future::join_all;
 use levada_broker::{BlobStore, Broker, Changes, RouteError, RowKey};
 use levada_engine::partition_of_group;
 use levada_engine::proto::{Blob, BlobCondition, BlobWrite, ListBlobs};
+use levada_host::Host;
+use levada_host::delivery::{Buffer, MemoryBudget, RouteKind};
 use levada_types::{AccountId, Region, boxed};
 use tokio::time::sleep;
 
@@ -25,11 +27,13 @@ use crate::worker::{Worker, run};
 const STORES: [u32; 4] = [0, 1, 2, 3];
 /// How long a claim postpones a timer.
 const CLAIM_MS: u64 = 30_000;
-/// The timers of one store that fire concurrently.
+/// The timers of one store that fire concurrently, and their [memory](TimerHandler::memory_bytes).
 const BATCH: BatchLimit = BatchLimit {
     records: 512,
-    bytes: 4 << 20,
+    bytes: 32 << 20,
 };
+/// An estimate of the memory for firing a timer without data.
+const TIMER_BYTES: usize = 16 << 10;
 /// The resolution of timers.
 const TICK_MS: u64 = 1_000;
 /// If a result cannot be stored, its timer fires again.
@@ -160,17 +164,26 @@ pub trait TimerHandler: Clone + Send + Sync + 'static {
     /// The prefix of the stores' names, and the name of the workers.
     const KIND: &'static str;
 
+    /// The kind of route that its memory is charged to.
+    const ROUTE: RouteKind;
+
+    /// The most memory that [`Self::fire`] holds for a timer with `data_bytes` of data.
+    fn memory_bytes(data_bytes: usize) -> usize {
+        data_bytes
+    }
+
     /// After an error, the timer fires again when its claim expires.
     fn fire(&self, timer: Timer<'_>) -> impl Future<Output = Result<NextTimer, RouteError>> + Send;
 }
 
 /// Fires the timers in the partitions that this node leads.
-pub async fn run_timers<H: TimerHandler>(broker: &Broker, handler: H) -> Infallible {
-    reconcile(broker, Stores(broker.clone(), handler)).await
+pub async fn run_timers<H: TimerHandler>(host: &Host, handler: H) -> Infallible {
+    let stores = Stores(host.broker().clone(), handler, host.memory.input.clone());
+    reconcile(host.broker(), stores).await
 }
 
 /// One worker for each store, by its ID.
-struct Stores<H>(Broker, H);
+struct Stores<H>(Broker, H, MemoryBudget);
 
 impl<H: TimerHandler> Routes for Stores<H> {
     type Key = u64;
@@ -202,6 +215,7 @@ impl<H: TimerHandler> Routes for Stores<H> {
         {
             let mut worker = StoreWorker {
                 broker: self.0.clone(),
+                memory: self.2.clone(),
                 handler: self.1.clone(),
                 store,
                 region,
@@ -214,6 +228,7 @@ impl<H: TimerHandler> Routes for Stores<H> {
 
 struct StoreWorker<H> {
     broker: Broker,
+    memory: MemoryBudget,
     handler: H,
     store: BlobStore,
     region: Region,
@@ -279,10 +294,10 @@ impl<H: TimerHandler> StoreWorker<H> {
 }
 
 impl<H: TimerHandler> Worker<()> for StoreWorker<H> {
-    type Batch = Vec<Blob>;
+    type Batch = Buffer<Vec<Blob>>;
     type Error = RouteError;
 
-    async fn read(&mut self, (): &()) -> Result<Vec<Blob>, RouteError> {
+    async fn read(&mut self, (): &()) -> Result<Self::Batch, RouteError> {
         loop {
             let now_ms = self.broker.now_ms().max(1);
             let request = ListBlobs {
@@ -296,14 +311,18 @@ impl<H: TimerHandler> Worker<()> for StoreWorker<H> {
                 .unwrap_or_default()
                 .blobs;
             if !due.is_empty() {
-                due.truncate(BATCH.fit(&due, |blob| blob.size() as usize));
-                return Ok(due);
+                let bytes = |blob: &Blob| TIMER_BYTES + H::memory_bytes(blob.size() as usize);
+                due.truncate(BATCH.fit(&due, bytes));
+                // Acquired before the claims, which could otherwise expire during the wait.
+                let owner = H::ROUTE.of(self.store.owner());
+                let permit = self.memory.acquire(owner, due.iter().map(bytes).sum());
+                return Ok(permit.await.hold(due));
             }
             sleep(Duration::from_millis(TICK_MS - now_ms % TICK_MS)).await;
         }
     }
 
-    async fn deliver(&mut self, (): &(), due: Vec<Blob>) -> Result<(), RouteError> {
+    async fn deliver(&mut self, (): &(), due: Self::Batch) -> Result<(), RouteError> {
         // Handlers must see every change that was acknowledged before the due time.
         self.broker.catch_up_catalog().await?;
         join_all(due.iter().map(|blob| self.fire(blob)))

@@ -29,7 +29,7 @@ pub(crate) async fn run(host: &Arc<Host>, dispatcher: &Arc<Dispatcher>) -> Infal
     let schedules = Schedules(Arc::clone(host), Arc::clone(dispatcher));
     let retries = RetryQueues(Arc::clone(host), Arc::clone(dispatcher));
     tokio::select! {
-        never = run_timers(host.broker(), timers) => never,
+        never = run_timers(host, timers) => never,
         never = reconcile(host.broker(), schedules) => never,
         never = reconcile(host.broker(), retries) => never,
         never = flush_and_prune(host, dispatcher) => never,

@@ -51,6 +51,7 @@ pub(super) struct RuleTimers(pub(super) Arc<Host>, pub(super) Arc<Dispatcher>);
 
 impl TimerHandler for RuleTimers {
     const KIND: &'static str = "rule-timers";
+    const ROUTE: levada_host::delivery::RouteKind = levada_host::delivery::RouteKind::Rule;
 
     async fn fire(&self, timer: Timer<'_>) -> Result<NextTimer, RouteError> {
         let key = BusKey::new(timer.account, timer.region, DEFAULT_BUS).rule(timer.key);

@@ -17,6 +17,12 @@ use crate::shapes::{
 use crate::target::Invocation;
 use crate::timetable::Timetable;
 
+/// An invocation that is due this soon continues the request's chain, so that a function which schedules itself counts as a loop.
+/// A later one starts a new chain, as every occurrence of a recurring schedule does.
+const CHAIN_DELAY_MS_MAX: u64 = 30_000;
+/// The growth that an update which stops a schedule may cause in a full account, such as a new `ClientToken`.
+const STOP_GROWTH_BYTES_MAX: u64 = 256;
+
 fn not_found(name: &str) -> Failure {
     ErrorKind::ResourceNotFound
         .error(format!("Schedule {name} does not exist."))
@@ -94,6 +100,7 @@ async fn check_target(
 fn plan(
     schedule: &mut Schedule,
     previous: Option<&(Schedule, Blob)>,
+    trace: &[u8],
 ) -> Result<(u64, Progress), String> {
     let times = |settings: &CreateScheduleInput| {
         (
@@ -139,6 +146,10 @@ fn plan(
             ),
             (None, first) => Progress {
                 scheduled_ms: first.unwrap_or(0),
+                trace: first
+                    .filter(|first| *first < now_ms + CHAIN_DELAY_MS_MAX)
+                    .map(|_| String::from_utf8_lossy(trace).into_owned())
+                    .unwrap_or_default(),
                 ..Progress::default()
             },
         };
@@ -212,15 +223,24 @@ async fn write(
     previous: Option<&(Schedule, Blob)>,
 ) -> Result<bool, Failure> {
     let ((due_at, progress), key) = (
-        plan(schedule, previous).map_err(invalid)?,
+        plan(schedule, previous, call.caller.trace()).map_err(invalid)?,
         group.timer_key(&schedule.settings.name),
     );
     let data = serde_json::to_vec(schedule).unwrap_or_default();
+    let state = progress.encode_to_vec();
     // A full account must still be able to stop a schedule.
-    if due_at != 0 || previous.is_none_or(|(_, blob)| blob.due_at == 0) {
+    let stops = |(_, old): &(Schedule, Blob)| {
+        old.due_at != 0 && due_at == 0 && data.len() as u64 <= old.size() + STOP_GROWTH_BYTES_MAX
+    };
+    if !previous.is_some_and(stops) {
         call.host
             .quotas
-            .admit_write(SERVICE, call.caller, group.account, data.len())
+            .admit_write(
+                SERVICE,
+                call.caller,
+                group.account,
+                data.len() + state.len(),
+            )
             .await?;
     }
     let store = group.timers(call.broker).open(&key).await?;
@@ -228,7 +248,7 @@ async fn write(
     let write = BlobWrite {
         due_at,
         data: data.into(),
-        ..BlobWrite::put(&key, progress.encode_to_vec())
+        ..BlobWrite::put(&key, state)
     };
     let outcome = call
         .broker

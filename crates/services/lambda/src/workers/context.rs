@@ -13,7 +13,6 @@ use levada_host::trace::{Rejection, SpanContext};
 use levada_wire::kinesis::ShardId;
 use levada_worker::{ConfigSource, RouteWatch, RowReader, Settled};
 use serde_json::Value;
-use tokio::sync::watch;
 
 use crate::destination::SENDER;
 use crate::dispatch::dispatcher::{WorkerLost, follow};
@@ -57,34 +56,7 @@ impl PartialEq for MappingConfig {
 }
 
 /// Configuration updates. `None` tells the worker to finish its batches in flight and exit.
-#[derive(Clone)]
-pub(crate) struct Updates {
-    watch: RouteWatch<Arc<MappingConfig>>,
-    receiver: watch::Receiver<Option<Arc<MappingConfig>>>,
-}
-
-impl Updates {
-    pub(crate) fn new(watch: &RouteWatch<Arc<MappingConfig>>) -> Self {
-        Self {
-            watch: watch.clone(),
-            receiver: watch.subscribe(),
-        }
-    }
-}
-
-impl std::ops::Deref for Updates {
-    type Target = watch::Receiver<Option<Arc<MappingConfig>>>;
-
-    fn deref(&self) -> &Self::Target {
-        &self.receiver
-    }
-}
-
-impl std::ops::DerefMut for Updates {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.receiver
-    }
-}
+pub(crate) type Updates = RouteWatch<Arc<MappingConfig>>;
 
 /// The dependencies of one function's workers.
 #[derive(Clone)]
@@ -101,11 +73,11 @@ impl ConfigSource for ConfigWatch {
     type Config = Arc<MappingConfig>;
 
     fn current(&self) -> Option<Arc<MappingConfig>> {
-        self.1.watch.current()
+        self.1.current()
     }
 
     async fn changed(&self, config: &Arc<MappingConfig>) {
-        self.1.watch.changed(config).await;
+        self.1.changed(config).await;
     }
 }
 

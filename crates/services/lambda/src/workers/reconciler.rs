@@ -17,7 +17,7 @@ use crate::dispatch::pool::Pool;
 use crate::model::function::Function;
 use crate::model::mapping::{Mapping, SourceKind};
 use crate::model::name::ResourceKey;
-use crate::workers::context::{MappingConfig, Updates, WorkerContext};
+use crate::workers::context::{MappingConfig, WorkerContext};
 use crate::workers::event_queue::EventQueue;
 use crate::workers::{destinations, event_poller, queue_poller, shard};
 
@@ -123,9 +123,9 @@ impl Routes for Mappings {
         let cx = self.0.context(&config.key);
         let (pool, uuid) = (Arc::clone(&cx.pool), config.mapping.uuid.clone());
         let worker = match config.mapping.source {
-            SourceKind::Queue => queue_poller::run(cx, Updates::new(&watch)).boxed(),
+            SourceKind::Queue => queue_poller::run(cx, watch.clone()).boxed(),
             SourceKind::Stream | SourceKind::Consumer | SourceKind::Table => {
-                shard::run(cx, Updates::new(&watch)).boxed()
+                shard::run(cx, watch.clone()).boxed()
             }
         };
         drop(config);

@@ -208,12 +208,10 @@ impl Broker {
         let (account, region) = (account.to_string(), region.as_str());
         self.router.catalog().read(|catalog| {
             let mut counts = StreamCounts::default();
-            for row in catalog.streams() {
-                if row.account == account && row.region == region {
-                    counts.open_shards += row.shards.iter().filter(|s| is_open(s)).count();
-                    counts.on_demand += usize::from(row.on_demand);
-                    counts.provisioned += usize::from(!row.on_demand);
-                }
+            for row in catalog.streams_after(&account, region, None, usize::MAX) {
+                counts.open_shards += row.shards.iter().filter(|s| is_open(s)).count();
+                counts.on_demand += usize::from(row.on_demand);
+                counts.provisioned += usize::from(!row.on_demand);
             }
             counts
         })

@@ -123,6 +123,16 @@ impl Broker {
         seen.filter_map(Table::from_row).collect()
     }
 
+    /// Whether an account has at least `count` tables in a region. It copies none of them.
+    pub fn has_table_count(&self, account: AccountId, region: &Region, count: usize) -> bool {
+        self.router.catalog().read(|catalog| {
+            let rows =
+                catalog.tables_after(&account.to_string(), region.as_str(), None, usize::MAX);
+            rows.len() >= count
+                && rows.iter().filter(|row| !own::is_own(&row.name)).count() >= count
+        })
+    }
+
     /// Creates a table. It can be used as soon as this returns.
     #[boxed]
     pub async fn create_table(&self, mut row: TableRow) -> Change<Arc<Table>> {

@@ -34,7 +34,7 @@ pub(super) async fn call(
     }
     let (account, region) = (cx.caller.account, &cx.caller.region);
     cx.broker.catch_up_catalog().await?;
-    if cx.broker.tables(account, region, None, TABLES_MAX).len() >= TABLES_MAX {
+    if cx.broker.has_table_count(account, region, TABLES_MAX) {
         return Err(DynamoDbError::new(
             DynamoDbErrorKind::LimitExceeded,
             format!(

@@ -12,7 +12,7 @@ use super::tags;
 use crate::destination::Destination;
 use crate::ingest::{create_buffer, find_buffer};
 use crate::model::destination::StoredDestination;
-use crate::model::{DeliveryStream, KinesisSource, StreamHeader, StreamKey};
+use crate::model::{DeliveryStream, KinesisSource, STREAM_KIND, StreamHeader, StreamKey};
 use crate::shapes::{
     self, DeliveryStreamEncryptionConfiguration as Encryption,
     DeliveryStreamEncryptionStatus as EncryptionStatus, DeliveryStreamStatus, DeliveryStreamType,
@@ -79,7 +79,7 @@ pub(super) async fn create(
         denied_buckets,
         ..DeliveryStream::default()
     };
-    if StreamKey::list(call.broker, *account, region, None).len() >= STREAMS_MAX {
+    if (call.broker).has_value_count(STREAM_KIND, &format!("{account}/{region}/"), STREAMS_MAX) {
         let message =
             format!("An account can have at most {STREAMS_MAX} delivery streams in a region.");
         return Err(ErrorKind::LimitExceeded.error(message).into());

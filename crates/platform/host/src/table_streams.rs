@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use levada_broker::{Broker, Stream};
 use levada_engine::CHANGE_FEED_REGION;
-use levada_engine::proto::{ChangeFeed, ItemChange, KeySchema, ShardRow};
+use levada_engine::proto::{ChangeFeed, ItemChange, KeySchema, Record, ShardRow};
 use levada_types::attribute::{decode_item, item_size};
-use levada_types::{AccountId, Region};
+use levada_types::{AccountId, Region, SpanContext};
 use levada_wire::dynamodb::value::EncodedItem;
 use levada_wire::message::deduplication::hash;
 use prost::Message as _;
@@ -14,13 +15,48 @@ use serde::Serialize;
 
 use crate::auth::resource::Arn;
 use crate::clock;
-use crate::delivery::Sender;
+use crate::delivery::{Sender, lineage};
 
 /// Delivers changes to Kinesis destinations.
 pub const SENDER: Sender = Sender {
     can_loop: true,
     ..Sender::with_role("dynamodb")
 };
+
+/// The size of an encoded [`SpanContext`].
+const SPAN_BYTES: usize = 24;
+
+/// What caused a change. A feed stores it as the span, or zeros, followed by the header.
+pub struct Cause<'a> {
+    /// Set if the change is traced.
+    pub span: Option<SpanContext>,
+    /// The trace header of a function's request, which has its hop counts. Empty for any other request.
+    pub trace: &'a str,
+}
+
+impl<'a> Cause<'a> {
+    /// The cause of a record of any stream.
+    pub fn of(record: &'a Record) -> Self {
+        let (span, trace) = record
+            .message_id
+            .split_at_checked(SPAN_BYTES)
+            .unwrap_or_default();
+        Self {
+            span: SpanContext::decode(span),
+            trace: str::from_utf8(trace).unwrap_or_default(),
+        }
+    }
+
+    /// The `trace` field of a write with this span and trace header.
+    pub fn encode(span: Option<SpanContext>, trace: &[u8]) -> Bytes {
+        let mut field: Vec<u8> = SpanContext::field(span);
+        if str::from_utf8(trace).is_ok_and(lineage::is_from_function) {
+            field.resize(SPAN_BYTES, 0);
+            field.extend(trace);
+        }
+        field.into()
+    }
+}
 
 /// The stream of one change feed.
 #[derive(Clone, Debug)]

@@ -8,7 +8,7 @@ use levada_broker::{Changes, DropReason, RouteError, RowKey};
 use levada_engine::proto::{self, ChangeFeed, ShardRow};
 use levada_host::Host;
 use levada_host::delivery::{ErrorKind, Record, Route, RouteKind};
-use levada_host::table_streams::{Images, SENDER, TableStream};
+use levada_host::table_streams::{Cause, Images, SENDER, TableStream};
 use levada_types::PartitionId;
 use levada_worker::{
     BatchLimit, ConfigSource, Disposition, Pending, Position, RouteWatch, Routes, RowReader,
@@ -148,7 +148,7 @@ impl Destination {
         };
         Record {
             key: Some(record.group.clone()),
-            span: record.span_context(),
+            span: Cause::of(record).span,
             ..Record::new(serde_json::to_vec(&change).unwrap_or_default())
         }
     }

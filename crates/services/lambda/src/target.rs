@@ -119,7 +119,7 @@ impl Dispatcher {
                 trace.fail(host, &error.to_string());
                 return Err(match error {
                     InvokeError::Route(error) => error.into(),
-                    InvokeError::Loop => ErrorKind::Failed.error(error.to_string()),
+                    InvokeError::Loop => ErrorKind::Invalid.error(error.to_string()),
                     _ => ErrorKind::Throttled.error(error.to_string()),
                 });
             }

@@ -9,7 +9,7 @@ use levada_engine::proto::{Record, ShardRow};
 use levada_host::delivery::Credit;
 use levada_host::expressions::JsonPath;
 use levada_host::remote::Message;
-use levada_host::table_streams::TableStream;
+use levada_host::table_streams::{Cause, TableStream};
 use levada_host::trace::SpanContext;
 use levada_host::{clock, sequence_number};
 use levada_types::json::compact;
@@ -69,10 +69,12 @@ impl Event {
         shard: &ShardRow,
         record: &Record,
     ) -> Self {
+        let cause = Cause::of(record);
         let common = Self {
             key: Some(record.group.clone()),
             is_ordered: true,
-            span: record.span_context(),
+            span: cause.span,
+            trace: cause.trace.to_owned(),
             ..Self::default()
         };
         if let Some(table) = table {

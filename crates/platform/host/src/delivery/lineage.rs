@@ -44,9 +44,14 @@ fn count(trace: &str, field: &str, own: u32) -> u32 {
         .map_or(0, |(_, hops)| hops)
 }
 
+/// Whether the chain has passed any function.
+pub fn is_from_function(trace: &str) -> bool {
+    trace.contains(FUNCTIONS)
+}
+
 /// How often the chain has passed the function `resource`.
 pub fn hops(trace: &str, resource: &str) -> u32 {
-    if trace.contains(FUNCTIONS) {
+    if is_from_function(trace) {
         count(trace, FUNCTIONS, id_of(resource))
     } else {
         0

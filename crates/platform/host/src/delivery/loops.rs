@@ -1,6 +1,6 @@
 //! Stops or throttles records that circulate between routes.
 //!
-//! Queues, topics and buses store a record's hop counts in its trace header. Streams, tables and log groups do not, so only the
+//! Queues, topics, buses and tables store a record's hop counts in its trace header. Streams and log groups do not, so only the
 //! account's rate quotas limit a loop through them.
 
 use std::time::Duration;

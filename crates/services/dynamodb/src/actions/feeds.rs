@@ -6,8 +6,8 @@ use std::sync::Arc;
 use levada_broker::{RouteError, Table};
 use levada_engine::proto::{ChangeFeed, TableRow, WriteItems, WriteItemsOutcome, WriteStatus};
 use levada_host::Failure;
-use levada_host::table_streams::{SENDER, TableStream};
-use levada_host::trace::{SpanContext, StepKind};
+use levada_host::table_streams::{Cause, SENDER, TableStream};
+use levada_host::trace::StepKind;
 
 use super::context::{Context, arn_of};
 use crate::codec::{
@@ -84,7 +84,9 @@ pub(super) async fn write_traced(
             .tracer
             .sample(cx.caller, table.account, &|| arn_of(table))
     });
-    writes.trace = SpanContext::field(span.map(|span| span.context));
+    if table.is_some() {
+        writes.trace = Cause::encode(span.map(|span| span.context), cx.caller.trace());
+    }
     let outcome = cx.broker.write_items(tables, writes).await?;
     if let Some((table, span)) = table.zip(span)
         && outcome

@@ -31,9 +31,10 @@ use crate::workers::checkpoint::Progress;
 use crate::workers::context::{
     AUTHORIZE_INTERVAL, ConfigWatch, MappingConfig, SERVICE, Updates, WorkerContext,
 };
+use crate::workers::invocation_record::RECURSIVE_LOOP;
 use crate::workers::shard_batch::{Batch, Batcher};
 use crate::workers::stream_event::{StreamEvent, WindowContext};
-use crate::{bucket_destination, destination};
+use crate::{bucket_destination, destination, recursion};
 
 /// How long a batch waits for a worker before it releases memory that other routes need.
 const WORKER_WAIT_MIN: Duration = Duration::from_millis(500);
@@ -310,6 +311,13 @@ impl Shard<'_> {
                 .await
                 .map(Next::Done);
         }
+        if recursion::is_loop(batch.trace(config), &config.key, &config.function) {
+            recursion::report(&self.cx.host, &config.key, batch.records.len() as u64);
+            return self
+                .abandon(config, batch, RECURSIVE_LOOP)
+                .await
+                .map(Next::Done);
+        }
         let contended = async {
             tokio::time::sleep(WORKER_WAIT_MIN).await;
             self.permit.contended().await;
@@ -439,7 +447,7 @@ impl Shard<'_> {
                 reservation,
                 groups,
                 event.into(),
-                ("", &batch.spans()),
+                (batch.trace(config), &batch.spans()),
             )
             .await?;
         batch.request_id = id;
@@ -491,6 +499,7 @@ impl Shard<'_> {
             else {
                 let reason = match condition {
                     AGE_EXCEEDED => DropReason::Expired,
+                    RECURSIVE_LOOP => DropReason::Rejected,
                     _ => DropReason::RetriesExhausted,
                 };
                 // A window's lost result counts as one record.

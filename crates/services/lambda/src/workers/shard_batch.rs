@@ -12,6 +12,7 @@ use bytes::Bytes;
 use levada_engine::proto::{self, ShardRow};
 use levada_host::Host;
 use levada_host::expressions::Budget;
+use levada_host::table_streams::Cause;
 use levada_host::trace::{SpanContext, StepKind};
 use levada_wire::kinesis::aggregated;
 use levada_worker::{Failures, RetryPolicy};
@@ -21,7 +22,6 @@ use serde_json::Value;
 use crate::format::{iso_time, to_json};
 use crate::limits::{BATCH_EVENT_BYTES_MAX, WINDOW_STATE_BYTES_MAX};
 use crate::model::mapping::SourceKind;
-use crate::trace;
 use crate::workers::checkpoint::Failed;
 use crate::workers::context::MappingConfig;
 use crate::workers::filters;
@@ -30,6 +30,7 @@ use crate::workers::stream_event::{
     BatchInfo, EventRecord, FailureRecord, KinesisData, SourceBatch, SourceRecord, StreamEvent,
     TimeWindowInfo, WindowContext,
 };
+use crate::{recursion, trace};
 
 /// The delays between attempts with the same batch.
 const RETRY: RetryPolicy =
@@ -50,6 +51,8 @@ pub(crate) struct Record {
     data: Bytes,
     pub(crate) at_ms: u64,
     pub(crate) span: Option<SpanContext>,
+    /// The trace header of the function that changed a table, or empty.
+    trace: String,
     /// False for the later user records of an aggregate.
     is_first: bool,
 }
@@ -143,7 +146,8 @@ impl Batcher {
             records.into_iter().flat_map(move |record| {
                 let (position, at_ms) = (record.position, record.sent_at);
                 // Only the first user record of an aggregate is traced.
-                let mut span = record.span_context();
+                let cause = Cause::of(&record);
+                let (mut span, trace) = (cause.span, cause.trace.to_owned());
                 let number: Arc<str> = match &table {
                     Some(table) => table.sequence_number(position).into(),
                     None => levada_host::sequence_number(&row, position)
@@ -166,6 +170,7 @@ impl Batcher {
                         data,
                         at_ms,
                         span: span.take(),
+                        trace: trace.clone(),
                     },
                 )
             });
@@ -265,6 +270,14 @@ pub(crate) struct Batch {
 impl Batch {
     pub(crate) fn spans(&self) -> Vec<Option<SpanContext>> {
         self.records.iter().map(|record| record.span).collect()
+    }
+
+    /// The shortest chain of requests. With a longer one, unrelated records would be mistaken for a loop.
+    pub(crate) fn trace(&self, config: &MappingConfig) -> &str {
+        let traces = self.records.iter().map(|record| record.trace.as_str());
+        traces
+            .min_by_key(|trace| recursion::depth(trace, &config.key))
+            .unwrap_or_default()
     }
 
     /// Records that the mapping has given up on the batch.

@@ -250,9 +250,12 @@ impl Handler {
             // Queues reject these two characters.
             "payload": (event.json.len() <= DEAD_LETTER_EVENT_BYTES_MAX && !event.json.contains(['\u{FFFE}', '\u{FFFF}'])).then_some(&event.json),
         });
+        let mut route = row.route(arn);
+        // A full account must not block the shard.
+        route.sender.may_overdraw = true;
         self.host
             .deliver(
-                &row.route(arn),
+                &route,
                 Record {
                     span,
                     ..Record::new(body.to_string())

@@ -1,5 +1,5 @@
-//! Rules for `crates/services`: a service gets the time from its context and uses typed documents, and the gateway depends
-//! on no service.
+//! Rules for `crates/services`: a service gets the time from its context, uses typed documents and receives through
+//! `levada-worker`, and the gateway depends on no service.
 
 use serde_json::Value;
 
@@ -30,6 +30,16 @@ const SYSTEM_CLOCKS: &[(&str, &str)] = &[
     ("clock", "wall"),
 ];
 
+/// Calls that receive messages without a memory permit. Only SQS makes them, for its clients and for the queue runtime.
+const RECEIVES: &[&str] = &[
+    "broker.receive(",
+    "broker().receive(",
+    "queues()?.receive(",
+    ".receive_guarded(",
+    ".receive_from_part(",
+    ".receive_in(",
+];
+
 /// Findings for one file.
 pub(super) fn check_source(path: &str, text: &str) -> Vec<String> {
     if !path.starts_with("crates/services/") || source::module_of(path).is_none() {
@@ -43,6 +53,14 @@ pub(super) fn check_source(path: &str, text: &str) -> Vec<String> {
                 "{path}: uses {parent}::{item}; use the context's clock or tokio::time::Instant"
             ));
         }
+    }
+    let compact: String = code.split_whitespace().collect();
+    if !path.starts_with("crates/services/sqs/")
+        && RECEIVES.iter().any(|call| compact.contains(call))
+    {
+        findings.push(format!(
+            "{path}: receives messages without a memory permit; use levada_worker::drain_queue"
+        ));
     }
     if !PAYLOAD_FILES.iter().any(|(file, _)| *file == path) {
         let lines = (1..).zip(code.lines());
@@ -103,11 +121,12 @@ mod tests {
     const PATH: &str = "crates/services/kms/src/keys.rs";
 
     #[test]
-    fn system_clocks_and_literal_indexes_are_rejected_only_in_service_code() {
+    fn system_clocks_receives_and_literal_indexes_are_rejected_only_in_service_code() {
         for code in [
             "SystemTime::now()",
             "use std::time::{\n    Duration, Instant,\n};",
             "levada_types::clock::wall()",
+            "host.broker()\n    .receive(&queue, options)",
             r#"request["KeyId"]"#,
             r#"parse()?["KeyId"]"#,
             "#[cfg(test)]\nmod tests;\nuse std::time::Instant;",

@@ -1,5 +1,5 @@
-//! Rules for `crates/services`: a service gets the time from its context, uses typed documents and receives through
-//! `levada-worker`, and the gateway depends on no service.
+//! Rules for `crates/services`: a service gets the time from its context and uses typed documents, its workers read through
+//! the route runtime, and the gateway depends on no service.
 
 use serde_json::Value;
 
@@ -30,14 +30,26 @@ const SYSTEM_CLOCKS: &[(&str, &str)] = &[
     ("clock", "wall"),
 ];
 
-/// Calls that receive messages without a memory permit. Only SQS makes them, for its clients and for the queue runtime.
-const RECEIVES: &[&str] = &[
+/// Calls that load records without a memory permit, after whitespace is removed.
+const DIRECT_READS: &[&str] = &[
     "broker.receive(",
     "broker().receive(",
     "queues()?.receive(",
     ".receive_guarded(",
     ".receive_from_part(",
     ".receive_in(",
+    ".read_shard",
+    ".await_shard(",
+];
+
+/// Parts of the paths that may make them: code that serves a request, or reads one of Levada's own logs.
+const DIRECT_READERS: &[&str] = &[
+    "/src/actions",
+    "/src/admin",
+    "/src/topology.rs",
+    "/cloudtrail/src/event_stream.rs",
+    "/cloudwatch/src/store/",
+    "/video/src/store/",
 ];
 
 /// Findings for one file.
@@ -54,13 +66,13 @@ pub(super) fn check_source(path: &str, text: &str) -> Vec<String> {
             ));
         }
     }
-    let compact: String = code.split_whitespace().collect();
-    if !path.starts_with("crates/services/sqs/")
-        && RECEIVES.iter().any(|call| compact.contains(call))
-    {
-        findings.push(format!(
-            "{path}: receives messages without a memory permit; use levada_worker::drain_queue"
-        ));
+    if !DIRECT_READERS.iter().any(|part| path.contains(part)) {
+        let compact: String = code.split_whitespace().collect();
+        for call in DIRECT_READS.iter().filter(|call| compact.contains(**call)) {
+            findings.push(format!(
+                "{path}: calls {call}; use drain_queue or drain_stream, which acquire memory before they read"
+            ));
+        }
     }
     if !PAYLOAD_FILES.iter().any(|(file, _)| *file == path) {
         let lines = (1..).zip(code.lines());
@@ -121,12 +133,13 @@ mod tests {
     const PATH: &str = "crates/services/kms/src/keys.rs";
 
     #[test]
-    fn system_clocks_receives_and_literal_indexes_are_rejected_only_in_service_code() {
+    fn system_clocks_direct_reads_and_literal_indexes_are_rejected_only_in_service_code() {
         for code in [
             "SystemTime::now()",
             "use std::time::{\n    Duration, Instant,\n};",
             "levada_types::clock::wall()",
             "host.broker()\n    .receive(&queue, options)",
+            "broker.read_shard_current(shard, 1, 1, 1)",
             r#"request["KeyId"]"#,
             r#"parse()?["KeyId"]"#,
             "#[cfg(test)]\nmod tests;\nuse std::time::Instant;",

@@ -7,6 +7,7 @@ from support.aws import eventually, refused
 from support.events import Rule
 from support.guarded import ACCOUNT, User, denied, fresh, may, may_not, policy, stream
 from support.pipes import create_pipe, messages, schedule, size
+from support.shop import admin
 
 IAM = f"arn:aws:iam::{ACCOUNT}"
 
@@ -138,15 +139,22 @@ def test_a_creator_is_checked_in_the_region_of_the_source_and_of_the_target(root
 
 
 def test_a_role_that_aws_would_reject_works_with_a_note(root, role):
-    source, piped, scheduled, absent = root.queue(), root.queue(), root.queue(), f"{IAM}:role/absent"
+    source, piped, scheduled, untrusted = (root.queue() for _ in range(4))
+    absent = f"{IAM}:role/absent"
     role.grant(may("sqs:SendMessage"))
     create_pipe(root.aws("pipes"), source.arn, piped.arn, RoleArn=role.arn)
-    for arn, queue in ((absent, scheduled), (role.arn, root.queue())):
+    for arn, queue in ((absent, scheduled), (role.arn, untrusted)):
         root.aws("scheduler").create_schedule(**schedule(queue.arn, "rate(1 hour)", RoleArn=arn))
     source.send()
     assert messages(piped) and messages(scheduled)
     needs = (f"{role.arn} to allow sqs:ReceiveMessage", f"{role.arn} to trust scheduler.amazonaws.com", f"{absent} to exist")
-    eventually(lambda: all(f"AWS would need the role {need}" in json.dumps(root.document("doctor")) for need in needs))
+
+    def notes():
+        graphs = (admin(root.nodes[0], "topology/graph", focus=queue.arn)[1]["graph"] for queue in (piped, scheduled, untrusted))
+        return " ".join(edge.get("note") or "" for graph in graphs for edge in graph["edges"])
+
+    eventually(lambda: all(f"AWS would need the role {need}" in notes() for need in needs))
+    assert "AWS would need the role" in json.dumps(root.document("doctor"))
 
 
 @pytest.mark.parametrize("resource", ["logs:us-east-1:{}:log-group:arn:aws:logs:us-east-1:{}:log-group:a", "sqs:us-east-1-functions:{}:f", "kinesis:us-east-1:{}:a"])

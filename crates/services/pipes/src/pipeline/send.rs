@@ -111,7 +111,8 @@ impl Sender<'_> {
         let (mut scanned, mut rendered) = (0, 0);
         for event in events {
             let size = stage.size(event).max(event.json.len());
-            scanned += if stage.has_paths() { size } else { 0 };
+            let is_scanned = stage.has_paths() || stage.kind == Kind::Function;
+            scanned += if is_scanned { size } else { 0 };
             rendered += size.min(event.json.len().max(RENDERED_BYTES_MAX));
         }
         // The output, and the copy in an array of events or in the request to the target.
@@ -167,12 +168,14 @@ impl Sender<'_> {
         if stage.kind != Kind::Function {
             return Ok(records.pop().unwrap_or_default());
         }
-        let texts = records
-            .iter()
-            .map(|record| String::from_utf8_lossy(&record.body));
-        let values: Vec<_> = texts
-            .map(|text| compact(&text).unwrap_or_else(|_| serde_json::json!(text).to_string()))
-            .collect();
+        let value = |(record, event): (&Record, &&Event)| {
+            if record.body == event.json {
+                return event.json.clone();
+            }
+            let text = String::from_utf8_lossy(&record.body);
+            compact(&text).unwrap_or_else(|_| serde_json::json!(text).to_string())
+        };
+        let values: Vec<_> = records.iter().zip(events).map(value).collect();
         // With the longest chain, unrelated events would eventually be mistaken for a loop.
         let hops = |record: &Record| lineage::hops(&record.trace, unqualified(&stage.arn));
         Ok(Record {

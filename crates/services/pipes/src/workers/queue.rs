@@ -107,10 +107,13 @@ impl QueueHandler for Handler {
             let delay = Duration::from_secs(secs.into());
             Disposition::RetryAfter(delay.max(requested.unwrap_or_default()))
         };
-        let events = messages
-            .into_iter()
-            .map(|message| event(&pipe.row, message));
-        let Some(events) = events.collect::<Option<Vec<_>>>() else {
+        let bytes = messages.iter().map(|message| message.body.len()).sum();
+        let parse = || -> Option<Vec<_>> {
+            let parse_one = |message| event(&pipe.row, message);
+            messages.into_iter().map(parse_one).collect()
+        };
+        let parsing = host.expressions.run_sized(pipe.row.account(), bytes, parse);
+        let Some(events) = parsing.await else {
             let error = RouteError::Unreadable("a message of the pipe's source".to_owned());
             self.report(pipe, Some(&error.into()));
             return vec![Some(retry(None)); count];

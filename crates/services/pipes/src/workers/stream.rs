@@ -115,10 +115,13 @@ impl ShardHandler<PipeWatch> for Handler {
             || ShardId(shard.number.into()).to_string(),
             TableStream::shard_id,
         );
-        let events: Vec<_> = records
-            .iter()
-            .map(|pending| Event::of_record(row, table.as_ref(), shard, &pending.record))
-            .collect();
+        let bytes = records.iter().map(|each| each.record.payload.len()).sum();
+        let encode = || -> Vec<_> {
+            let event = |each: &Pending| Event::of_record(row, table.as_ref(), shard, &each.record);
+            records.iter().map(event).collect()
+        };
+        let expressions = &self.host.expressions;
+        let events = expressions.run_sized(row.account(), bytes, encode).await;
         let lane_count = parameters.parallelization_factor.unwrap_or(1) as usize;
         let mut lanes = vec![Vec::new(); lane_count];
         for (index, pending) in records.iter().enumerate() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use levada_broker::{Broker, Stream};
+use levada_broker::{Broker, RowKey, Stream};
 use levada_wire::kinesis::aggregated::user_records;
 
 use crate::ingest::find_buffer;
@@ -33,7 +33,14 @@ impl Source {
                 kinesis_arn: None,
             }));
         };
-        let stream = broker.numbered_stream(source.stream);
+        // Idle readers share one copy of the row. An outdated copy could lack a shard of the sealed batch.
+        let version = broker.row_version(&RowKey::Id(source.stream));
+        let shared = broker
+            .watch_stream(source.stream)
+            .read(|view| view.stream.clone());
+        let stream = shared
+            .filter(|stream| Some(stream.row.version) == version)
+            .or_else(|| broker.numbered_stream(source.stream));
         let stream =
             stream.ok_or_else(|| format!("the source stream {} was deleted", source.arn))?;
         Ok(Some(Self {

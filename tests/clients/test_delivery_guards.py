@@ -204,17 +204,23 @@ STEPS = {
     "bus": 'aws("events").put_events(Entries=[dict(EventBusName=arn, Source="test", DetailType="test", Detail=text)])',
     "invoke": 'aws("lambda").invoke(FunctionName=name, InvocationType="Event", Payload=text)["StatusCode"]',
     "destination": "text",
+    "schedule": 'aws("scheduler").create_schedule(Name=f"{name}-{depth}", ScheduleExpression="at(2020-01-01T00:00:00)", '
+    'FlexibleTimeWindow=dict(Mode="OFF"), Target=dict(Arn=context.invoked_function_arn, RoleArn=arn, Input=text))["ScheduleArn"]',
+    "table": 'aws("dynamodb").put_item(TableName=name, Item={"id": {"S": f"depth-{depth}"}})',
+    "pipe": 'aws("sqs").send_message(QueueUrl=arn, MessageBody=text)',
 }
+LOOPS = [*((way, "Terminate") for way in STEPS), ("queue", "Allow"), ("bucket", "Allow"), ("pipe", "Allow")]
 
 
-@pytest.mark.parametrize(("way", "setting"), [*((way, "Terminate") for way in STEPS), ("queue", "Allow"), ("bucket", "Allow")])
+@pytest.mark.parametrize(("way", "setting"), [pytest.param(*loop, marks=pytest.mark.slow) if loop[0] in ("schedule", "pipe") else loop for loop in LOOPS])
 def test_a_loop_stops_after_16_invocations_unless_it_is_allowed(enforcing, aws, way, setting):
     name, functions, (log, _), (dead_url, dead) = fresh(), aws("lambda"), queue(enforcing), queue(enforcing)
     own, source = function_arn(name), topic(enforcing)
     url, arn = queue(enforcing, VisibilityTimeout="1", RedrivePolicy=json.dumps({"deadLetterTargetArn": dead, "maxReceiveCount": 2}))
     bus, _ = new_bus(aws("events"), own)
-    code = LOOPING.format(log=log, step=STEPS[way], arn={"queue": url, "topic": source}.get(way, bus))
     role = execution_role(aws("iam"), "AdministratorAccess")
+    passed = f"arn:aws:iam::{ACCOUNT}:role/app"
+    code = LOOPING.format(log=log, step=STEPS[way], arn={"queue": url, "pipe": url, "topic": source, "schedule": passed}.get(way, bus))
     deploy(functions, {"app.py": code}, name, Role=role, MemorySize=512, DeadLetterConfig={"TargetArn": dead})
     functions.put_function_recursion_config(FunctionName=name, RecursiveLoop=setting)
     functions.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=2)
@@ -222,6 +228,17 @@ def test_a_loop_stops_after_16_invocations_unless_it_is_allowed(enforcing, aws, 
         aws("sqs").set_queue_attributes(QueueUrl=url, Attributes={"VisibilityTimeout": "30"})
         functions.create_event_source_mapping(FunctionName=name, EventSourceArn=arn)
         aws("sqs").set_queue_attributes(QueueUrl=url, Attributes={"VisibilityTimeout": "1"})
+    elif way == "table":
+        key = dict(KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}], AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}])
+        feed = {"StreamEnabled": True, "StreamViewType": "KEYS_ONLY"}
+        table = aws("dynamodb").create_table(TableName=name, BillingMode="PAY_PER_REQUEST", StreamSpecification=feed, **key)["TableDescription"]
+        failures = {"OnFailure": {"Destination": dead}}
+        functions.create_event_source_mapping(
+            FunctionName=name, EventSourceArn=table["LatestStreamArn"], StartingPosition="TRIM_HORIZON", DestinationConfig=failures
+        )
+    elif way == "pipe":
+        target = {"LambdaFunctionParameters": {"InvocationType": "FIRE_AND_FORGET"}}
+        aws("pipes").create_pipe(Name=name, RoleArn=passed, Source=arn, Target=own, TargetParameters=target)
     elif way == "topic":
         aws("sns").subscribe(TopicArn=source, Protocol="lambda", Endpoint=own)
     elif way == "bucket":
@@ -236,7 +253,7 @@ def test_a_loop_stops_after_16_invocations_unless_it_is_allowed(enforcing, aws, 
     count = 20 if setting == "Allow" else 16
     assert sorted(int(message["Body"]) for message in receive_all(aws("sqs"), log, count)) == list(range(1, count + 1))
     if setting == "Terminate":
-        assert "depth-16" in receive_all(aws("sqs"), dead_url, 1)[0]["Body"]
+        assert ("RecursiveInvocationDetected" if way == "table" else "depth-16") in receive_all(aws("sqs"), dead_url, 1)[0]["Body"]
         assert any(name in line and "recursive loop" in line for line in cli(enforcing, "doctor").splitlines())
     receive_none(aws("sqs"), log)
     functions.delete_function(FunctionName=name)

@@ -18,6 +18,7 @@ const SENDER: Sender = Sender {
     needs_source_condition: true,
     can_forward: true,
     can_loop: true,
+    counts_hops: true,
     may_overdraw: false,
     ..Sender::with_principal(SERVICE, "pipes.amazonaws.com")
 };

@@ -15,6 +15,7 @@ use crate::universal::{self, bus_event};
 const SENDER: Sender = Sender {
     needs_source_condition: true,
     can_loop: true,
+    counts_hops: true,
     ..Sender::with_principal(SERVICE, "scheduler.amazonaws.com")
 };
 

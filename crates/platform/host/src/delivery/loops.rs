@@ -26,6 +26,9 @@ pub(super) fn count_hop(
     record: &mut Record,
     now_ms: u64,
 ) -> Result<(), DeliveryError> {
+    if !route.sender.counts_hops {
+        return Ok(());
+    }
     let name = format!("{} {}", route.source, route.target);
     let trace = lineage::add_route(&record.trace, &name, now_ms).ok_or_else(|| {
         ErrorKind::Invalid.error(format!(

@@ -25,8 +25,10 @@ pub struct Sender {
     pub accepts_owner_grant: bool,
     /// Whether it can use the resources of remote endpoints.
     pub can_forward: bool,
-    /// Whether its records can circulate without a client's request. Its deliveries then count hops, and the rate quotas apply.
+    /// Whether its records can circulate without a client's request. The rate quotas then apply to its deliveries.
     pub can_loop: bool,
+    /// Whether it also counts hops in the trace header, which the target's consumers can see.
+    pub counts_hops: bool,
     /// Whether it delivers to a full account, up to the overdraft limit, so that acknowledged records do not expire.
     pub may_overdraw: bool,
 }
@@ -52,6 +54,7 @@ impl Sender {
             accepts_owner_grant: false,
             can_forward: false,
             can_loop: false,
+            counts_hops: false,
             may_overdraw: true,
         }
     }

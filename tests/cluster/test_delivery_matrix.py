@@ -103,8 +103,6 @@ class Pair:
     def attempts(self, result):
         # Firehose interprets the responses of each kind of endpoint itself. A synchronous invocation has one kind of error.
         result = "failed" if result != "delivered" and self.kinds in ((DeliveryStream, Endpoint), (Pipe, Function)) else result
-        # Every error of a remote resource is an outage.
-        result = "unavailable" if result != "delivered" and isinstance(self.target, Remote) else result
         return self.metric(rf'levada_delivery_attempts_total\{{source="{self.source.service}",target="{self.target.service}",result="{result}"\}}')
 
     def dropped(self):

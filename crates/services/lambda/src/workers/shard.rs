@@ -432,12 +432,17 @@ impl Shard<'_> {
             let age_ms = self.cx.broker.now_ms().saturating_sub(last.at_ms);
             Metric::ITERATOR_AGE.record(&self.cx.host, &config.key, age_ms);
         }
-        let records = batch
-            .records
-            .iter()
-            .map(|record| record.to_event(config, &self.id))
-            .collect();
-        let event = to_json(&StreamEvent { records, window });
+        let encode = || {
+            let records = batch.records.iter();
+            let records = records
+                .map(|record| record.to_event(config, &self.id))
+                .collect();
+            to_json(&StreamEvent { records, window })
+        };
+        let (expressions, account) = (&self.cx.host.expressions, config.key.account);
+        let event = expressions
+            .run_sized(account, batch.data_bytes(), encode)
+            .await;
         // The user records of an aggregate can be far larger in an event than in the shard.
         let is_consumer = config.mapping.source == SourceKind::Consumer;
         let _memory = is_consumer.then(|| self.permit.charge(event.len()));

@@ -268,6 +268,10 @@ pub(crate) struct Batch {
 }
 
 impl Batch {
+    pub(crate) fn data_bytes(&self) -> usize {
+        self.records.iter().map(|record| record.data.len()).sum()
+    }
+
     pub(crate) fn spans(&self) -> Vec<Option<SpanContext>> {
         self.records.iter().map(|record| record.span).collect()
     }

@@ -50,7 +50,10 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
                 continue;
             }
             let mut edges = pending_edges(host, key, &sample).await?;
-            for (_, target) in failing.iter().filter(|(source, target)| *source == arn && target != RECURSION) {
+            for (_, target) in failing
+                .iter()
+                .filter(|(source, target)| *source == arn && target != RECURSION)
+            {
                 edges
                     .entry(target.clone())
                     .or_insert_with(|| Edge::new(&arn, target));

@@ -1,0 +1,153 @@
+"""The CPU time of a catalog change does not grow with the number of routes, and a route's metadata charge covers its idle memory.
+
+Run it with `-s` to print the measurements.
+"""
+
+import itertools
+import time
+
+import pytest
+from support.aws import arn_of
+from support.functions import wanted
+from support.guarded import ACCOUNT, ROLE, fresh
+from support.limited import RELEASE_FREED_MEMORY
+from support.nodes import Cluster
+from support.pipes import create_pipe, streamed_table
+from support.quotas import Tenant
+
+FEW, MANY, SAMPLES = 200, 2_000, 50
+
+
+def queue_arn(sqs):
+    return arn_of(sqs, sqs.create_queue(QueueName=fresh())["QueueUrl"])
+
+
+def stream_arn(kinesis):
+    kinesis.create_stream(StreamName=(name := fresh()), ShardCount=1)
+    kinesis.get_waiter("stream_exists").wait(StreamName=name, WaiterConfig={"Delay": 1})
+    return kinesis.describe_stream_summary(StreamName=name)["StreamDescriptionSummary"][
+        "StreamARN"
+    ]
+
+
+def pipes(tenant, source_arn=queue_arn, service="sqs"):
+    # A region holds at most 1,000 pipes.
+    for region in ["us-east-1", "us-east-2", "us-west-2"]:
+        api, source, target = (
+            tenant("pipes", region=region),
+            source_arn(tenant(service, region=region)),
+            queue_arn(tenant("sqs", region=region)),
+        )
+        for _ in range(1_000):
+            yield create_pipe(api, source, target)
+
+
+def stream_pipes(tenant):
+    return pipes(tenant, stream_arn, "kinesis")
+
+
+def mappings(tenant):
+    api, sqs = tenant("lambda"), tenant("sqs")
+    sources = [queue_arn(sqs) for _ in range(100)]
+    while True:
+        function = api.create_function(**wanted(fresh()))["FunctionName"]
+        for source in sources:
+            yield api.create_event_source_mapping(
+                FunctionName=function, EventSourceArn=source
+            )
+
+
+def table_destinations(tenant):
+    api, target = tenant("dynamodb"), stream_arn(tenant("kinesis"))
+    while True:
+        yield api.enable_kinesis_streaming_destination(
+            TableName=streamed_table(api)[0], StreamArn=target
+        )
+
+
+def log_subscriptions(tenant):
+    api, target = tenant("logs"), stream_arn(tenant("kinesis"))
+    while True:
+        api.create_log_group(logGroupName=(name := fresh()))
+        yield api.put_subscription_filter(
+            logGroupName=name,
+            filterName="f",
+            filterPattern="",
+            destinationArn=target,
+            roleArn=ROLE,
+        )
+
+
+def delivery_streams(tenant):
+    api, destination = (
+        tenant("firehose"),
+        {"RoleARN": ROLE, "BucketARN": f"arn:aws:s3:::{(bucket := fresh())}"},
+    )
+    tenant("s3").create_bucket(Bucket=bucket)
+    while True:
+        yield api.create_delivery_stream(
+            DeliveryStreamName=fresh(), ExtendedS3DestinationConfiguration=destination
+        )
+
+
+def measure(node, *calls):
+    """The CPU milliseconds of each call, and the idle CPU percentage. Idle workers check their sources once a minute, which is subtracted."""
+    cpu, wall = [0.0] * (len(calls) + 1), [0.0] * (len(calls) + 1)
+    for _ in range(SAMPLES):
+        for index, call in enumerate([*calls, lambda: None]):
+            cpu_before, wall_before = node.cpu_s(), time.monotonic()
+            call()
+            # Without a pause, one scan of the routes could serve many changes.
+            time.sleep(0.1)
+            cpu[index] += node.cpu_s() - cpu_before
+            wall[index] += time.monotonic() - wall_before
+    idle = cpu.pop() / wall.pop()
+    return *(
+        round((used - idle * elapsed) * 1_000 / SAMPLES, 1)
+        for used, elapsed in zip(cpu, wall, strict=True)
+    ), round(idle * 100, 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "kind",
+    [
+        pipes,
+        stream_pipes,
+        mappings,
+        table_destinations,
+        log_subscriptions,
+        delivery_streams,
+    ],
+)
+def test_a_change_costs_the_same_with_ten_times_the_routes(kind):
+    cluster = Cluster(1)
+    [node] = cluster.nodes
+    node.environment |= RELEASE_FREED_MEMORY
+    with cluster:
+        tenant, other = Tenant(node, ACCOUNT), Tenant(node)("sqs")
+        routes, results = kind(tenant), []
+        for added in [FEW, MANY - FEW - SAMPLES]:
+            for _ in itertools.islice(routes, added):
+                pass
+            costs = measure(
+                node,
+                lambda: next(routes),
+                lambda: other.create_queue(QueueName=fresh()),
+            )
+            results.append(
+                (
+                    *costs,
+                    node.resident_bytes(),
+                    tenant.status("metadata_bytes")["usage"],
+                )
+            )
+        creation, unrelated, idle, memory, charge = zip(*results, strict=True)
+        memory, charge = (
+            (many - few) // (MANY - FEW) for few, many in [memory, charge]
+        )
+        print(
+            f"{kind.__name__}: ms per creation {creation}, per CreateQueue {unrelated}, idle % {idle}; {memory} bytes are charged as {charge}"
+        )
+        assert creation[1] < 2 * creation[0] and unrelated[1] < 2 * unrelated[0]
+        assert memory <= charge

@@ -35,7 +35,8 @@ const SHARDS_TOGETHER: u32 = 4;
 pub use keeper::keep_streams;
 pub use queues::{Letters, StreamQueue, StreamReceipt};
 pub use read::{ShardEnds, ShardRead};
-pub use reshard::Resharding;
+use reshard::is_open;
+pub use reshard::{Resharding, hash_of};
 pub use subscriptions::{SubscriptionKey, SubscriptionRefused};
 pub use watch::{ShardEnd, StreamView, StreamWatch};
 pub use write::{Put, StreamRecord};
@@ -139,16 +140,6 @@ impl Stream {
         self.shards()
             .filter(move |child| child.parent == number || child.adjacent_parent == number)
     }
-}
-
-/// Whether a shard takes records. A parent counts as open until its children take over.
-fn is_open(shard: &ShardRow) -> bool {
-    !shard.pending && shard.end == 0
-}
-
-/// Decodes a hash key from a row's bytes.
-pub fn hash_of(bytes: &[u8]) -> u128 {
-    bytes.try_into().map_or(0, u128::from_be_bytes)
 }
 
 impl Broker {

@@ -2,7 +2,15 @@
 
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 
-use super::{hash_of, is_open};
+/// Whether a shard takes records. A parent counts as open until its children take over.
+pub(super) fn is_open(shard: &ShardRow) -> bool {
+    !shard.pending && shard.end == 0
+}
+
+/// Decodes a hash key from a row's bytes.
+pub fn hash_of(bytes: &[u8]) -> u128 {
+    bytes.try_into().map_or(0, u128::from_be_bytes)
+}
 
 /// One step that replaces shards by new ones.
 #[derive(Clone, Debug, PartialEq, Eq)]

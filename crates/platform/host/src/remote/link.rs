@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use levada_outbound::FairSemaphore;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
-use super::queue::QueueState;
 use crate::delivery::DeliveryError;
 
 /// The duration of a request that a window aims for.
@@ -66,6 +66,21 @@ impl Default for Link {
             queues: Table::default(),
         }
     }
+}
+
+/// What the last receives from a queue have shown.
+#[derive(Default)]
+pub(crate) struct QueueState {
+    /// Whether the last receive returned fewer messages than it asked for.
+    pub(super) is_drained: bool,
+    /// When the last receive began, if the drained queue returned nothing.
+    pub(super) empty_since: Option<Instant>,
+    /// The end of a pause that the endpoint requested, or that a lost lease requires.
+    pub(super) resume_at: Option<Instant>,
+    /// The time that the last messages took to arrive.
+    pub(super) transfer_time: Duration,
+    /// The receives in flight whose lease may expire. Another receive would count their messages again.
+    pub(super) overdue: usize,
 }
 
 pub(super) struct Window {

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Resource;
 use super::client::Traffic;
-use super::link::LATENCY_MAX;
+use super::link::{LATENCY_MAX, QueueState};
 use crate::delivery::DeliveryError;
 
 /// A receive cannot be cancelled, so a longer poll would delay updates and shutdown.
@@ -86,21 +86,6 @@ struct ReceiptEntry<'a> {
     receipt_handle: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     visibility_timeout: Option<u64>,
-}
-
-/// What the last receives from a queue have shown.
-#[derive(Default)]
-pub(crate) struct QueueState {
-    /// Whether the last receive returned fewer messages than it asked for.
-    is_drained: bool,
-    /// When the last receive began, if the drained queue returned nothing.
-    empty_since: Option<Instant>,
-    /// The end of a pause that the endpoint requested, or that a lost lease requires.
-    resume_at: Option<Instant>,
-    /// The time that the last messages took to arrive.
-    transfer_time: Duration,
-    /// The receives in flight whose lease may expire. Another receive would count their messages again.
-    overdue: usize,
 }
 
 /// Counts a receive as overdue until it is dropped.

@@ -184,11 +184,13 @@ def saturate_streams(_, pairs):
 
 
 def fill_quota(cluster, pairs):
-    """New data is rejected, while the records that wait must still be delivered."""
+    """New data is rejected, while the records that wait must still be delivered, within the overdraft."""
     filler, tenant = Queue(pairs[0].source.site), Tenant(cluster.nodes[0], ACCOUNT)
     for _ in range(12):
         filler.send("x" * 250_000)
-    tenant.limit(stored_bytes=1000)
+    tenant.limit(stored_bytes=10**9)
+    eventually(lambda: tenant.stored() >= 3_000_000)
+    tenant.limit(stored_bytes=tenant.stored() - 20_000)
     eventually(lambda: throttled(filler.produce))
     # The notifications of alarms and stacks are not subject to the quota.
     sources = [pair.source for pair in pairs if not isinstance(pair.source, (Alarm, Stack))]

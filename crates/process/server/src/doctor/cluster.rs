@@ -277,7 +277,7 @@ mod tests {
         };
         assert_eq!(at(59_000).0, Severity::Note);
         let (_, text) = at(61_000);
-        let expected = "routes of account 000000000002 have waited up to 61 s for memory on b:";
+        let expected = "routes of account 000000000002 have waited up to 61 s for memory on b,";
         assert!(text.starts_with(expected), "{text}");
     }
 

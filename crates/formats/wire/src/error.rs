@@ -40,6 +40,8 @@ pub struct AwsError {
     pub fault: Fault,
     /// For people. Empty where AWS sends none.
     pub message: Cow<'static, str>,
+    /// Whether an account's quota caused it. Such an error has the same code as other throttling.
+    pub is_account_quota: bool,
     /// What the Query protocol says instead, where AWS words it otherwise there.
     pub query_message: Option<&'static str>,
 }
@@ -61,6 +63,7 @@ impl AwsError {
             status,
             fault: Fault::Sender,
             message,
+            is_account_quota: false,
             query_message: None,
         }
     }
@@ -262,6 +265,7 @@ impl AwsError {
             status: 503,
             fault: Fault::Receiver,
             message: "The request has failed due to a temporary failure of the server.".into(),
+            is_account_quota: false,
             query_message: None,
         }
     }
@@ -274,6 +278,7 @@ impl AwsError {
             status: 500,
             fault: Fault::Receiver,
             message: "The request processing has failed because of an unknown error, exception or failure.".into(),
+            is_account_quota: false,
             query_message: None,
         }
     }

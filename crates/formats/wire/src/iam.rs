@@ -68,6 +68,7 @@ impl IamErrorKind {
             status,
             fault: Fault::Sender,
             message: message.into(),
+            is_account_quota: false,
             query_message: None,
         }
     }

@@ -10,7 +10,6 @@ use std::time::Instant;
 use bytes::Bytes;
 use http::request::Parts;
 use hyper::body::Incoming;
-use levada_host::quotas::QuotaExceeded;
 use levada_host::web::body::{self, BodyError};
 use levada_host::web::is_read_only;
 use levada_host::web::memory::{Full, Room, Share};
@@ -422,7 +421,7 @@ fn outcome_of(error: &AwsError) -> Outcome {
         {
             Outcome::Throttled
         }
-        Fault::Sender if QuotaExceeded::is_cause_of(error) => Outcome::Throttled,
+        Fault::Sender if error.is_account_quota => Outcome::Throttled,
         Fault::Sender => Outcome::Refused,
     }
 }

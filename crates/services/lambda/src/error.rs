@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use levada_broker::DocumentError;
 use levada_host::Failure;
-use levada_host::quotas::QuotaExceeded;
 use levada_wire::{AwsError, Encoded, Fault, Protocol};
 
 use crate::format::to_json;
@@ -102,7 +101,7 @@ pub(crate) fn encode(error: &AwsError) -> Encoded {
     if name == "TooManyRequestsException" {
         body.insert(
             "Reason",
-            Some(if QuotaExceeded::is_cause_of(error) {
+            Some(if error.is_account_quota {
                 "CallerRateLimitExceeded"
             } else {
                 "ReservedFunctionConcurrentInvocationLimitExceeded"

@@ -205,6 +205,7 @@ impl From<DynamoDbError> for AwsError {
             status: 400,
             fault: Fault::Sender,
             message: e.message,
+            is_account_quota: false,
             query_message: None,
         }
     }

@@ -174,6 +174,7 @@ impl From<KinesisError> for AwsError {
             status: e.kind.status(),
             fault,
             message: e.message,
+            is_account_quota: false,
             query_message: None,
         }
     }

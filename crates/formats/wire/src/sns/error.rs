@@ -261,6 +261,7 @@ impl From<SnsError> for AwsError {
             status: e.kind.status(),
             fault,
             message: e.message,
+            is_account_quota: false,
             query_message: None,
         }
     }

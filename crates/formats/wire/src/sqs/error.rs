@@ -269,6 +269,7 @@ impl From<SqsError> for AwsError {
             status: e.kind.status(),
             fault: Fault::Sender,
             message: e.message,
+            is_account_quota: false,
             query_message: (e.kind == SqsErrorKind::QueueDoesNotExist)
                 .then_some("The specified queue does not exist for this wsdl version."),
         }

@@ -7,7 +7,6 @@ use levada_outbound::{Report, Verdict};
 use levada_wire::AwsError;
 
 use crate::failure::Failure;
-use crate::quotas::QuotaExceeded;
 use crate::random;
 
 /// On success the target has stored the record. The value is the message ID that a queue or topic assigned, or
@@ -66,6 +65,7 @@ impl ErrorKind {
         };
         let cause = AwsError {
             message: message.clone().into(),
+            is_account_quota: self == Self::QuotaExceeded,
             ..cause
         };
         DeliveryError {
@@ -78,7 +78,7 @@ impl ErrorKind {
     }
 
     fn of(error: &AwsError) -> Self {
-        if QuotaExceeded::is_cause_of(error) {
+        if error.is_account_quota {
             return Self::QuotaExceeded;
         }
         Self::of_response(error.status, error.query_code).unwrap_or(Self::Failed)

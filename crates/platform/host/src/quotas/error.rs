@@ -8,8 +8,6 @@ use levada_broker::RouteError;
 use levada_types::AccountId;
 use levada_wire::AwsError;
 
-const MESSAGE_PREFIX: &str = "Rate exceeded: account ";
-
 /// A request was rejected because of a quota. The message omits the limit, because the caller may be another account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaExceeded {
@@ -25,7 +23,7 @@ impl fmt::Display for QuotaExceeded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{MESSAGE_PREFIX}{} has reached its {} quota. ",
+            "Rate exceeded: account {} has reached its {} quota. ",
             self.account,
             self.quota.name()
         )?;
@@ -67,18 +65,14 @@ impl QuotaExceeded {
             ("kinesisvideo", _) => plain("ClientLimitExceededException", 503),
             ("tagging", _) => plain("ThrottledException", 400),
             _ => {
-                return AwsError {
-                    message: self.to_string().into(),
-                    ..AwsError::throttling()
-                };
+                let error = AwsError::throttling();
+                (error.json_type, error.query_code, error.status)
             }
         };
-        AwsError::sender(json_type, query_code, status, self.to_string().into())
-    }
-
-    /// Whether [`Self::error`] created this error.
-    pub fn is_cause_of(error: &AwsError) -> bool {
-        error.message.starts_with(MESSAGE_PREFIX)
+        AwsError {
+            is_account_quota: true,
+            ..AwsError::sender(json_type, query_code, status, self.to_string().into())
+        }
     }
 }
 

@@ -35,8 +35,8 @@ mod wanted;
 
 pub use blobs::{RETIRED_PREFIX, retired_key};
 pub use catalog::{
-    CHANGE_FEED_REGION, Catalog, Growth, IAM_KIND_PREFIX, MetadataUsage, Subscription,
-    SubscriptionCounts, Value,
+    CHANGE_FEED_REGION, Catalog, Growth, IAM_KIND_PREFIX, LOG_GROUP_REGION_SUFFIX, MetadataUsage,
+    Subscription, SubscriptionCounts, Value, log_subscriptions_max,
 };
 pub use compatibility::{NotKnown, read_proposal};
 pub use config::{

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_broker::{Broker, Document, RouteError, Stream, decode_row};
+use levada_engine::LOG_GROUP_REGION_SUFFIX as REGION_SUFFIX;
 use levada_engine::proto::{ShardRow, StreamRow, StreamStatus};
 use levada_host::Host;
 use levada_host::ports::Metric;
@@ -17,8 +18,6 @@ use serde::{Deserialize, Serialize};
 use crate::limits::DAY_MS;
 use crate::shapes::{Distribution, LogGroupClass, MetricTransformation};
 
-/// Turns a region into the pseudo-region of its groups' streams.
-const REGION_SUFFIX: &str = "-logs";
 /// The retention of a group whose events never expire.
 const UNLIMITED_DAYS: u32 = 100 * 365;
 /// One shard for events, and one for the index.
@@ -205,11 +204,6 @@ impl Group {
         }
         groups.truncate(limit);
         Ok(groups)
-    }
-
-    /// Whether a stream can be a group with a subscription filter. It does not decode the settings.
-    pub(crate) fn may_have_filters(row: &StreamRow) -> bool {
-        row.region.ends_with(REGION_SUFFIX) && row.policy.contains("\"destination\"")
     }
 
     /// The groups of all accounts whose rows `is_selected` accepts.

@@ -21,6 +21,8 @@ const TOPIC_PART_BYTES: u64 = 768;
 const WORKER_BYTES: u64 = 24 * 1_024;
 /// The kinds of values that have a worker.
 const ROUTE_KINDS: [&str; 4] = ["firehose", "function", "function-mapping", "pipes/pipe"];
+/// Turns a region into the pseudo-region of its log groups' streams.
+pub const LOG_GROUP_REGION_SUFFIX: &str = "-logs";
 const ACCOUNT_DIGITS: usize = 12;
 /// The kinds of values that belong to no account: the cluster's settings, and small index rows whose number other limits bound.
 pub(super) const CLUSTER_KINDS: [&str; 8] = [
@@ -90,7 +92,8 @@ impl Footprint {
         let content = of_text(&row.policy)
             + of_text(&row.encryption_key)
             + of_entries(&row.tags)
-            + consumers.chain(queues).sum::<u64>();
+            + consumers.chain(queues).sum::<u64>()
+            + log_subscriptions_max(row) as u64 * WORKER_BYTES;
         // Requested shards count at once, because a resharding cannot be rejected halfway.
         let shards = row.shards.len() + row.shards_wanted as usize;
         Self::new(
@@ -149,6 +152,15 @@ impl Footprint {
             0,
             of_text(value) + u64::from(ROUTE_KINDS.contains(&kind)) * WORKER_BYTES,
         )
+    }
+}
+
+/// An upper bound of the subscription filters in a log group's settings, found without decoding them. 0 for other streams.
+pub fn log_subscriptions_max(row: &StreamRow) -> usize {
+    if row.region.ends_with(LOG_GROUP_REGION_SUFFIX) {
+        row.policy.matches("\"destination\":").count()
+    } else {
+        0
     }
 }
 

@@ -37,6 +37,7 @@ use crate::proto;
 pub(crate) use attributes::is_fifo;
 pub use attributes::{RedrivePolicy, attribute, default_of, redrive_policy};
 pub use change_feeds::CHANGE_FEED_REGION;
+pub use footprint::{LOG_GROUP_REGION_SUFFIX, log_subscriptions_max};
 pub use placement::PARTITIONS_MAX;
 pub use topics::{SUBSCRIPTIONS_DROPPED_MAX, Subscription, SubscriptionCounts};
 pub use usage::{Growth, MetadataUsage};

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_broker::{Broker, Changes, RouteError, RowKey};
+use levada_engine::log_subscriptions_max;
 use levada_host::Host;
 use levada_types::PartitionId;
 use levada_worker::{RouteWatch, Routes, RowReader, reconcile};
@@ -63,7 +64,7 @@ impl Routes for Subscriptions {
     fn keys(&self, changes: &Changes) -> Vec<Self::Key> {
         let (broker, mut keys) = (self.0.broker(), Vec::new());
         if broker.leads_part(PartitionId::CATALOG) {
-            for id in broker.changed_streams(changes, &Group::may_have_filters) {
+            for id in broker.changed_streams(changes, &|row| log_subscriptions_max(row) > 0) {
                 // An unreadable group has been logged.
                 let groups = self.group(id).into_iter().flatten();
                 let filters = groups.flat_map(|group| group.settings.filters);

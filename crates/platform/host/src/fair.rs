@@ -1,4 +1,4 @@
-//! A semaphore that accounts share fairly.
+//! Slots for short, costly jobs, which accounts share fairly.
 //!
 //! An account can hold half of the permits, and only that many of its tasks compete for them. Another account therefore never
 //! waits behind its backlog.
@@ -18,7 +18,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Limits concurrent work on a node, in total and for each account.
 #[derive(Debug)]
-pub struct FairSemaphore {
+pub struct JobSlots {
     total: Arc<Semaphore>,
     permits_per_account: usize,
     accounts: Mutex<BTreeMap<AccountId, Weak<Semaphore>>>,
@@ -26,11 +26,11 @@ pub struct FairSemaphore {
 
 /// Released when it is dropped.
 #[derive(Debug)]
-pub struct FairPermit {
+pub struct JobSlot {
     _permits: [Option<OwnedSemaphorePermit>; 2],
 }
 
-impl FairSemaphore {
+impl JobSlots {
     /// Creates a semaphore with this many permits.
     pub fn new(permits: usize) -> Self {
         Self {
@@ -42,11 +42,11 @@ impl FairSemaphore {
 
     /// Waits for a permit without a time limit, for workers.
     #[boxed]
-    pub async fn acquire(&self, account: AccountId) -> FairPermit {
+    pub async fn acquire(&self, account: AccountId) -> JobSlot {
         // The semaphores are never closed.
         let own = self.share(account).acquire_owned().await.ok();
         let shared = Arc::clone(&self.total).acquire_owned().await.ok();
-        FairPermit {
+        JobSlot {
             _permits: [shared, own],
         }
     }
@@ -56,7 +56,7 @@ impl FairSemaphore {
     /// # Errors
     /// The account has too many requests in progress.
     #[boxed]
-    pub async fn admit(&self, account: AccountId) -> Result<FairPermit, RouteError> {
+    pub async fn admit(&self, account: AccountId) -> Result<JobSlot, RouteError> {
         if Arc::strong_count(&self.share(account)) > TASKS_MAX {
             return Err(RouteError::Overloaded);
         }
@@ -91,7 +91,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_new_account_overtakes_the_backlog_of_another() {
-        let semaphore = FairSemaphore::new(2);
+        let semaphore = JobSlots::new(2);
         let first = semaphore.acquire(account(1)).await;
         let mut backlog = semaphore.acquire(account(1));
         assert!((&mut backlog).now_or_never().is_none());
@@ -105,7 +105,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_requests_are_limited_in_time_and_number() {
-        let semaphore = FairSemaphore::new(2);
+        let semaphore = JobSlots::new(2);
         let _held = semaphore.acquire(account(1)).await;
         assert!(semaphore.admit(account(1)).await.is_err());
         let mut waiting: Vec<_> = (1..TASKS_MAX)

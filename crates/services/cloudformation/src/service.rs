@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::future::BoxFuture;
-use levada_host::fair::FairSemaphore;
+use levada_host::fair::JobSlots;
 use levada_host::prometheus::Page;
 use levada_host::stacks::Provider;
 use levada_host::tags::Taggable;
@@ -54,7 +54,7 @@ impl CloudFormation {
         Self(Arc::new(State {
             registry: Registry::new(providers),
             operation_started: tokio::sync::Notify::new(),
-            template_permits: FairSemaphore::new(crate::limits::TEMPLATE_REQUESTS_MAX),
+            template_permits: JobSlots::new(crate::limits::TEMPLATE_REQUESTS_MAX),
             metrics: Metrics::default(),
         }))
     }

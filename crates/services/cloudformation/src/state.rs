@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicU64;
 
-use levada_host::fair::FairSemaphore;
+use levada_host::fair::JobSlots;
 use tokio::sync::Notify;
 
 use crate::registry::Registry;
@@ -12,7 +12,7 @@ pub(crate) struct State {
     /// Wakes the supervisor when a request has started an operation.
     pub(crate) operation_started: Notify,
     /// Limits the requests that hold a parsed template.
-    pub(crate) template_permits: FairSemaphore,
+    pub(crate) template_permits: JobSlots,
     pub(crate) metrics: Metrics,
 }
 

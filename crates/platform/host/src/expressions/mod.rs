@@ -27,7 +27,7 @@ use tokio::task::yield_now;
 pub use self::json_path::JsonPath;
 pub use self::regex::{Regex, RegexError};
 pub use self::schedule::Schedule;
-use crate::fair::FairSemaphore;
+use crate::fair::JobSlots;
 
 /// Concurrent jobs on a node. One job can need about 100 MiB.
 const SLOTS: usize = 4;
@@ -40,11 +40,11 @@ const SLICE_WORK_MAX: u64 = 50_000_000;
 
 /// The evaluator of a node. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Expressions(Arc<FairSemaphore>);
+pub struct Expressions(Arc<JobSlots>);
 
 impl Expressions {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(FairSemaphore::new(SLOTS)))
+        Self(Arc::new(JobSlots::new(SLOTS)))
     }
 
     /// Runs a job whose work is bounded in another way than by a [`Budget`].

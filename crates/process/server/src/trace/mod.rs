@@ -14,7 +14,7 @@ mod tree;
 
 use futures::future::BoxFuture;
 use levada_host::admin::{AdminCall, AdminOperation, AdminResult, ViewError};
-use levada_host::fair::FairSemaphore;
+use levada_host::fair::JobSlots;
 use levada_host::{ConditionKey, Context, Failure, Pending, Service};
 use levada_wire::{Api, ApiRequest, AwsError};
 use serde::Deserialize;
@@ -43,13 +43,13 @@ struct Request {
 }
 
 pub(crate) struct TraceAdmin {
-    lookups: FairSemaphore,
+    lookups: JobSlots,
 }
 
 impl TraceAdmin {
     pub(crate) fn new() -> Self {
         Self {
-            lookups: FairSemaphore::new(LOOKUPS_MAX),
+            lookups: JobSlots::new(LOOKUPS_MAX),
         }
     }
 }

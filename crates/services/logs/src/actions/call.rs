@@ -6,7 +6,7 @@ use levada_broker::{Broker, RouteError};
 use levada_host::auth::access::{AccessRequest, denial};
 use levada_host::auth::resource::Arn;
 use levada_host::encryption::{KeyOperation, KeyUse};
-use levada_host::fair::{FairPermit, FairSemaphore};
+use levada_host::fair::{JobSlot, JobSlots};
 use levada_host::limits::CHANGE_ATTEMPTS_MAX;
 use levada_host::tags::Tags;
 use levada_host::{Caller, Failure, Host, pagination};
@@ -181,8 +181,8 @@ impl<'a> Call<'a> {
 }
 
 /// Waits until another search may run.
-pub(super) async fn reserve_search(caller: &Caller) -> Result<FairPermit, RouteError> {
-    static SEARCHES: LazyLock<FairSemaphore> = LazyLock::new(|| FairSemaphore::new(SEARCHES_MAX));
+pub(super) async fn reserve_search(caller: &Caller) -> Result<JobSlot, RouteError> {
+    static SEARCHES: LazyLock<JobSlots> = LazyLock::new(|| JobSlots::new(SEARCHES_MAX));
     SEARCHES.admit(caller.account).await
 }
 

@@ -15,11 +15,11 @@ use serde::Serialize;
 
 use crate::auth::resource::Arn;
 use crate::clock;
-use crate::delivery::{Sender, lineage};
+use crate::delivery::{LoopGuard, Sender, lineage};
 
 /// Delivers changes to Kinesis destinations.
 pub const SENDER: Sender = Sender {
-    can_loop: true,
+    loop_guard: LoopGuard::Rates,
     ..Sender::with_role("dynamodb")
 };
 

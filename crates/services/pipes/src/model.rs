@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use levada_broker::Document;
 use levada_host::Host;
 use levada_host::auth::resource::Arn;
-use levada_host::delivery::{DeliveryError, ErrorKind, Route, Sender, Source};
+use levada_host::delivery::{DeliveryError, ErrorKind, LoopGuard, Route, Sender, Source};
 use levada_host::tags::Tags;
 use levada_types::{AccountId, Region};
 use levada_worker::{Position, Start};
@@ -17,8 +17,7 @@ pub(crate) const SERVICE: &str = "pipes";
 const SENDER: Sender = Sender {
     needs_source_condition: true,
     can_forward: true,
-    can_loop: true,
-    counts_hops: true,
+    loop_guard: LoopGuard::RatesAndHops,
     may_overdraw: false,
     ..Sender::with_principal(SERVICE, "pipes.amazonaws.com")
 };

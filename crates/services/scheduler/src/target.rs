@@ -1,6 +1,6 @@
 //! Turns a schedule's target into the records of one invocation.
 
-use levada_host::delivery::{Parameters, Record, Route, Sender, TargetKind as Kind};
+use levada_host::delivery::{LoopGuard, Parameters, Record, Route, Sender, TargetKind as Kind};
 use levada_host::{Host, clock};
 use levada_types::{AccountId, Region};
 use levada_wire::message::Uuid;
@@ -14,8 +14,7 @@ use crate::universal::{self, bus_event};
 
 const SENDER: Sender = Sender {
     needs_source_condition: true,
-    can_loop: true,
-    counts_hops: true,
+    loop_guard: LoopGuard::RatesAndHops,
     ..Sender::with_principal(SERVICE, "scheduler.amazonaws.com")
 };
 

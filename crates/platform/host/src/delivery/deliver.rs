@@ -9,7 +9,7 @@ use super::authorization::invalid_target;
 use super::error::{DeliveryError, DeliveryResult, ErrorKind};
 use super::loops;
 use super::record::Record;
-use super::route::{AuthorizationCache, Route, TargetInfo};
+use super::route::{AuthorizationCache, LoopGuard, Route, TargetInfo};
 use super::target::{Target, Write};
 use crate::auth::caller::Caller;
 use crate::auth::resource::Resource;
@@ -25,7 +25,7 @@ impl Host {
     /// The target has not confirmed the record.
     #[boxed]
     pub async fn deliver(&self, route: &Route<'_>, record: Record) -> DeliveryResult {
-        if route.sender.can_loop {
+        if route.sender.loop_guard != LoopGuard::None {
             // There is a result for each record.
             return self.deliver_batch(route, vec![record]).await.remove(0);
         }
@@ -71,7 +71,7 @@ impl Host {
         route: &Route<'_>,
         records: Vec<Record>,
     ) -> Vec<DeliveryResult> {
-        if !route.sender.can_loop {
+        if route.sender.loop_guard == LoopGuard::None {
             return self.deliver_all(route, records).await;
         }
         let (mut admitted, mut results) = (Vec::new(), Vec::new());

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::error::{DeliveryError, ErrorKind};
 use super::lineage::{self, HOPS_MAX};
 use super::record::Record;
-use super::route::Route;
+use super::route::{LoopGuard, Route};
 use super::status::Status;
 use crate::quotas::{Quotas, RouteTraffic};
 
@@ -26,7 +26,7 @@ pub(super) fn count_hop(
     record: &mut Record,
     now_ms: u64,
 ) -> Result<(), DeliveryError> {
-    if !route.sender.counts_hops {
+    if route.sender.loop_guard != LoopGuard::RatesAndHops {
         return Ok(());
     }
     let name = format!("{} {}", route.source, route.target);

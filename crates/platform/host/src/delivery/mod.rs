@@ -24,7 +24,9 @@ pub use kind::{Owner, RouteKind};
 pub use loops::RECURSION;
 pub use memory::{Buffer, MemoryBudget, MemoryUsage, Permit, RouteMemory};
 pub use record::{BusEvent, HttpParameters, Parameters, Record};
-pub use route::{AuthorizationCache, Grant, Grantee, Route, Sender, TargetInfo, unqualified};
+pub use route::{
+    AuthorizationCache, Grant, Grantee, LoopGuard, Route, Sender, TargetInfo, unqualified,
+};
 pub use source::Source;
 pub use status::{INVOCATION, RouteFailure, Status};
 pub use target::{Target, TargetKind, Write};

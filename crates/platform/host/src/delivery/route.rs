@@ -25,12 +25,21 @@ pub struct Sender {
     pub accepts_owner_grant: bool,
     /// Whether it can use the resources of remote endpoints.
     pub can_forward: bool,
-    /// Whether its records can circulate without a client's request. The rate quotas then apply to its deliveries.
-    pub can_loop: bool,
-    /// Whether it also counts hops in the trace header, which the target's consumers can see.
-    pub counts_hops: bool,
+    /// What limits its records if they circulate without a client's request.
+    pub loop_guard: LoopGuard,
     /// Whether it delivers to a full account, up to the overdraft limit, so that acknowledged records do not expire.
     pub may_overdraw: bool,
+}
+
+/// How a sender's deliveries are limited, in case they form a loop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoopGuard {
+    /// Every loop also passes through another sender or a request, which limits it.
+    None,
+    /// The account's rate quotas apply.
+    Rates,
+    /// Hops are also counted in the trace header, which the target's consumers can see.
+    RatesAndHops,
 }
 
 impl Sender {
@@ -53,8 +62,7 @@ impl Sender {
             needs_source_condition: false,
             accepts_owner_grant: false,
             can_forward: false,
-            can_loop: false,
-            counts_hops: false,
+            loop_guard: LoopGuard::None,
             may_overdraw: true,
         }
     }

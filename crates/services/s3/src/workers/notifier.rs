@@ -10,7 +10,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use levada_engine::proto::{Blob, BlobWrite, ListBlobs};
 use levada_host::Host;
-use levada_host::delivery::{Buffer, BusEvent, Credit, DeliveryResult, Record, RouteKind};
+use levada_host::delivery::{
+    Buffer, BusEvent, Credit, DeliveryResult, LoopGuard, Record, RouteKind,
+};
 use levada_worker::{ConfigSource, Failures, RetryPolicy, Settled, Supervisor, Worker};
 use tokio::time::MissedTickBehavior;
 
@@ -240,7 +242,7 @@ impl Notifier<'_> {
         };
         let mut route = route(self.host, bucket.owner(), &bucket_arn, destination);
         // A delivery stream can write the notification back to the bucket.
-        route.sender.can_loop = true;
+        route.sender.loop_guard = LoopGuard::Rates;
         self.host
             .deliver(
                 &route,

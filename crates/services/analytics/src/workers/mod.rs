@@ -2,84 +2,81 @@
 
 mod step;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::Duration;
 
-use levada_broker::Document as _;
+use levada_broker::{Changes, Document as _, RouteError};
 use levada_host::Host;
-use levada_types::boxed;
-use tokio::task::{AbortHandle, JoinSet};
+use levada_types::{PartitionId, boxed};
+use levada_worker::{ConfigSource as _, RouteWatch, Routes, RowReader, reconcile};
 
 use crate::engine::Engine;
 use crate::model::{Application, ApplicationKey};
 
-/// Limits the scan rate while the catalog changes constantly.
-const SCAN_PAUSE: Duration = Duration::from_millis(100);
-const SCAN_INTERVAL: Duration = Duration::from_secs(60);
-
 /// Runs on every node, and is idle unless the node leads the catalog.
 #[boxed]
 pub(crate) async fn supervise(host: Arc<Host>, engine: Arc<Engine>) -> Infallible {
-    let broker = host.broker();
-    let mut rounds = broker.catalog_rounds();
-    let mut workers = JoinSet::new();
-    let mut tasks: BTreeMap<String, AbortHandle> = BTreeMap::new();
-    loop {
-        if rounds.begin() {
-            tasks.retain(|_, worker| !worker.is_finished());
-            for (name, row) in broker.documents::<Application>("") {
-                let Some(key) = ApplicationKey::read(&name).filter(|_| row.is_active()) else {
-                    continue;
-                };
-                tasks
-                    .entry(name)
-                    .or_insert_with(|| workers.spawn(reconcile(host.clone(), engine.clone(), key)));
+    reconcile(&host.broker().clone(), Applications { host, engine }).await
+}
+
+struct Applications {
+    host: Arc<Host>,
+    engine: Arc<Engine>,
+}
+
+impl Routes for Applications {
+    type Key = String;
+    /// The version of the row.
+    type Config = u64;
+    const NAME: &'static str = "flink-application";
+
+    fn keys(&self, changes: &Changes) -> Vec<String> {
+        self.host
+            .broker()
+            .changed_values(changes, Application::KIND)
+    }
+
+    fn load(&self, name: &String, rows: &mut RowReader<'_>) -> Result<Option<u64>, RouteError> {
+        if !rows.leads(PartitionId::CATALOG) {
+            return Ok(None);
+        }
+        let stored = rows.value::<Application>(Application::KIND, name)?;
+        Ok(stored.and_then(|(row, version)| row.is_active().then_some(version)))
+    }
+
+    async fn run(&self, name: String, _: u64, versions: RouteWatch<u64>) {
+        let broker = self.host.broker();
+        // A step continues after it has made its application idle, so only another leader cancels it.
+        let deposed = async {
+            versions.cancel_on_stop(std::future::pending()).await;
+            if broker.leads_part(PartitionId::CATALOG) {
+                std::future::pending().await
             }
-        } else {
-            workers.abort_all();
-            tasks.clear();
-        }
+        };
         tokio::select! {
-            () = rounds.next(SCAN_INTERVAL) => {}
-            // The application may have become active again as its task ended.
-            Some(_) = workers.join_next() => {}
+            biased;
+            () = deposed => {}
+            () = self.drive(&name, &versions) => {}
         }
-        tokio::time::sleep(SCAN_PAUSE).await;
     }
 }
 
-/// Drives an application to its desired state. Returns once it is idle or deleted.
-async fn reconcile(host: Arc<Host>, engine: Arc<Engine>, key: ApplicationKey) {
-    let broker = host.broker();
-    let name = key.to_string();
-    let version = || {
-        broker
-            .value(Application::KIND, &name)
-            .map(|(_, version)| version)
-    };
-    loop {
-        let seen = version();
-        let Some(row) = Application::find(broker, &key).filter(Application::is_active) else {
-            return;
-        };
-        let step = step::Step {
-            host: &host,
-            broker,
-            engine: &engine,
-            key: &key,
-            row: &row,
-        };
-        let pause = step.execute().await;
-        // A change of the row ends the pause early.
-        let changed = async {
-            let mut generation = broker.catalog_generation();
-            while version() == seen {
-                broker.catalog_changed(generation).await;
-                generation = broker.catalog_generation();
-            }
-        };
-        let _ = tokio::time::timeout(pause, changed).await;
+impl Applications {
+    /// Drives an application to its desired state. Returns once it is idle or deleted.
+    async fn drive(&self, name: &str, versions: &RouteWatch<u64>) {
+        let broker = self.host.broker();
+        while let Some(version) = versions.current()
+            && let Some(key) = ApplicationKey::read(name)
+            && let Some(row) = Application::find(broker, &key).filter(Application::is_active)
+        {
+            let step = step::Step {
+                host: &self.host,
+                broker,
+                engine: &self.engine,
+                key: &key,
+                row: &row,
+            };
+            versions.pause(&version, step.execute().await).await;
+        }
     }
 }

@@ -1,4 +1,7 @@
-//! The size of a batch.
+//! The size of a batch, and the memory of a route.
+
+/// The memory of one route, so that a slow one leaves half of its account's share to the others.
+pub(crate) const ROUTE_BYTES_MAX: usize = 128 << 20;
 
 /// The maximum size of a batch. A record that exceeds it forms a batch of its own, so that it cannot block its source.
 #[derive(Clone, Copy, Debug)]

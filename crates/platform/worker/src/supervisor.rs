@@ -113,3 +113,11 @@ impl<K: Ord + Clone, H> Supervisor<K, H> {
 pub fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
     sender.send_if_modified(|current| std::mem::replace(current, value) != *current);
 }
+
+/// Passes the panic of a worker's task to its supervisor, which restarts the worker. `None` if the runtime is shutting down.
+pub(crate) fn resume_panic<T>(result: Result<T, tokio::task::JoinError>) -> Option<T> {
+    match result {
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        result => result.ok(),
+    }
+}

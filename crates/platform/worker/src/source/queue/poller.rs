@@ -7,7 +7,7 @@ use futures::future::join;
 use levada_host::Host;
 use levada_host::delivery::{DeliveryError, Permit};
 use tokio::sync::mpsc;
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::batch::Shared;
@@ -16,12 +16,11 @@ use super::lease::Lease;
 use super::limiter::{BatchStats, Limiter};
 use super::receiver::Receiver;
 use super::{QueueHandler, QueueSettings, QueueSource};
-use crate::limits::BatchLimit;
+use crate::limits::{BatchLimit, ROUTE_BYTES_MAX};
 use crate::retry::RetryPolicy;
+use crate::supervisor::resume_panic;
 use crate::worker::{ConfigSource, Worker, run};
 
-/// The memory in flight at which a worker stops receiving: half of what its account can get.
-const IN_FLIGHT_BYTES_MAX: usize = 128 << 20;
 /// Bytes of messages that are received before the first of them is handled.
 const RECEIVED_BYTES_MAX: usize = 32 << 20;
 /// The pause after a batch was released without an attempt. It leaves the memory to routes that can make progress.
@@ -84,7 +83,7 @@ impl<H: QueueHandler, S: ConfigSource<Config = H::Config> + Send + 'static> Poll
                 .limiter
                 .capacity(&settings.concurrency, self.tasks.len())
                 == 0
-                || self.bytes >= IN_FLIGHT_BYTES_MAX;
+                || self.bytes >= ROUTE_BYTES_MAX;
             let until = self.backoff.as_ref().map(|backoff| backoff.until);
             let finished = match until.filter(|until| Instant::now() < *until) {
                 _ if is_full => self.tasks.join_next().await,
@@ -95,12 +94,10 @@ impl<H: QueueHandler, S: ConfigSource<Config = H::Config> + Send + 'static> Poll
                 },
                 None => self.tasks.try_join_next(),
             };
-            match finished.map(|result| result.map_err(JoinError::try_into_panic)) {
-                Some(Ok(stats)) => self.observe(config, &settings, stats),
-                // The supervisor reports the panic and restarts the worker.
-                Some(Err(Ok(panic))) => std::panic::resume_unwind(panic),
-                Some(Err(Err(_))) | None => return,
-            }
+            let Some(stats) = finished.and_then(resume_panic) else {
+                return;
+            };
+            self.observe(config, &settings, stats);
         }
     }
 

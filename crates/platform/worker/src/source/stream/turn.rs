@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_broker::{DropReason, RouteError, ShardEnd, Stream};
+use levada_broker::{DropReason, RouteError, ShardEnd, ShardRead, Stream};
 use levada_engine::proto::ShardRow;
 use levada_host::Host;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use levada_host::delivery::Buffer;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 use super::checkpoint::{Checkpoint, Progress as _};
@@ -14,10 +15,9 @@ use super::cursor::{EXPANSION, ShardSource, memory_needed};
 use super::handler::{ShardBatch, ShardHandler, Stop, StreamReader};
 use super::schedule::Wait;
 use crate::commit::Settled;
+use crate::limits::{BatchLimit, ROUTE_BYTES_MAX};
 use crate::worker::ConfigSource;
 
-/// The memory of one route, so that a slow one leaves half of its account's share to the others.
-pub(super) const ROUTE_BYTES_MAX: u32 = 128 << 20;
 /// The pause after an error, and between checks of a denied source.
 pub(super) const ERROR_DELAY: Duration = Duration::from_secs(1);
 /// The pause when the local replica lacks records that are known to exist.
@@ -90,35 +90,17 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         }
 
         let (full, window_length) = self.handler.batching(config);
-        let mut limit = full;
-        limit.records = full
-            .records
-            .min(unread.max(1).try_into().unwrap_or(usize::MAX));
         let shards = turn.stream.open_shards().len().max(1);
-        limit.bytes = full
-            .bytes
-            .min(ROUTE_BYTES_MAX as usize / EXPANSION / shards);
-        let needed = memory_needed(&turn.stream, limit).min(ROUTE_BYTES_MAX as usize);
-        let mut source = ShardSource::new(broker, shard, from);
-        let read = async {
-            let share = self.memory.acquire_many(needed as u32).await.ok();
-            let memory = self
-                .host
-                .memory
-                .input
-                .acquire(self.reader.owner, needed)
-                .await;
-            turn.admission = None;
-            (share, source.read(memory, limit).await)
+        let limit = BatchLimit {
+            records: unread.max(1).min(full.records as u64) as usize,
+            bytes: full.bytes.min(ROUTE_BYTES_MAX / EXPANSION / shards),
         };
-        let (mut share, read) = tokio::select! {
+        let mut source = ShardSource::new(broker, shard, from);
+        let (_share, mut read) = tokio::select! {
             biased;
-            read = read => read,
+            read = self.read(&turn.stream, &mut source, limit, turn.admission.take()) => read?,
             () = self.configs.changed(config) => return Ok(Some(Wait::delay(Duration::ZERO))),
         };
-        let mut read = read?;
-        let unused = needed.saturating_sub(read.permit().bytes());
-        drop(share.as_mut().and_then(|share| share.split(unused)));
 
         // The notification of an update can arrive later than a record that was written after it.
         let _delivery = broker.shutdown().track_delivery();
@@ -161,11 +143,46 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
             *batch_end = read.next;
         }
 
+        let wait = self
+            .process(config, (&turn.stream, shard), checkpoint, &mut read)
+            .await?;
+        window.take_if(|(_, batch_end)| checkpoint.progress.next() >= *batch_end);
+        Ok(wait)
+    }
+
+    /// Acquires memory from the route's share and from the node's budget, and reads a batch into it.
+    async fn read(
+        &self,
+        stream: &Stream,
+        source: &mut ShardSource<'_>,
+        limit: BatchLimit,
+        admission: Option<OwnedSemaphorePermit>,
+    ) -> Result<(Option<SemaphorePermit<'_>>, Buffer<ShardRead>), RouteError> {
+        let needed = memory_needed(stream, limit).min(ROUTE_BYTES_MAX);
+        let mut share = self.memory.acquire_many(needed as u32).await.ok();
+        let input = &self.host.memory.input;
+        let memory = input.acquire(self.reader.owner, needed).await;
+        drop(admission);
+        let read = source.read(memory, limit).await?;
+        let unused = needed.saturating_sub(read.permit().bytes());
+        drop(share.as_mut().and_then(|share| share.split(unused)));
+        Ok((share, read))
+    }
+
+    /// Passes a batch to the handler, and stores its progress. The result is that of the turn.
+    async fn process(
+        &self,
+        config: &S::Config,
+        (stream, shard): (&Arc<Stream>, &ShardRow),
+        checkpoint: &mut Checkpoint<H::Progress>,
+        read: &mut Buffer<ShardRead>,
+    ) -> Result<Option<Wait>, Stop> {
+        let has_deadline = checkpoint.progress.deadline_ms().is_some();
         let (read, permit) = read.parts_mut();
         let is_finished = read.at_end && read.records.is_empty();
-        let is_needed = !read.records.is_empty() || idle.until.is_some();
+        let is_needed = !read.records.is_empty() || has_deadline;
         let batch = ShardBatch {
-            stream: &turn.stream,
+            stream,
             shard,
             checkpoint,
             records: std::mem::take(&mut read.records),
@@ -185,8 +202,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
             Err(Stop::Retry(delay)) => Some(delay),
             Err(stop) => return Err(stop),
         };
-        checkpoint.store(broker).await?;
-        window.take_if(|(_, batch_end)| checkpoint.progress.next() >= *batch_end);
+        checkpoint.store(self.host.broker()).await?;
         Ok(match delay {
             None if is_finished => None,
             None | Some(Duration::ZERO) => Some(self.idle(checkpoint)),

@@ -71,6 +71,11 @@ impl Format {
         self.0 >= RELEASE_FORMAT
     }
 
+    /// Whether a snapshot stores large items in continuation rows.
+    pub(crate) fn has_continuation_rows(self) -> bool {
+        self.0 >= 7
+    }
+
     /// Whether a full catalog still accepts shrinking values and changes to IAM.
     pub(crate) fn has_catalog_reserve(self) -> bool {
         self.0 >= 6

@@ -5,6 +5,8 @@
 //! `StandardQueue`, 0x80-0xbf to `FifoQueue`, those above to queues on a shard. Values are LEB128 varints and
 //! length-prefixed bytes, or one encoded protobuf message. A row is at most [`ROW_BYTES`] plus one entry long. Rows are
 //! a function of the state alone.
+//!
+//! A continuation row has the key of a queue's row and an index (4). Its value is appended to that row's value.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use levada_types::{QueueId, Timestamp};
@@ -15,6 +17,12 @@ use crate::compatibility;
 
 /// A row of many small entries is closed when it is longer than this.
 pub(crate) const ROW_BYTES: usize = 32 * 1024;
+
+/// The size of the rows of data that can fill a node's memory. The checkpoint store evicts only pages of small rows from its
+/// cache (ADR 3).
+const SMALL_ROW_BYTES: usize = 3 * 1024;
+/// The length of the key of a queue's row.
+const QUEUE_KEY_BYTES: usize = 18;
 
 /// The first byte of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,11 +136,44 @@ impl QueueRows<'_> {
 
     /// Adds the row (`part`, `suffix`).
     pub(crate) fn put(&mut self, part: u8, suffix: u64, value: impl Into<Bytes>) {
-        let mut key = [0; 17];
+        self.rows.put(self.table, &self.key(part, suffix), value);
+    }
+
+    fn key(&self, part: u8, suffix: u64) -> [u8; QUEUE_KEY_BYTES - 1] {
+        let mut key = [0; QUEUE_KEY_BYTES - 1];
         key[..8].copy_from_slice(&self.queue.0.to_be_bytes());
         key[8] = self.part_offset + part;
         key[9..].copy_from_slice(&suffix.to_be_bytes());
-        self.rows.put(self.table, &key, value);
+        key
+    }
+
+    /// Like [`Self::put_all`] with [`Writer::bytes`], in small rows. A large entry is not copied, but sliced into continuation rows.
+    pub(crate) fn put_all_sliced<'e>(
+        &mut self,
+        part: u8,
+        entries: impl IntoIterator<Item = &'e Bytes>,
+    ) {
+        let (mut row, mut suffix) = (Writer::default(), 0);
+        for entry in entries {
+            let is_large = entry.len() > SMALL_ROW_BYTES;
+            if is_large {
+                row.u64(entry.len() as u64);
+                for (index, chunk) in (0_u32..).zip(entry.chunks(SMALL_ROW_BYTES)) {
+                    let key = [&self.key(part, suffix)[..], &index.to_be_bytes()].concat();
+                    self.rows.put(self.table, &key, entry.slice_ref(chunk));
+                }
+            } else {
+                row.bytes(entry);
+            }
+            if is_large || row.0.len() >= SMALL_ROW_BYTES {
+                self.put(part, suffix, Bytes::copy_from_slice(&row.0));
+                row.0.clear();
+                suffix += 1;
+            }
+        }
+        if !row.0.is_empty() {
+            self.put(part, suffix, row.finish());
+        }
     }
 
     /// Adds as many rows of `part`, with suffixes from 0, as the entries need. Each row is whole
@@ -169,6 +210,27 @@ impl QueueRows<'_> {
             self.put(part, suffix, row.finish());
         }
     }
+}
+
+/// Appends each continuation row to the row that it continues. The rows must be in the order of their keys.
+pub(crate) fn join_continuations(
+    rows: impl Iterator<Item = (Bytes, Bytes)>,
+) -> impl Iterator<Item = (Bytes, Bytes)> {
+    let mut rows = rows.peekable();
+    std::iter::from_fn(move || {
+        let (key, value) = rows.next()?;
+        let is_of_queue = key.len() == QUEUE_KEY_BYTES && key[0] == Table::Queue as u8;
+        let continues = |(next, _): &(Bytes, Bytes)| {
+            is_of_queue && next.len() > key.len() && next.starts_with(&key)
+        };
+        let mut joined = None;
+        while let Some((_, more)) = rows.next_if(continues) {
+            joined
+                .get_or_insert_with(|| value.to_vec())
+                .extend_from_slice(&more);
+        }
+        Some((key, joined.map_or(value, Bytes::from)))
+    })
 }
 
 /// Writes a value.
@@ -263,4 +325,37 @@ pub(crate) fn key_part<const N: usize>(
     key.get(at..at + N)
         .and_then(|s| s.try_into().ok())
         .ok_or(RestoreError::Row(what))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn sliced_entries_are_restored_from_small_rows(
+            sizes in prop::collection::vec((0..4_usize, 0..3_usize), 0..12),
+        ) {
+            // Lengths around the multiples of a row.
+            let entries: Vec<Bytes> = sizes
+                .into_iter()
+                .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())
+                .collect();
+            let mut rows = Rows::default();
+            rows.queue(QueueId(1)).put_all_sliced(8, &entries);
+            let rows = rows.finish();
+            // Seventeen rows must fit into the 128 KiB of a page that sled can evict.
+            prop_assert!(rows.iter().all(|(_, value)| value.len() < 7 * 1024));
+            let mut restored = Vec::new();
+            for (_, value) in join_continuations(rows.into_iter()) {
+                let mut reader = Reader::new(&value, "test");
+                while !reader.is_empty() {
+                    restored.push(value.slice_ref(reader.bytes().unwrap()));
+                }
+            }
+            prop_assert_eq!(restored, entries);
+        }
+    }
 }

@@ -12,8 +12,8 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use sled::{Batch, Db, IVec, Tree};
 
-use super::SaveReport;
 use super::row::{self, MANIFEST_KEY, ROW_PREFIX};
+use super::{SaveReport, cache};
 
 /// Rows of one batch.
 const BATCH_ROWS_MAX: usize = 1_000;
@@ -46,7 +46,7 @@ impl Difference {
     pub(super) fn between(tree: &Tree, rows: &[Row]) -> sled::Result<Self> {
         let mut difference = Self::default();
         let mut at = 0;
-        for stored in tree.scan_prefix(ROW_PREFIX) {
+        for stored in cache::scan(tree, ROW_PREFIX) {
             let (stored_key, stored) = stored?;
             let key = &stored_key[ROW_PREFIX.len()..];
             while rows.get(at).is_some_and(|row| row.0[..] < *key) {

@@ -10,6 +10,7 @@
 //! reports that it is unusable, and the node can set the directory aside and be filled by its peers (see ADR 3). All
 //! calls block the thread: an async caller makes them on a blocking thread.
 
+mod cache;
 mod difference;
 mod rewrite;
 mod row;
@@ -272,8 +273,8 @@ impl CheckpointStore {
     }
 
     /// Saves a checkpoint and makes it durable, unless there is a newer one. The rows are all that the checkpoint
-    /// holds; of two rows with one key the later counts. Values should stay below 64 KiB: sled is not made for large
-    /// ones.
+    /// holds; of two rows with one key the later counts. sled may never evict values above 7 KiB
+    /// from its cache.
     pub fn save(
         &self,
         partition: PartitionId,
@@ -525,7 +526,7 @@ fn visit_rows(
     visit: &mut dyn FnMut(Row) -> io::Result<()>,
 ) -> sled::Result<Result<(), String>> {
     let (mut count, mut crc) = (0, RowsCrc::default());
-    for stored in tree.scan_prefix(ROW_PREFIX) {
+    for stored in cache::scan(tree, ROW_PREFIX) {
         let (key, value) = stored?;
         match row::decode(&key, &value) {
             Ok((key, value)) => {

@@ -12,7 +12,7 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use sled::{Db, IVec};
 
 use super::scan::discardable_corrupt_trees;
-use super::{CheckpointError, CheckpointStore, wait_until_closed};
+use super::{CheckpointError, CheckpointStore, cache, wait_until_closed};
 use crate::Space;
 use crate::disk::{remove_dir, sync_dir};
 
@@ -137,7 +137,7 @@ pub(super) fn exchange(dir: &Path, copy: &Path) -> io::Result<()> {
 fn has_fewer_bytes(db: &Db, limit: u64) -> sled::Result<bool> {
     let mut bytes = 0;
     for name in db.tree_names() {
-        for row in &db.open_tree(name)? {
+        for row in cache::scan(&db.open_tree(name)?, &[]) {
             let (key, value) = row?;
             bytes += (key.len() + value.len()) as u64;
             if bytes >= limit {

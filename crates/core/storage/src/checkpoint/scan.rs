@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use sled::{Db, IVec, Tree};
 
 use super::row::MANIFEST_KEY;
-use super::{GENERATIONS, TREE_PREFIX};
+use super::{GENERATIONS, TREE_PREFIX, cache};
 
 /// Scans of one tree that may each fail at a different page before the tree counts as corrupt.
 const SCANS_MAX: usize = 16;
@@ -35,7 +35,7 @@ pub(super) fn discardable_corrupt_trees(db: &Db) -> sled::Result<BTreeSet<IVec>>
 fn is_corrupt(tree: &Tree) -> sled::Result<bool> {
     let mut previous = None;
     for _ in 0..SCANS_MAX {
-        match tree.iter().try_for_each(|row| row.map(drop)) {
+        match cache::scan(tree, &[]).try_for_each(|row| row.map(drop)) {
             Err(sled::Error::Corruption { at, .. }) if previous == Some(at) => break,
             Err(sled::Error::Corruption { at, .. }) => previous = Some(at),
             result => return result.map(|()| false),

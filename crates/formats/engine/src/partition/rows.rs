@@ -13,7 +13,9 @@ use crate::log::{PART_BLOCKS, PART_HEADER, PART_TAIL, PART_TIMES};
 use crate::proto::{QueueConfig, ShardConfig, TableConfig, TopicConfig};
 use crate::shard::queue::PART_EXPIRED;
 use crate::shard::{PART_SHARD, PART_SHARD_STATE, Shard};
-use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, decode, key_part};
+use crate::snapshot::{
+    Reader, RestoreError, Rows, Table, Writer, decode, join_continuations, key_part,
+};
 use crate::table::{self, PART_TABLE, PART_TABLE_ROWS};
 use crate::tier::{PART_KEY, PART_OBJECTS};
 use crate::topic::{self, Topic};
@@ -53,7 +55,7 @@ impl Partition {
         }
         self.transactions.encode(&mut rows);
         for (id, table) in &self.tables {
-            table.encode(&mut rows.queue(*id));
+            table.encode(&mut rows.queue(*id), self.format);
         }
         for (id, topic) in &self.topics {
             topic.encode(&mut rows.topic(*id));
@@ -79,7 +81,7 @@ impl Partition {
             return Err(RestoreError::Format);
         }
         partition.load_header(&value)?;
-        for (key, value) in rows {
+        for (key, value) in join_continuations(rows) {
             let (table, key) = key.split_first().ok_or(RestoreError::Row("key"))?;
             partition.load_row(*table, key, &value)?;
         }

@@ -1,0 +1,26 @@
+//! Scans that stay within sled's cache limit.
+//!
+//! Each of the cache's 256 shards evicts only at every 64th access, and a scan accesses each page once. A plain scan would
+//! therefore load up to 16,384 pages before the first is evicted.
+
+use sled::{IVec, Tree};
+
+/// With one access for this many scanned bytes, at most 64 MiB wait for their eviction.
+const BYTES_PER_ACCESS: usize = 4 << 10;
+
+/// Like [`Tree::scan_prefix`], with the additional lookups that make sled evict pages.
+pub(super) fn scan<'a>(
+    tree: &'a Tree,
+    prefix: &[u8],
+) -> impl Iterator<Item = sled::Result<(IVec, IVec)>> + use<'a> {
+    let mut bytes = 0;
+    tree.scan_prefix(prefix).map(move |row| {
+        let (key, value) = row?;
+        bytes += key.len() + value.len();
+        for _ in 0..bytes / BYTES_PER_ACCESS {
+            tree.contains_key(&key)?;
+        }
+        bytes %= BYTES_PER_ACCESS;
+        Ok((key, value))
+    })
+}

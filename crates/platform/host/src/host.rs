@@ -13,7 +13,7 @@ use crate::admin::{AdminCall, AdminOperation, AdminResult};
 use crate::auth::access::Access;
 use crate::auth::caller::Caller;
 use crate::auth::resource::{Arn, Resource};
-use crate::delivery::{RouteMemory, Status};
+use crate::delivery::{RouteMemory, Status, WriteWindow};
 use crate::encryption::{Encryption, KeyProblem, KeyRefusal, KeyUse};
 use crate::expressions::Expressions;
 use crate::failure::Failure;
@@ -100,6 +100,8 @@ pub struct Host {
     pub deliveries: Status,
     /// The memory that routes may hold.
     pub memory: RouteMemory,
+    /// The writes that routes may have in flight.
+    pub writes: WriteWindow,
     /// The flow control of requests to remote endpoints.
     pub(crate) links: Links,
     /// The history of traced messages.
@@ -141,6 +143,7 @@ impl Host {
             quotas: Quotas::new(&broker),
             deliveries: Status::new(&broker),
             memory: RouteMemory::default(),
+            writes: WriteWindow::default(),
             links: Links::default(),
             expressions: Expressions::new(),
             ports,

@@ -65,3 +65,6 @@ pub const ROUTE_RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// The same for the output of templates and transformations.
 pub const ROUTE_OUTPUT_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// Bytes that a node's routes write to the cluster at one time. One account gets about half.
+pub const ROUTE_WRITE_BYTES_MAX: usize = 4 * 1024 * 1024;

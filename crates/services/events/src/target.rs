@@ -50,6 +50,10 @@ impl Target for EventBridge {
         })
     }
 
+    fn stores(&self, _: &Record) -> bool {
+        false
+    }
+
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         if api_destinations::is_destination(write.route.target) {
             return Box::pin(self.invoker.invoke(write, record));

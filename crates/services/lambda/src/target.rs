@@ -43,15 +43,17 @@ impl Target for Dispatcher {
         })
     }
 
+    fn stores(&self, record: &Record) -> bool {
+        let parameters = record.parameters.as_ref();
+        parameters.is_none_or(|parameters| !parameters.awaits_response)
+    }
+
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
             let (host, arn) = (write.host, write.route.target);
             let missing = || self.not_found(write.route);
             let target = FunctionRef::from_arn(arn).ok_or_else(missing)?;
-            let awaits_response = record
-                .parameters
-                .as_ref()
-                .is_some_and(|parameters| parameters.awaits_response);
+            let awaits_response = !self.stores(&record);
             if write.target.exists && awaits_response {
                 let function = Resolved::load(&self.broker, &target, Routing::Weighted).await?;
                 return self

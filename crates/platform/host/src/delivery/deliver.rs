@@ -213,16 +213,19 @@ impl Host {
             let may_overdraw = route.sender.may_overdraw || target.owner != route.account;
             caller.charge = Some(Charge::new(target.owner, record.credit, may_overdraw).into());
         }
-        kind.write(
-            Write {
-                host: self,
-                route,
-                target: &target,
-                caller: &caller,
-            },
-            record,
-        )
-        .await
+        let write = Write {
+            host: self,
+            route,
+            target: &target,
+            caller: &caller,
+        };
+        if target.is_external || !kind.stores(&record) {
+            return kind.write(write, record).await;
+        }
+        let bytes = record.size() as usize;
+        self.writes
+            .run(route.account, bytes, kind.write(write, record))
+            .await
     }
 
     async fn authorize_cached(

@@ -24,6 +24,10 @@ impl Target for HttpTarget {
         ))
     }
 
+    fn stores(&self, _: &Record) -> bool {
+        false
+    }
+
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
             let mut request = record

@@ -17,6 +17,7 @@ mod route;
 mod source;
 mod status;
 mod target;
+mod write_window;
 
 pub use crate::quotas::Credit;
 pub use error::{DeliveryError, DeliveryResult, ErrorKind};
@@ -30,3 +31,4 @@ pub use route::{
 pub use source::Source;
 pub use status::{INVOCATION, RouteFailure, Status};
 pub use target::{Target, TargetKind, Write};
+pub use write_window::WriteWindow;

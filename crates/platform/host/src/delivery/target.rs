@@ -58,6 +58,12 @@ pub trait Target: Send + Sync {
     /// Stores an authorized record.
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult>;
 
+    /// Whether [`Self::write`] itself stores the record in the cluster, so that it must wait for the
+    /// [`WriteWindow`](super::WriteWindow). A call of an endpoint or function does not, and neither does a further delivery.
+    fn stores(&self, _record: &Record) -> bool {
+        true
+    }
+
     /// The error for a target that does not exist.
     fn not_found(&self, route: &Route<'_>) -> DeliveryError {
         ErrorKind::NotFound.error(format!(

@@ -125,6 +125,10 @@ impl Target for RemoteTarget {
         })
     }
 
+    fn stores(&self, _: &Record) -> bool {
+        false
+    }
+
     fn write<'a>(&'a self, write: Write<'a>, record: Record) -> BoxFuture<'a, DeliveryResult> {
         Box::pin(async move {
             Resource::of(write.host, write.route)?

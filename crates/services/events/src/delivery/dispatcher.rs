@@ -201,7 +201,10 @@ impl Dispatcher {
             }
         };
         // Boxed so that the future of a successful delivery stays small.
-        Box::pin(retry_queue::store(host.broker(), target, event, error)).await
+        let store = Box::pin(retry_queue::store(host.broker(), target, event, error));
+        host.writes
+            .run(target.rule.bus.account, event.json.len(), store)
+            .await
     }
 
     /// Makes one delivery attempt. A retry has the credit of its stored event; the first attempt is part of a reservation.

@@ -83,7 +83,7 @@ async fn store(
     event: &StoredEvent,
 ) -> Result<Settled, RouteError> {
     EventQueue::Undelivered
-        .send(&cx.broker, key, event, Some(RETRY.delay(1)))
+        .requeue(&cx.host, key, event, RETRY.delay(1))
         .await
 }
 

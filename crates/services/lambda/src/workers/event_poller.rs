@@ -263,10 +263,10 @@ impl Invoker {
             if event.losses == losses {
                 return Ok(Some(Disposition::RetryAfter(PAUSE)));
             }
-            let delay = Some(isolation::RETRY.delay(event.losses));
+            let delay = isolation::RETRY.delay(event.losses);
             return settled(
                 EventQueue::Pending
-                    .send(&cx.broker, key, &event, delay)
+                    .requeue(&cx.host, key, &event, delay)
                     .await?,
             );
         };
@@ -329,7 +329,7 @@ impl Invoker {
                 return settled(destinations::finish(cx, key, event, condition).await?);
             }
         };
-        let requeued = EventQueue::Pending.send(&cx.broker, key, &event, Some(delay));
+        let requeued = EventQueue::Pending.requeue(&cx.host, key, &event, delay);
         let requeued = requeued.await?;
         let (attempt, secs) = (event.attempts + 1, delay.as_secs());
         let detail = format!("Attempt {attempt} follows in {secs} s.");

@@ -123,6 +123,20 @@ pub(crate) enum EventQueue {
 }
 
 impl EventQueue {
+    /// Stores an event that a worker has received, for another attempt after `delay`.
+    pub(crate) async fn requeue(
+        self,
+        host: &Host,
+        key: &ResourceKey,
+        event: &StoredEvent,
+        delay: Duration,
+    ) -> Result<Settled, RouteError> {
+        let send = self.send(host.broker(), key, event, Some(delay));
+        host.writes
+            .run(key.account, event.encoded_len(), send)
+            .await
+    }
+
     pub(crate) const ALL: [Self; 2] = [Self::Pending, Self::Undelivered];
 
     fn key(self, key: &ResourceKey) -> Option<(AccountId, Region, QueueName)> {
@@ -167,7 +181,7 @@ impl EventQueue {
     }
 
     /// Stores an event durably.
-    pub(crate) async fn send(
+    async fn send(
         self,
         broker: &Broker,
         key: &ResourceKey,

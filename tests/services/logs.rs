@@ -1,8 +1,11 @@
-//! CloudWatch Logs: metrics from log events.
+//! CloudWatch Logs: metrics from log events, and subscription filters.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
 
-use crate::harness::{Node, TestResult, eventually, run, sleep_secs};
+use crate::harness::{Node, SCOPE, TestResult, URL, eventually, run, run_with, sleep_secs};
 use crate::resources::{Metric, items, merged, text, texts};
 
 const GROUP: &str = "app";
@@ -79,6 +82,38 @@ fn invalid_embedded_metrics_are_counted_and_do_not_affect_others() {
             &[("LogGroupName", GROUP)],
         );
         assert_eq!(errors.read(node).await?.sum, 3.0);
+        Ok(())
+    });
+}
+
+#[test]
+fn a_subscription_retries_only_the_unconfirmed_messages_of_a_batch() {
+    run_with(&[("LEVADA_LAMBDA_ENDPOINT", URL)], async |node| {
+        create_group(node).await?;
+        let function = format!("arn:aws:lambda:{SCOPE}:function:reader");
+        let filter = json!({"logGroupName": GROUP, "filterName": "all", "filterPattern": "", "destinationArn": function});
+        node.logs("PutSubscriptionFilter", filter).await?;
+        let fails = AtomicBool::new(false);
+        node.destinations.respond(move |_| {
+            let status = if fails.fetch_not(Ordering::Relaxed) {
+                503
+            } else {
+                202
+            };
+            (status, String::new())
+        });
+        // Each event needs its own message.
+        put(
+            node,
+            node.now_ms(),
+            &["a", "b", "c", "d"].map(|text| text.repeat(150_000)),
+        )
+        .await?;
+        sleep_secs(30.0).await;
+        let mut accepted = node.destinations.requests("reader");
+        accepted.retain(|request| request.response_status == 202);
+        let distinct: BTreeSet<_> = accepted.iter().map(|request| &request.body).collect();
+        assert_eq!((accepted.len(), distinct.len()), (4, 4));
         Ok(())
     });
 }

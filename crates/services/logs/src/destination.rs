@@ -48,6 +48,9 @@ pub(crate) struct MessageEvent {
     pub(crate) message: String,
     #[serde(rename = "extractedFields", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fields: BTreeMap<String, String>,
+    /// The position of its record, and its index there. Only the last part of a split event has it.
+    #[serde(skip)]
+    pub(crate) origin: Option<(u64, usize)>,
 }
 
 impl Message<'_> {

@@ -1,6 +1,6 @@
 //! The checkpoint of a subscription filter.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use levada_broker::{Broker, RouteError};
 use levada_engine::proto::ShardRow;
@@ -22,6 +22,9 @@ pub(crate) struct Progress {
     pub(crate) as_of_ms: u64,
     /// The last error, while deliveries fail.
     pub(crate) error: Option<String>,
+    /// The last event of each confirmed message after `next`: its index, by the position of its record.
+    #[serde(skip)]
+    pub(crate) confirmed: BTreeMap<u64, usize>,
 }
 
 impl Progress {
@@ -32,7 +35,7 @@ impl Progress {
             progress: Self {
                 next: filter.start,
                 as_of_ms: filter.created_ms,
-                error: None,
+                ..Self::default()
             },
         }
     }
@@ -45,6 +48,7 @@ impl levada_worker::Progress for Progress {
 
     fn advance(&mut self, next: u64, _: Settled) {
         (self.next, self.error) = (next, None);
+        self.confirmed.retain(|position, _| *position >= next);
     }
 
     fn enter_epoch(&mut self, shard: &ShardRow) {

@@ -32,18 +32,28 @@ pub(super) struct Payload {
     pub(super) partition_key: String,
     pub(super) data: Bytes,
     pub(super) events: usize,
+    /// The [origin](MessageEvent::origin) of its last event.
+    pub(super) last: Option<(u64, usize)>,
 }
 
-/// Returns the events of each log stream that the filter delivers, in order.
+/// Returns the events of each log stream that the filter delivers, in order, after those that are `confirmed`.
 pub(super) async fn select(
     host: &Host,
     group: &Group,
     filter: &Filter,
     records: &[Record],
+    confirmed: &BTreeMap<u64, usize>,
 ) -> Result<Selected, String> {
     let looping = functions_invoked_by(host, group, &filter.destination);
+    let mut last_confirmed = BTreeMap::new();
+    for record in records {
+        if let Some(index) = confirmed.get(&record.position) {
+            last_confirmed.insert(&record.group, (record.position, *index));
+        }
+    }
     let mut events = Vec::new();
     for record in records {
+        let last = last_confirmed.get(&record.group).copied();
         let entry: Entry = decode(record).map_err(|error| error.to_string())?;
         if entry
             .function
@@ -54,6 +64,7 @@ pub(super) async fn select(
                     .events
                     .into_iter()
                     .enumerate()
+                    .filter(|(index, _)| Some((record.position, *index)) > last)
                     .map(|(index, event)| (record, index, event)),
             );
         }
@@ -86,6 +97,7 @@ pub(super) async fn select(
                 id: EventId::new(event.timestamp_ms, record.position, index).to_string(),
                 timestamp: event.timestamp_ms,
                 message: event.message,
+                origin: Some((record.position, index)),
                 ..MessageEvent::default()
             });
     }
@@ -170,6 +182,7 @@ fn encode_stream(
                 id: format!("{}-2", first.id),
                 timestamp: first.timestamp,
                 message: first.message.split_off(middle),
+                origin: first.origin.take(),
                 ..MessageEvent::default()
             };
             events.insert(1, second);
@@ -183,6 +196,7 @@ fn encode_stream(
             partition_key: format!("{:032x}", HashKey::of_partition_key(&key).0),
             data,
             events: count,
+            last: events[count - 1].origin,
         });
         events.drain(..count);
         parts = parts.saturating_sub(1);

@@ -9,12 +9,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use levada_broker::RouteError;
-use levada_engine::proto::{Record, ShardRow};
+use levada_engine::proto::ShardRow;
 use levada_host::Host;
-use levada_host::delivery::{Owner, RouteKind};
+use levada_host::delivery::RouteKind;
 use levada_worker::{
     BatchLimit, ConfigSource, RetryPolicy, RouteWatch, Settled, ShardBatch, ShardHandler, Start,
-    Stop, StreamReader, compute, drain_stream, pause_holding,
+    Stop, StreamReader, compute, drain_stream,
 };
 use tracing::{debug, warn};
 
@@ -76,9 +76,10 @@ impl Subscription {
     async fn encode(
         &self,
         config: &Config,
-        owner: Owner,
-        records: &[Record],
+        batch: &ShardBatch<'_, Progress>,
     ) -> Result<Messages, String> {
+        let (owner, records) = (batch.permit.owner(), &batch.records);
+        let confirmed = &batch.checkpoint.progress.confirmed;
         let bytes: usize = records.iter().map(|record| record.payload.len()).sum();
         let _memory = self
             .host
@@ -87,13 +88,18 @@ impl Subscription {
             .acquire(owner, EXPANSION * bytes)
             .await;
         let Config { group, filter } = config.clone();
-        let selected = batch::select(&self.host, &group, &filter, records).await?;
+        let selected = batch::select(&self.host, &group, &filter, records, confirmed).await?;
         let encoded = compute(move || batch::encode(&group, &filter, selected));
         encoded.await.map_err(|error| error.to_string())?
     }
 
-    /// Sends messages, and removes those that the destination confirms.
-    async fn send(&self, config: &Config, streams: &mut Messages) -> Result<(), String> {
+    /// Sends messages, and adds those that the destination confirms to `progress`.
+    async fn send(
+        &self,
+        config: &Config,
+        mut streams: Messages,
+        progress: &mut Progress,
+    ) -> Result<(), String> {
         let (host, group) = (&*self.host, &config.group);
         let destination =
             Destination::parse(&config.filter.destination).ok_or("unsupported destination")?;
@@ -119,6 +125,7 @@ impl Subscription {
                     group.record_metric(host, "DeliveryErrors", payloads[0].events);
                     outcome = Err(error.message);
                 } else if let Some(payload) = payloads.pop_front() {
+                    progress.confirmed.extend(payload.last);
                     group.record_metric(host, "ForwardedLogEvents", payload.events);
                     group.record_metric(host, "ForwardedBytes", payload.data.len());
                 }
@@ -154,34 +161,29 @@ impl<S: ConfigSource<Config = Config>> ShardHandler<S> for Subscription {
         let broker = self.host.broker();
         // A replaced leader must not deliver new events with an old pattern or to an old destination.
         broker.catch_up_catalog().await?;
-        let mut messages = self
-            .encode(config, batch.permit.owner(), &batch.records)
-            .await;
-        while !broker.shutdown().has_begun() && configs.current().as_ref() == Some(config) {
-            let result = match &mut messages {
-                Ok(messages) => self.send(config, messages).await,
-                Err(error) => Err(error.clone()),
-            };
-            let Err(error) = result else {
-                self.failures.store(0, Relaxed);
-                return Ok(Settled::confirmed());
-            };
-            if batch.checkpoint.progress.error.as_ref() != Some(&error) {
-                let (group, filter) = (config.group.arn(), &config.filter.name);
-                warn!(
-                    group,
-                    filter, error, "failed to deliver log events; retrying"
-                );
-                batch.checkpoint.progress.error = Some(error);
-                batch.checkpoint.store(broker).await?;
-            }
-            let delay = RETRY.delay(self.failures.fetch_add(1, Relaxed).saturating_add(1));
-            if messages.is_err() {
-                return Err(Stop::Retry(delay));
-            }
-            pause_holding(batch.permit, configs, config, delay).await?;
+        let messages = self.encode(config, &batch).await;
+        if broker.shutdown().has_begun() || configs.current().as_ref() != Some(config) {
+            return Err(Stop::Retry(Duration::ZERO));
         }
-        Err(Stop::Reload)
+        let progress = &mut batch.checkpoint.progress;
+        let result = match messages {
+            Ok(messages) => self.send(config, messages, progress).await,
+            Err(error) => Err(error),
+        };
+        let Err(error) = result else {
+            self.failures.store(0, Relaxed);
+            return Ok(Settled::confirmed());
+        };
+        if progress.error.as_ref() != Some(&error) {
+            let (group, filter) = (config.group.arn(), &config.filter.name);
+            warn!(
+                group,
+                filter, error, "failed to deliver log events; retrying"
+            );
+            progress.error = Some(error);
+        }
+        let failures = self.failures.fetch_add(1, Relaxed).saturating_add(1);
+        Err(Stop::Retry(RETRY.delay(failures)))
     }
 
     /// The topology shows such an error when it reads the backlog.

@@ -71,7 +71,7 @@ impl Format {
         self.0 >= RELEASE_FORMAT
     }
 
-    /// Whether a snapshot stores large items in continuation rows.
+    /// Whether a snapshot stores large items and messages in continuation rows.
     pub(crate) fn has_continuation_rows(self) -> bool {
         self.0 >= 7
     }

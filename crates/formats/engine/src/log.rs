@@ -496,7 +496,7 @@ impl Log {
         });
         for (position, record) in (self.tail_first..).zip(&self.tail) {
             if let Some(record) = record {
-                rows.put(PART_TAIL, position, record.clone());
+                rows.put_sliced(PART_TAIL, position, record.clone());
             }
         }
     }

@@ -6,7 +6,7 @@
 //! length-prefixed bytes, or one encoded protobuf message. A row is at most [`ROW_BYTES`] plus one entry long. Rows are
 //! a function of the state alone.
 //!
-//! A continuation row has the key of a queue's row and an index (4). Its value is appended to that row's value.
+//! A continuation row has the key of a queue's or topic's row, and an index (4). Its value is appended to that row's value.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use levada_types::{QueueId, Timestamp};
@@ -14,6 +14,7 @@ use prost::Message;
 use thiserror::Error;
 
 use crate::compatibility;
+use crate::format::Format;
 
 /// A row of many small entries is closed when it is longer than this.
 pub(crate) const ROW_BYTES: usize = 32 * 1024;
@@ -77,9 +78,17 @@ pub enum RestoreError {
 #[derive(Default)]
 pub(crate) struct Rows {
     rows: Vec<(Bytes, Bytes)>,
+    has_continuations: bool,
 }
 
 impl Rows {
+    pub(crate) fn new(format: Format) -> Self {
+        Self {
+            rows: Vec::new(),
+            has_continuations: format.has_continuation_rows(),
+        }
+    }
+
     /// Adds one row; `key` goes after the table's byte.
     pub(crate) fn put(&mut self, table: Table, key: &[u8], value: impl Into<Bytes>) {
         let mut k = BytesMut::with_capacity(1 + key.len());
@@ -147,21 +156,36 @@ impl QueueRows<'_> {
         key
     }
 
+    /// Like [`Self::put`], but slices a large value into continuation rows.
+    pub(crate) fn put_sliced(&mut self, part: u8, suffix: u64, mut value: Bytes) {
+        if self.rows.has_continuations && value.len() > 2 * SMALL_ROW_BYTES {
+            self.put_continuations(part, suffix, &value.split_off(SMALL_ROW_BYTES));
+        }
+        self.put(part, suffix, value);
+    }
+
+    fn put_continuations(&mut self, part: u8, suffix: u64, value: &Bytes) {
+        for (index, chunk) in (0_u32..).zip(value.chunks(SMALL_ROW_BYTES)) {
+            let key = [&self.key(part, suffix)[..], &index.to_be_bytes()].concat();
+            self.rows.put(self.table, &key, value.slice_ref(chunk));
+        }
+    }
+
     /// Like [`Self::put_all`] with [`Writer::bytes`], in small rows. A large entry is not copied, but sliced into continuation rows.
     pub(crate) fn put_all_sliced<'e>(
         &mut self,
         part: u8,
         entries: impl IntoIterator<Item = &'e Bytes>,
     ) {
+        if !self.rows.has_continuations {
+            return self.put_all(part, entries, |writer, entry| writer.bytes(entry));
+        }
         let (mut row, mut suffix) = (Writer::default(), 0);
         for entry in entries {
             let is_large = entry.len() > SMALL_ROW_BYTES;
             if is_large {
                 row.u64(entry.len() as u64);
-                for (index, chunk) in (0_u32..).zip(entry.chunks(SMALL_ROW_BYTES)) {
-                    let key = [&self.key(part, suffix)[..], &index.to_be_bytes()].concat();
-                    self.rows.put(self.table, &key, entry.slice_ref(chunk));
-                }
+                self.put_continuations(part, suffix, entry);
             } else {
                 row.bytes(entry);
             }
@@ -219,17 +243,19 @@ pub(crate) fn join_continuations(
     let mut rows = rows.peekable();
     std::iter::from_fn(move || {
         let (key, value) = rows.next()?;
-        let is_of_queue = key.len() == QUEUE_KEY_BYTES && key[0] == Table::Queue as u8;
+        let is_of_queue = key.len() == QUEUE_KEY_BYTES
+            && [Table::Queue as u8, Table::Topic as u8].contains(&key[0]);
         let continues = |(next, _): &(Bytes, Bytes)| {
             is_of_queue && next.len() > key.len() && next.starts_with(&key)
         };
-        let mut joined = None;
-        while let Some((_, more)) = rows.next_if(continues) {
-            joined
-                .get_or_insert_with(|| value.to_vec())
-                .extend_from_slice(&more);
+        let Some((_, second)) = rows.next_if(continues) else {
+            return Some((key, value));
+        };
+        let mut slices = vec![value, second];
+        while let Some((_, next)) = rows.next_if(continues) {
+            slices.push(next);
         }
-        Some((key, joined.map_or(value, Bytes::from)))
+        Some((key, slices.concat().into()))
     })
 }
 
@@ -343,8 +369,13 @@ mod tests {
                 .into_iter()
                 .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())
                 .collect();
-            let mut rows = Rows::default();
+            let mut rows = Rows::new(Format::of(7).unwrap());
             rows.queue(QueueId(1)).put_all_sliced(8, &entries);
+            for (suffix, entry) in (0..).zip(&entries) {
+                let mut writer = Writer::default();
+                writer.bytes(entry);
+                rows.topic(QueueId(1)).put_sliced(5, suffix, writer.finish());
+            }
             let rows = rows.finish();
             // Seventeen rows must fit into the 128 KiB of a page that sled can evict.
             prop_assert!(rows.iter().all(|(_, value)| value.len() < 7 * 1024));
@@ -355,7 +386,18 @@ mod tests {
                     restored.push(value.slice_ref(reader.bytes().unwrap()));
                 }
             }
-            prop_assert_eq!(restored, entries);
+            prop_assert_eq!(restored, [&entries[..], &entries[..]].concat());
         }
+    }
+
+    #[test]
+    fn an_older_format_has_no_continuation_rows() {
+        let (mut rows, large) = (
+            Rows::new(Format::of(6).unwrap()),
+            Bytes::from(vec![0; 100_000]),
+        );
+        rows.queue(QueueId(1)).put_all_sliced(8, [&large]);
+        rows.queue(QueueId(1)).put_sliced(5, 0, large);
+        assert_eq!(rows.finish().len(), 2);
     }
 }

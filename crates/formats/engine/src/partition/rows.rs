@@ -27,7 +27,7 @@ impl Partition {
     /// The whole state as rows in order of key: the same bytes on every replica that has applied
     /// the same entries. Payloads in sealed blocks are not among them, see [`Self::blocks`].
     pub fn snapshot(&self) -> Vec<(Bytes, Bytes)> {
-        let mut rows = Rows::default();
+        let mut rows = Rows::new(self.format);
         let mut header = Writer::default();
         header.u64(u64::from(self.format.number()));
         header.u64(u64::from(self.id.0));
@@ -55,7 +55,7 @@ impl Partition {
         }
         self.transactions.encode(&mut rows);
         for (id, table) in &self.tables {
-            table.encode(&mut rows.queue(*id), self.format);
+            table.encode(&mut rows.queue(*id));
         }
         for (id, topic) in &self.topics {
             topic.encode(&mut rows.topic(*id));

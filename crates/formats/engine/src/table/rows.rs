@@ -4,7 +4,6 @@
 use levada_types::attribute::decode_item;
 
 use super::{Row, Table, entry_of, key};
-use crate::format::Format;
 use crate::snapshot::{QueueRows, Reader, RestoreError};
 
 /// Parts of a table's rows, beside those of queues and shards.
@@ -12,14 +11,10 @@ pub(crate) const PART_TABLE: u8 = 0x07;
 pub(crate) const PART_TABLE_ROWS: u8 = 0x08;
 
 impl Table {
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>, format: Format) {
+    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
         rows.put(PART_TABLE, 0, prost::Message::encode_to_vec(&self.config));
         let items = self.rows.values().map(|row| &row.item);
-        if format.has_continuation_rows() {
-            rows.put_all_sliced(PART_TABLE_ROWS, items);
-        } else {
-            rows.put_all(PART_TABLE_ROWS, items, |writer, item| writer.bytes(item));
-        }
+        rows.put_all_sliced(PART_TABLE_ROWS, items);
         self.blobs.encode(rows);
     }
 

@@ -3,6 +3,8 @@
 Run it with `-s` to print the measurements.
 """
 
+import ctypes
+import functools
 import itertools
 import time
 
@@ -15,7 +17,7 @@ from support.nodes import Cluster
 from support.pipes import create_pipe, streamed_table
 from support.quotas import Tenant
 
-FEW, MANY, SAMPLES = 200, 2_000, 50
+FEW, MANY, SAMPLES = 10, 10_000, 50
 
 
 def queue_arn(sqs):
@@ -31,15 +33,9 @@ def stream_arn(kinesis):
 
 
 def pipes(tenant, source_arn=queue_arn, service="sqs"):
-    # A region holds at most 1,000 pipes.
-    for region in ["us-east-1", "us-east-2", "us-west-2"]:
-        api, source, target = (
-            tenant("pipes", region=region),
-            source_arn(tenant(service, region=region)),
-            queue_arn(tenant("sqs", region=region)),
-        )
-        for _ in range(1_000):
-            yield create_pipe(api, source, target)
+    api, source, target = tenant("pipes"), source_arn(tenant(service)), queue_arn(tenant("sqs"))
+    while True:
+        yield create_pipe(api, source, target)
 
 
 def stream_pipes(tenant):
@@ -90,20 +86,50 @@ def delivery_streams(tenant):
         )
 
 
+def rules(tenant):
+    api, targets = tenant("events"), [{"Id": "1", "Arn": queue_arn(tenant("sqs"))}]
+    while True:
+        api.create_event_bus(Name=(bus := fresh()))
+        for _ in range(250):
+            api.put_rule(Name=(name := fresh()), EventBusName=bus, EventPattern='{"source": ["test"]}')
+            yield api.put_targets(Rule=name, EventBusName=bus, Targets=targets)
+
+
+def subscriptions(tenant):
+    api, functions = tenant("sns"), [tenant("lambda").create_function(**wanted(fresh()))["FunctionArn"] for _ in range(10)]
+    while True:
+        topic = api.create_topic(Name=fresh())["TopicArn"]
+        for function in functions:
+            yield api.subscribe(TopicArn=topic, Protocol="lambda", Endpoint=function)
+
+
+def in_regions(kind, tenant):
+    """A region holds a limited number of each resource, such as 1,000 pipes."""
+    for number in itertools.count(1):
+        yield from itertools.islice(kind(functools.partial(tenant, region=f"us-east-{number}")), 900)
+
+
+def cpu_s(node):
+    """The times in /proc have a resolution of 10 ms, which is more than a call takes."""
+    clock = ctypes.c_int()
+    assert ctypes.CDLL(None).clock_getcpuclockid(node.pid, ctypes.byref(clock)) == 0
+    return time.clock_gettime(clock.value)
+
+
 def measure(node, *calls):
     """The CPU milliseconds of each call, and the idle CPU percentage. Idle workers check their sources once a minute, which is subtracted."""
     cpu, wall = [0.0] * (len(calls) + 1), [0.0] * (len(calls) + 1)
     for _ in range(SAMPLES):
         for index, call in enumerate([*calls, lambda: None]):
-            cpu_before, wall_before = node.cpu_s(), time.monotonic()
+            cpu_before, wall_before = cpu_s(node), time.monotonic()
             call()
             # Without a pause, one scan of the routes could serve many changes.
             time.sleep(0.1)
-            cpu[index] += node.cpu_s() - cpu_before
+            cpu[index] += cpu_s(node) - cpu_before
             wall[index] += time.monotonic() - wall_before
     idle = cpu.pop() / wall.pop()
     return *(
-        round((used - idle * elapsed) * 1_000 / SAMPLES, 1)
+        round((used - idle * elapsed) * 1_000 / SAMPLES, 2)
         for used, elapsed in zip(cpu, wall, strict=True)
     ), round(idle * 100, 1)
 
@@ -118,15 +144,17 @@ def measure(node, *calls):
         table_destinations,
         log_subscriptions,
         delivery_streams,
+        rules,
+        subscriptions,
     ],
 )
-def test_a_change_costs_the_same_with_ten_times_the_routes(kind):
+def test_a_change_costs_the_same_with_many_routes(kind):
     cluster = Cluster(1)
     [node] = cluster.nodes
     node.environment |= RELEASE_FREED_MEMORY
     with cluster:
         tenant, other = Tenant(node, ACCOUNT), Tenant(node)("sqs")
-        routes, results = kind(tenant), []
+        routes, results = in_regions(kind, tenant), []
         for added in [FEW, MANY - FEW - SAMPLES]:
             for _ in itertools.islice(routes, added):
                 pass

@@ -44,6 +44,8 @@ pub(super) struct Table {
     len: usize,
     /// When routes without an entry last succeeded here, by hash. A peer's earlier failure can arrive afterwards.
     successes: HashMap<u64, u64>,
+    /// Recoveries and evictions that have no entry here. Peers may have one, so the next report includes them.
+    cleared: Vec<Entry>,
 }
 
 impl Table {
@@ -56,7 +58,7 @@ impl Table {
     }
 
     pub(super) const fn is_empty(&self) -> bool {
-        self.len == 0
+        self.len == 0 && self.cleared.is_empty()
     }
 
     fn hash(&self, source: &str, target: &str) -> u64 {
@@ -108,6 +110,11 @@ impl Table {
                 .entry(entry.source.clone())
                 .or_default()
                 .insert(entry.target.clone(), entry);
+        } else if entry.origin != Origin::Peer
+            && entry.error.is_none()
+            && self.cleared.len() < ROUTES_MAX
+        {
+            self.cleared.push(entry);
         }
     }
 
@@ -132,6 +139,11 @@ impl Table {
                     && let Some(left @ 1..) = evictions.get_mut(&entry.account)
                 {
                     *left -= 1;
+                    // Without the entry, this node would not report the route's next success.
+                    if entry.origin != Origin::Peer && entry.error.take().is_some() {
+                        entry.at_ms += 1;
+                        self.cleared.push(entry.clone());
+                    }
                     return false;
                 }
                 now_ms.saturating_sub(entry.at_ms)
@@ -159,6 +171,7 @@ impl Table {
             entry.origin = Origin::Reported;
             entry.clone()
         })
+        .chain(std::mem::take(&mut self.cleared))
         .collect()
     }
 }
@@ -176,6 +189,35 @@ mod tests {
             error: Some("denied".to_owned()),
             origin: Origin::Peer,
         }
+    }
+
+    #[test]
+    fn a_full_table_leaves_no_outdated_failure_on_a_peer() {
+        let (mut full, mut peer) = (Table::default(), Table::default());
+        let local = |target, at_ms| Entry {
+            origin: Origin::Unreported,
+            ..failure(1, target, at_ms)
+        };
+        let failing_after_report = |from: &mut Table, to: &mut Table| {
+            for entry in from.report(false) {
+                to.merge(Entry {
+                    origin: Origin::Peer,
+                    ..entry
+                });
+            }
+            to.entries().filter(|entry| entry.error.is_some()).count()
+        };
+        full.insert(local(0, 0));
+        (1..ACCOUNT_ROUTES_MAX).for_each(|target| full.insert(failure(1, target, IDLE_MS)));
+        peer.insert(local(9_999, 0));
+        assert_eq!(failing_after_report(&mut full, &mut peer), 2);
+
+        full.record_success("1", "9999", 1);
+        failing_after_report(&mut peer, &mut full);
+        assert_eq!(failing_after_report(&mut full, &mut peer), 1);
+
+        full.expire(IDLE_MS);
+        assert_eq!(failing_after_report(&mut full, &mut peer), 0);
     }
 
     #[test]

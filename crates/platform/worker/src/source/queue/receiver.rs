@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use super::lease::{Entry, Handle, LEASE, LEASE_RENEWAL, Lease};
 use super::{Message, QueueSettings, QueueSource};
-use crate::limits::{BatchLimit, ROUTE_BYTES_MAX};
+use crate::limits::BatchLimit;
 
 /// The long-poll timeout of a local queue.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -27,6 +27,8 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const RECEIVES_MAX: usize = 16;
 /// Messages in one receive.
 const RECEIVE_MAX: usize = RECEIVE_MESSAGES_MAX as usize;
+/// The memory that concurrent receives from one queue reserve until they return. It admits [`RECEIVES_MAX`] from an SQS queue.
+const RESERVED_BYTES_MAX: usize = (RECEIVES_MAX + 1) * RECEIVE_MAX * MESSAGE_BYTES_MAX;
 /// The growth of a message as JSON. An internal message can be as large, because it can contain a request and a response.
 const EXPANSION: usize = 2;
 /// The memory of a message beside its body, and the metadata that a JSON record adds.
@@ -272,7 +274,7 @@ impl Receiver {
             .min(limit.records)
             .min(fitting)
             .max(count_min);
-        while estimate.bytes(count) > ROUTE_BYTES_MAX
+        while estimate.bytes(count) > RESERVED_BYTES_MAX
             || !estimate.try_grow(input, permit, estimate.bytes(count))
         {
             if count == count_min {

@@ -35,6 +35,8 @@ const SLOTS: usize = 4;
 const INLINE_WORK_MAX: u64 = 200_000;
 /// Input that is processed on an async thread in linear time.
 const INLINE_BYTES_MAX: usize = 16 * 1024;
+/// The same for input that is only converted to or from JSON, which takes far less time for each byte.
+const INLINE_ENCODING_BYTES_MAX: usize = 256 * 1024;
 /// After this much work, a batch releases its slot.
 const SLICE_WORK_MAX: u64 = 50_000_000;
 
@@ -61,6 +63,20 @@ impl Expressions {
         job: impl FnOnce() -> T + Send,
     ) -> T {
         if bytes <= INLINE_BYTES_MAX {
+            job()
+        } else {
+            self.run(account, job).await
+        }
+    }
+
+    /// Runs a job that encodes or decodes `bytes`, without evaluating an expression.
+    pub async fn run_encoding<T: Send>(
+        &self,
+        account: AccountId,
+        bytes: usize,
+        job: impl FnOnce() -> T + Send,
+    ) -> T {
+        if bytes <= INLINE_ENCODING_BYTES_MAX {
             job()
         } else {
             self.run(account, job).await

@@ -441,7 +441,7 @@ impl Shard<'_> {
         };
         let (expressions, account) = (&self.cx.host.expressions, config.key.account);
         let event = expressions
-            .run_sized(account, batch.data_bytes(), encode)
+            .run_encoding(account, batch.data_bytes(), encode)
             .await;
         // The user records of an aggregate can be far larger in an event than in the shard.
         let is_consumer = config.mapping.source == SourceKind::Consumer;

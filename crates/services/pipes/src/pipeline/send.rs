@@ -128,11 +128,14 @@ impl Sender<'_> {
                 .map(|events| self.render(stage, events))
                 .collect()
         };
-        let rendered: Vec<_> = self
-            .host
-            .expressions
-            .run_sized(row.account(), scanned, render)
-            .await;
+        let expressions = &self.host.expressions;
+        let rendered: Vec<_> = if stage.has_paths() {
+            expressions.run_sized(row.account(), scanned, render).await
+        } else {
+            expressions
+                .run_encoding(row.account(), scanned, render)
+                .await
+        };
         let mut records = Vec::new();
         let errors: Vec<_> = rendered
             .into_iter()

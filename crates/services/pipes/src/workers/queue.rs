@@ -112,7 +112,9 @@ impl QueueHandler for Handler {
             let parse_one = |message| event(&pipe.row, message);
             messages.into_iter().map(parse_one).collect()
         };
-        let parsing = host.expressions.run_sized(pipe.row.account(), bytes, parse);
+        let parsing = host
+            .expressions
+            .run_encoding(pipe.row.account(), bytes, parse);
         let Some(events) = parsing.await else {
             let error = RouteError::Unreadable("a message of the pipe's source".to_owned());
             self.report(pipe, Some(&error.into()));

@@ -121,7 +121,7 @@ impl ShardHandler<PipeWatch> for Handler {
             records.iter().map(event).collect()
         };
         let expressions = &self.host.expressions;
-        let events = expressions.run_sized(row.account(), bytes, encode).await;
+        let events = expressions.run_encoding(row.account(), bytes, encode).await;
         let lane_count = parameters.parallelization_factor.unwrap_or(1) as usize;
         let mut lanes = vec![Vec::new(); lane_count];
         for (index, pending) in records.iter().enumerate() {

@@ -193,14 +193,12 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
                 .map(|each| Some(each.record.group.as_str()))
                 .collect(),
         );
+        let encode = || Vec::from_iter(pending.iter().map(|each| self.record(feed, &each.record)));
+        let expressions = &self.host.expressions;
+        let records = expressions.run_encoding(route.account, bytes, encode).await;
         let send = |round: Vec<usize>| {
-            self.host.deliver_batch(
-                &route,
-                round
-                    .into_iter()
-                    .map(|index| self.record(feed, &pending[index].record))
-                    .collect(),
-            )
+            let round = round.into_iter().map(|index| records[index].clone());
+            self.host.deliver_batch(&route, round.collect())
         };
         let results = send_in_order(&keys, send).await.into_iter().zip(&pending);
         let retention_ms = u64::from(self.stream.stream.row.retention_hours) * 3_600_000;

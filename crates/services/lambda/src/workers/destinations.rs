@@ -233,7 +233,9 @@ async fn send_record(
 ) -> Result<(), String> {
     let bytes_max = destination::record_bytes_max(&cx.host, key, arn);
     let mut permit = acquire_output(cx, key, event).await;
-    let (record, has_request) = event.invocation_record(key, bytes_max, cx.broker.now_ms());
+    let encode = || event.invocation_record(key, bytes_max, cx.broker.now_ms());
+    let (expressions, bytes) = (&cx.host.expressions, event.encoded_len());
+    let (record, has_request) = expressions.run_encoding(key.account, bytes, encode).await;
     permit.resize(record.capacity());
     if event.is_record_sent && !has_request {
         return Err(format!(

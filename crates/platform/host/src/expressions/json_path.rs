@@ -140,7 +140,10 @@ impl<'a> Scanner<'a> {
             match byte {
                 b'\\' => self.position += 1,
                 b'"' => in_string = !in_string,
-                _ if in_string => {}
+                _ if in_string => {
+                    let rest = &self.json.as_bytes()[self.position + 1..];
+                    self.position += memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len());
+                }
                 b',' | b':' | b'}' | b']' if depth == 0 => break,
                 b'{' | b'[' => depth += 1,
                 b'}' | b']' => depth -= 1,

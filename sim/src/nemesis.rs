@@ -237,11 +237,7 @@ impl Nemesis {
     /// Mends what is due, and does what is due.
     pub(crate) fn act(&mut self, world: &mut World) -> Result<(), Failure> {
         self.mend(world)?;
-        if let Some(incident) = &mut self.incident
-            && !incident.advance(world, &mut self.random)?
-        {
-            self.incident = None;
-        }
+        self.continue_incident(world)?;
         self.destroy(world)?;
         let now_ms = world.now_ms;
         if now_ms < self.next_ms || self.has_incident() {
@@ -250,6 +246,16 @@ impl Nemesis {
         self.next_ms = now_ms + self.random.within(PAUSE_MS);
         if self.remedies.len() < AT_ONCE_MAX {
             self.strike(world)?;
+        }
+        Ok(())
+    }
+
+    /// Runs the due steps of the current incident. Call it after the faults have ended, or its nodes can stay down.
+    pub(crate) fn continue_incident(&mut self, world: &mut World) -> Result<(), Failure> {
+        if let Some(incident) = &mut self.incident
+            && !incident.advance(world, &mut self.random)?
+        {
+            self.incident = None;
         }
         Ok(())
     }

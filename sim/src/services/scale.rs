@@ -52,6 +52,8 @@ pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Re
         crate::repair::advance(world, nemesis, 1)?;
         if signals.wants_faults.load(Ordering::Relaxed) {
             nemesis.act(world)?;
+        } else {
+            nemesis.continue_incident(world)?;
         }
         if ms.is_multiple_of(1_000)
             && world

@@ -64,6 +64,7 @@ pub(crate) fn run(world: &mut World, nemesis: &mut Nemesis, fault_ms: u64) -> Re
             nemesis.act(world)?;
         } else {
             nemesis.mend(world)?;
+            nemesis.continue_incident(world)?;
         }
         if let Some((machine, _)) = paused.take_if(|(_, until_ms)| *until_ms <= world.now_ms) {
             world.machines[machine].resume(world.now_ms);

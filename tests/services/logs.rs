@@ -1,6 +1,7 @@
 //! CloudWatch Logs: metrics from log events, and subscription filters.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::{Value, json};
@@ -88,7 +89,23 @@ fn invalid_embedded_metrics_are_counted_and_do_not_affect_others() {
 
 #[test]
 fn a_subscription_retries_only_the_unconfirmed_messages_of_a_batch() {
-    run_with(&[("LEVADA_LAMBDA_ENDPOINT", URL)], async |node| {
+    // Each event needs its own message.
+    assert_delivered_once(
+        ["a", "b", "c", "d"].map(|text| text.repeat(150_000)).into(),
+        4,
+    );
+}
+
+#[test]
+fn a_subscription_retries_only_the_unconfirmed_parts_of_a_split_event() {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let incompressible = (0..1_000_000).map(|n| char::from(b' ' + (hasher.hash_one(n) % 95) as u8));
+    assert_delivered_once(vec![incompressible.collect()], 2);
+}
+
+/// Delivers events to a function that rejects every second request.
+fn assert_delivered_once(events: Vec<String>, messages: usize) {
+    run_with(&[("LEVADA_LAMBDA_ENDPOINT", URL)], async move |node| {
         create_group(node).await?;
         let function = format!("arn:aws:lambda:{SCOPE}:function:reader");
         let filter = json!({"logGroupName": GROUP, "filterName": "all", "filterPattern": "", "destinationArn": function});
@@ -102,18 +119,12 @@ fn a_subscription_retries_only_the_unconfirmed_messages_of_a_batch() {
             };
             (status, String::new())
         });
-        // Each event needs its own message.
-        put(
-            node,
-            node.now_ms(),
-            &["a", "b", "c", "d"].map(|text| text.repeat(150_000)),
-        )
-        .await?;
+        put(node, node.now_ms(), &events).await?;
         sleep_secs(30.0).await;
         let mut accepted = node.destinations.requests("reader");
         accepted.retain(|request| request.response_status == 202);
         let distinct: BTreeSet<_> = accepted.iter().map(|request| &request.body).collect();
-        assert_eq!((accepted.len(), distinct.len()), (4, 4));
+        assert_eq!((accepted.len(), distinct.len()), (messages, messages));
         Ok(())
     });
 }

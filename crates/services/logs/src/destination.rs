@@ -48,9 +48,19 @@ pub(crate) struct MessageEvent {
     pub(crate) message: String,
     #[serde(rename = "extractedFields", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) fields: BTreeMap<String, String>,
-    /// The position of its record, and its index there. Only the last part of a split event has it.
     #[serde(skip)]
-    pub(crate) origin: Option<(u64, usize)>,
+    pub(crate) end: EventEnd,
+}
+
+/// Where an event, or a part of a split event, ends in its group.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EventEnd {
+    /// The position of its record.
+    pub(crate) position: u64,
+    /// The event's index in the record.
+    pub(crate) index: usize,
+    /// The offset in the event's text.
+    pub(crate) offset: usize,
 }
 
 impl Message<'_> {

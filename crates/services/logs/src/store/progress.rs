@@ -7,6 +7,7 @@ use levada_engine::proto::ShardRow;
 use levada_worker::{Settled, Start};
 use serde::{Deserialize, Serialize};
 
+use crate::destination::EventEnd;
 use crate::model::{Filter, Group};
 
 const READER: &str = "logs-subscriptions";
@@ -22,9 +23,9 @@ pub(crate) struct Progress {
     pub(crate) as_of_ms: u64,
     /// The last error, while deliveries fail.
     pub(crate) error: Option<String>,
-    /// The last event of each confirmed message after `next`: its index, by the position of its record.
+    /// The end of the last confirmed message in each record from `next` on, by position.
     #[serde(skip)]
-    pub(crate) confirmed: BTreeMap<u64, usize>,
+    pub(crate) confirmed: BTreeMap<u64, EventEnd>,
 }
 
 impl Progress {

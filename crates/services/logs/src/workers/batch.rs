@@ -8,7 +8,7 @@ use levada_host::{Host, random};
 use levada_wire::kinesis::HashKey;
 use levada_worker::BatchLimit;
 
-use crate::destination::{Destination, Message, MessageEvent};
+use crate::destination::{Destination, EventEnd, Message, MessageEvent};
 use crate::model::{Filter, Group};
 use crate::pattern::Pattern;
 use crate::shapes::Distribution;
@@ -32,8 +32,8 @@ pub(super) struct Payload {
     pub(super) partition_key: String,
     pub(super) data: Bytes,
     pub(super) events: usize,
-    /// The [origin](MessageEvent::origin) of its last event.
-    pub(super) last: Option<(u64, usize)>,
+    /// The end of its last event.
+    pub(super) end: EventEnd,
 }
 
 /// Returns the events of each log stream that the filter delivers, in order, after those that are `confirmed`.
@@ -42,13 +42,13 @@ pub(super) async fn select(
     group: &Group,
     filter: &Filter,
     records: &[Record],
-    confirmed: &BTreeMap<u64, usize>,
+    confirmed: &BTreeMap<u64, EventEnd>,
 ) -> Result<Selected, String> {
     let looping = functions_invoked_by(host, group, &filter.destination);
     let mut last_confirmed = BTreeMap::new();
     for record in records {
-        if let Some(index) = confirmed.get(&record.position) {
-            last_confirmed.insert(&record.group, (record.position, *index));
+        if let Some(end) = confirmed.get(&record.position) {
+            last_confirmed.insert(&record.group, *end);
         }
     }
     let mut events = Vec::new();
@@ -64,7 +64,7 @@ pub(super) async fn select(
                     .events
                     .into_iter()
                     .enumerate()
-                    .filter(|(index, _)| Some((record.position, *index)) > last)
+                    .filter(|(index, event)| Some(end_of(record, *index, &event.message)) > last)
                     .map(|(index, event)| (record, index, event)),
             );
         }
@@ -96,12 +96,20 @@ pub(super) async fn select(
             .push(MessageEvent {
                 id: EventId::new(event.timestamp_ms, record.position, index).to_string(),
                 timestamp: event.timestamp_ms,
+                end: end_of(record, index, &event.message),
                 message: event.message,
-                origin: Some((record.position, index)),
                 ..MessageEvent::default()
             });
     }
     Ok(Selected { streams, pattern })
+}
+
+const fn end_of(record: &Record, index: usize, text: &str) -> EventEnd {
+    EventEnd {
+        position: record.position,
+        index,
+        offset: text.len(),
+    }
 }
 
 /// The functions that a delivery to `destination` invokes, directly or through the subscription filters of their log
@@ -182,9 +190,10 @@ fn encode_stream(
                 id: format!("{}-2", first.id),
                 timestamp: first.timestamp,
                 message: first.message.split_off(middle),
-                origin: first.origin.take(),
+                end: first.end,
                 ..MessageEvent::default()
             };
+            first.end.offset -= second.message.len();
             events.insert(1, second);
             continue;
         }
@@ -196,7 +205,7 @@ fn encode_stream(
             partition_key: format!("{:032x}", HashKey::of_partition_key(&key).0),
             data,
             events: count,
-            last: events[count - 1].origin,
+            end: events[count - 1].end,
         });
         events.drain(..count);
         parts = parts.saturating_sub(1);

@@ -90,7 +90,12 @@ impl Subscription {
         let Config { group, filter } = config.clone();
         let selected = batch::select(&self.host, &group, &filter, records, confirmed).await?;
         let encoded = compute(move || batch::encode(&group, &filter, selected));
-        encoded.await.map_err(|error| error.to_string())?
+        let mut streams = encoded.await.map_err(|error| error.to_string())??;
+        // The first parts of a split event may be confirmed. Its last part is not, so no queue becomes empty.
+        for payloads in &mut streams {
+            payloads.retain(|payload| Some(&payload.end) > confirmed.get(&payload.end.position));
+        }
+        Ok(streams)
     }
 
     /// Sends messages, and adds those that the destination confirms to `progress`.
@@ -125,7 +130,7 @@ impl Subscription {
                     group.record_metric(host, "DeliveryErrors", payloads[0].events);
                     outcome = Err(error.message);
                 } else if let Some(payload) = payloads.pop_front() {
-                    progress.confirmed.extend(payload.last);
+                    progress.confirmed.insert(payload.end.position, payload.end);
                     group.record_metric(host, "ForwardedLogEvents", payload.events);
                     group.record_metric(host, "ForwardedBytes", payload.data.len());
                 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use prost_build::Config;
 
 /// Crates with generated code, as they are called under `crates/`.
-const CRATES: [&str; 4] = ["formats/engine", "core/rpc", "core/replica", "core/router"];
+const CRATES: [&str; 4] = ["core/engine", "core/rpc", "core/replica", "core/router"];
 
 fn main() -> Result<(), Box<dyn Error>> {
     let crates = root().join("../crates");

@@ -34,4 +34,4 @@ FILES = {f"clients/test_{name}.py" for names in (*SERVICE_TESTS.values(), CLUSTE
 
 
 def is_basic(job_name: str) -> bool:
-    return job_name in FILES or job_name in ("services", "sim/smoke", "unit/formats/engine") or job_name.startswith("unit/core/")
+    return job_name in FILES or job_name in ("services", "sim/smoke") or job_name.startswith("unit/core/")

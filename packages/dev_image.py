@@ -61,7 +61,7 @@ def add_runtimes(root: Path) -> None:
     for script in set(programs.iterdir()) - own_programs:
         script.unlink()
     run(python, "-m", "compileall", "-qf", "-j0", "-s", root, "-p", "/", prefix / "lib/python3.13")
-    packages = (ROOT / "crates/clients/runner/runtimes/node_sdk.txt").read_text().split()
+    packages = (ROOT / "crates/tools/runner/runtimes/node_sdk.txt").read_text().split()
     run(*"npm install --ignore-scripts --no-audit --no-fund --no-save --prefix".split(), sdk, *packages, search=programs)
     (sdk / "node_modules/.package-lock.json").unlink(missing_ok=True)
 

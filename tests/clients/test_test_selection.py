@@ -46,7 +46,7 @@ def test_the_rotation_fills_the_budget_that_changes_leave(jobs):
     [
         ("crates/services/firehose/src/lib.rs", ["unit/services/firehose", "cluster/test_firehose.py", "cluster/test_firehose_parquet.py"]),
         ("crates/services/pipes/src/stage.rs", ["clients/test_stack_pipes.py", "cluster/test_forwarding.py"]),
-        ("crates/clients/console/src/lib.rs", ["unit/clients/console", "console"]),
+        ("crates/tools/console/src/lib.rs", ["unit/tools/console", "console"]),
         ("cluster-configs/kubernetes/chart/values.yaml", ["kubernetes"]),
         ("cluster-configs/prometheus/alerts.yml", ["clients/test_alert_rules.py"]),
         ("crates/core/replica/src/group.rs", ["cluster/test_polls.py", "sim/creation"]),

@@ -491,7 +491,7 @@ PAGES = [
 
 
 def test_the_table_lists_every_form():
-    source = (nodes.ROOT / "crates/clients/console/src/forms/mod.rs").read_text()
+    source = (nodes.ROOT / "crates/tools/console/src/forms/mod.rs").read_text()
     routed = {(section or "users", action) for section, action in re.findall(r'\((?:"(\w+)"|_), "([\w-]+)"\) =>', source)}
     listed = {re.match(r"/(\w+).*do=([\w-]+)", path).groups() for path in FORMS}
     assert listed == routed | {("groups", "delete"), ("roles", "delete")}

@@ -13,11 +13,11 @@ pub(crate) mod batch_result;
 pub(crate) mod bounded_json;
 #[path = "../../../crates/services/cloudwatch/generated/shapes.rs"]
 pub(crate) mod cloudwatch;
-#[path = "../../../crates/clients/sql/src/columns.rs"]
+#[path = "../../../crates/tools/sql/src/columns.rs"]
 pub(crate) mod columns;
-#[path = "../../../crates/clients/sql/src/reference/declaration.rs"]
+#[path = "../../../crates/tools/sql/src/reference/declaration.rs"]
 pub(crate) mod csv_declaration;
-#[path = "../../../crates/clients/sql/src/csv_table/mod.rs"]
+#[path = "../../../crates/tools/sql/src/csv_table/mod.rs"]
 #[allow(unused_imports, reason = "only the parsing functions are called")]
 pub(crate) mod csv_table;
 #[path = "../../../crates/services/firehose/generated/shapes.rs"]
@@ -26,30 +26,30 @@ pub(crate) mod firehose;
 pub(crate) mod hocon;
 #[path = "../../../crates/platform/outbound/src/http_auth.rs"]
 pub(crate) mod http_auth;
-#[path = "../../../crates/clients/console/src/indent.rs"]
+#[path = "../../../crates/tools/console/src/indent.rs"]
 pub(crate) mod indent;
 #[path = "../../../crates/services/lambda/generated/shapes.rs"]
 pub(crate) mod lambda;
 #[path = "../../../crates/process/server/src/dev/line_endings.rs"]
 pub(crate) mod line_endings;
-#[path = "../../../crates/clients/sql/src/names.rs"]
+#[path = "../../../crates/tools/sql/src/names.rs"]
 pub(crate) mod names;
 #[path = "../../../crates/services/lambda/src/dispatch/outcome.rs"]
 pub(crate) mod outcome;
-#[path = "../../../crates/clients/console/src/reason.rs"]
+#[path = "../../../crates/tools/console/src/reason.rs"]
 pub(crate) mod reason;
 #[path = "../../../crates/services/analytics/src/script.rs"]
 pub(crate) mod script;
-#[path = "../../../crates/clients/sql/src/limits.rs"]
+#[path = "../../../crates/tools/sql/src/limits.rs"]
 mod sql_limits;
-#[path = "../../../crates/clients/sql/src/time.rs"]
+#[path = "../../../crates/tools/sql/src/time.rs"]
 pub(crate) mod time;
-#[path = "../../../crates/clients/sql/src/tokens.rs"]
+#[path = "../../../crates/tools/sql/src/tokens.rs"]
 pub(crate) mod tokens;
 
 #[path = "../../../crates/platform/identity/src/web_tokens.rs"]
 pub(crate) mod web_tokens;
-#[path = "../../../crates/clients/console/src/words.rs"]
+#[path = "../../../crates/tools/console/src/words.rs"]
 pub(crate) mod words;
 
 pub(crate) mod limits {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use levada_client::Client;
 use levada_server::backup::incremental::{Context, Node, Options, Summary, Writer};
 use levada_server::backup::{BackupError, Kind};
+use levada_types::Backoff;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
@@ -74,12 +75,14 @@ pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(
         "backing up to {} every {} s; press Ctrl-C to stop",
         job.place, options.interval
     ));
-    let (mut has_succeeded, mut delay) = (false, RETRY_DELAY);
+    let mut has_succeeded = false;
+    let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
     loop {
         let next = Instant::now() + interval;
         match job.back_up(Kind::Continuous, Some(interval)).await {
             Ok(()) => {
-                (has_succeeded, delay) = (true, RETRY_DELAY);
+                has_succeeded = true;
+                backoff.reset();
                 while job
                     .collect_garbage()
                     .inspect_err(|error| warn(&error.to_string()))
@@ -90,12 +93,12 @@ pub(super) async fn run(options: &BackupOptions, destination: &Path) -> Result<(
             }
             Err(error) if !has_succeeded && is_misconfiguration(&error) => return Err(error.into()),
             Err(error) => {
+                let delay = backoff.next_delay();
                 warn(&format!(
                     "backup failed, retrying in {} s: {error}",
                     delay.as_secs()
                 ));
                 tokio::time::sleep(delay).await;
-                delay = RETRY_DELAY_MAX.min(delay * 2);
                 // The store's credentials may have expired.
                 match Place::new(destination, aws).await {
                     Ok(place) => job.place = place,

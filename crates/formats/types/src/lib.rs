@@ -3,6 +3,7 @@
 //! This crate is level 0: it depends on nothing of Levada and does no I/O, except that `clock` reads the time.
 
 pub mod attribute;
+mod backoff;
 pub mod calendar;
 pub mod clock;
 mod hex;
@@ -21,6 +22,7 @@ pub mod time;
 /// that it awaits, is compiled again in each of those crates.
 pub use async_recursion::async_recursion as boxed;
 pub use attribute::{AttributeValue, Item};
+pub use backoff::Backoff;
 pub use hex::{from_hex, hex, write_hex};
 pub use ids::{LogId, NodeId, PartitionId, QueueId, Receipt};
 pub use names::{AccountId, QueueArn, QueueName, Region, is_fifo_or_standard_name};

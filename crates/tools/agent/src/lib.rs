@@ -15,7 +15,6 @@
     reason = "the agent runs only its own user's patterns"
 )]
 
-mod backoff;
 mod batch;
 mod checkpoint;
 pub mod config;

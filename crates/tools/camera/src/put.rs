@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use levada_types::Backoff;
 use thiserror::Error;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -46,13 +47,13 @@ pub async fn put(
     let source = Source::new(&config.source, config.as_live);
     // Before anything is made for it.
     let mut reading = source.open().await?;
-    let mut pause = Pause::default();
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     let kept_hours = loop {
         match nodes.open(&config.stream, config.retention_hours).await {
             Err(error) if error.is_retryable() => {
                 say(&error.with_node_hint());
                 nodes.fail_over();
-                pause.wait().await;
+                sleep(backoff.next_jittered(rand::random())).await;
             }
             opened => break opened?,
         }
@@ -80,7 +81,7 @@ pub async fn put(
         }
         drop(reading);
         reading = loop {
-            pause.wait().await;
+            sleep(backoff.next_jittered(rand::random())).await;
             match source.open().await {
                 Ok(reading) => break reading,
                 Err(error) => say(&error.to_string()),
@@ -90,26 +91,6 @@ pub async fn put(
     }
     say(&format!("{}: {}", config.stream, sending.total));
     Ok(())
-}
-
-/// Grows from one attempt to the next.
-#[derive(Default)]
-struct Pause {
-    attempts: u32,
-}
-
-impl Pause {
-    async fn wait(&mut self) {
-        let doubled = PAUSE_MIN.saturating_mul(2_u32.saturating_pow(self.attempts));
-        self.attempts += 1;
-        // Cameras that lost a node at the same time do not all come back at the same time.
-        sleep(
-            doubled
-                .min(PAUSE_MAX)
-                .mul_f64(0.5 + rand::random::<f64>() / 2.0),
-        )
-        .await;
-    }
 }
 
 /// What the nodes have.
@@ -152,7 +133,7 @@ struct Sending<'a> {
 impl Sending<'_> {
     /// Sends what a source gives until it ends and the nodes have it.
     async fn all_of(&mut self, reading: &mut Reading) -> Result<(), PutError> {
-        let mut pause = Pause::default();
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let mut has_ended = false;
         while !has_ended || !self.waiting.is_empty() {
             let Some(first) = self.waiting.front() else {
@@ -173,7 +154,7 @@ impl Sending<'_> {
                 Ok(connection) => {
                     self.sent = 1;
                     let why = self
-                        .by(connection, reading, &mut has_ended, &mut pause)
+                        .by(connection, reading, &mut has_ended, &mut backoff)
                         .await?;
                     self.sent = 0;
                     why
@@ -193,7 +174,7 @@ impl Sending<'_> {
                 ));
                 self.is_interrupted = true;
                 self.nodes.fail_over();
-                pause.wait().await;
+                sleep(backoff.next_jittered(rand::random())).await;
             }
         }
         Ok(())
@@ -205,7 +186,7 @@ impl Sending<'_> {
         connection: Connection,
         reading: &mut Reading,
         has_ended: &mut bool,
-        pause: &mut Pause,
+        backoff: &mut Backoff,
     ) -> Result<Option<String>, PutError> {
         let Connection { body, mut answer } = connection;
         let mut heard_at = Instant::now();
@@ -230,7 +211,7 @@ impl Sending<'_> {
                     Ok(word) => {
                         heard_at = Instant::now();
                         if self.hear(word) {
-                            pause.attempts = 0;
+                            backoff.reset();
                         }
                     }
                     Err(why) => return Ok(Some(format!("lost the connection to {} ({why})", self.nodes.endpoint()))),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
-use levada_types::boxed;
+use levada_types::{Backoff, boxed};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -222,10 +222,11 @@ impl Client {
     /// Sends a request. Any status but 2xx is an error.
     #[boxed]
     pub async fn send(&self, request: &Request) -> Result<Response, Error> {
-        for retry in 0..self.retries {
+        let mut backoff = Backoff::new(RETRY_DELAY, Duration::MAX);
+        for _ in 0..self.retries {
             match self.attempt(request).await {
                 Err(error) if error.is_throttled() => {
-                    tokio::time::sleep(RETRY_DELAY * (1 << retry)).await
+                    tokio::time::sleep(backoff.next_delay()).await
                 }
                 result => return result,
             }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use levada_types::Backoff;
+
 /// Time to connect.
 pub const CONNECT_MAX: Duration = Duration::from_secs(5);
 /// Time of a call, with its answer.
@@ -17,4 +19,4 @@ pub const JAR_BYTES_MAX: usize = 512 << 20;
 /// Characters of what Flink says went wrong.
 pub const PROBLEM_CHARS_MAX: usize = 2_000;
 /// Between two questions whether something has come to its end, at first and later. Flink tells nobody of it unasked.
-pub const ASK_AGAIN: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
+pub const POLL_BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));

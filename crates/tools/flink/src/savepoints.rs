@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use crate::cluster::{Cluster, JobId};
 use crate::error::FlinkError;
-use crate::limits::ASK_AGAIN;
+use crate::limits::POLL_BACKOFF;
 use crate::problem::Problem;
 
 /// A savepoint that was asked for. Who asks may choose the id ([`Trigger::random`]): asked again with the same one, Flink makes no second.
@@ -110,14 +110,13 @@ impl Cluster {
         directory: Option<&str>,
     ) -> Result<String, FlinkError> {
         let trigger = self.stop(id, directory, &Trigger::random()).await?;
-        let (mut pause, longest) = ASK_AGAIN;
+        let mut backoff = POLL_BACKOFF;
         loop {
             match self.savepoint(id, &trigger).await? {
                 Savepoint::Written(location) => return Ok(location),
                 Savepoint::Failed(problem) => return Err(FlinkError::Refused(problem)),
-                Savepoint::InProgress => sleep(pause).await,
+                Savepoint::InProgress => sleep(backoff.next_delay()).await,
             }
-            pause = (pause * 2).min(longest);
         }
     }
 

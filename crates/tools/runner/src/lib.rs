@@ -21,7 +21,6 @@ mod log_shipper;
 mod memory;
 mod node;
 mod output;
-mod pause;
 mod process;
 mod run;
 mod slot;

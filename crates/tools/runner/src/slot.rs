@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use levada_types::Backoff;
 use levada_wire::lambda::LATEST;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -21,7 +22,6 @@ use crate::node::is_fatal;
 use crate::node::requests::{Done, Event};
 use crate::node::way::Way;
 use crate::output::Voice;
-use crate::pause::Pause;
 
 /// Why a slot has ended although nobody asked it to.
 pub(crate) enum Failed {
@@ -54,7 +54,7 @@ struct Ended {
 impl Slot {
     /// Runs until the supervisor stops.
     pub(crate) async fn run(mut self) -> Result<(), Failed> {
-        let mut pause = Pause::new(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX);
+        let mut backoff = Backoff::new(RESTART_PAUSE_MIN, RESTART_PAUSE_MAX);
         // One that a child has left behind.
         let mut event: Option<Event> = None;
         // The settings of the last child that was stopped for an update.
@@ -79,7 +79,7 @@ impl Slot {
                     if ended.has_answered
                         || matches!(ending, Ending::Timeout | Ending::Reconfigured)
                     {
-                        pause.reset();
+                        backoff.reset();
                         self.tell(&format!("{ending}; restarting"));
                         continue;
                     }
@@ -95,7 +95,7 @@ impl Slot {
             if let Some(event) = event.take() {
                 self.leave(Some(unseen(&event, &ending))).await;
             }
-            let wait = pause.next();
+            let wait = backoff.next_jittered(rand::random());
             let secs = wait.as_secs_f64();
             self.tell(&format!("{ending}; restarting in {secs:.1} s"));
             tokio::select! {
@@ -185,7 +185,7 @@ impl Slot {
         mut event: Option<Event>,
     ) -> Result<Option<Ended>, Failed> {
         let (mut done, mut has_answered) = (None, false);
-        let mut pause = Pause::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         let mut wait = Duration::ZERO;
         loop {
             if let Some(event) = event.take() {
@@ -234,16 +234,16 @@ impl Slot {
                     event = found;
                     // A node that is about to end says at once that it has nothing.
                     if event.is_some() || asked.elapsed() > EMPTY_WAIT_MIN {
-                        pause.reset();
+                        backoff.reset();
                     } else {
-                        wait = pause.next();
+                        wait = backoff.next_jittered(rand::random());
                     }
                 }
                 Err(error) if is_fatal(&error) => return Err(Failed::Call(error)),
                 // The result may be what the node does not want; the next one is another.
                 Err(error) => {
                     self.function.output.say_failure(&error.to_string());
-                    wait = pause.next();
+                    wait = backoff.next_jittered(rand::random());
                 }
             }
         }

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_client::{Client, Error};
+use levada_types::Backoff;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{info, warn};
 
-use crate::backoff::Backoff;
 use crate::batch::Record;
 use crate::config::Target;
 use crate::limits;
@@ -92,7 +92,7 @@ impl Sender {
 
     /// Sends the records of one call, and repeats it until all are accepted.
     async fn send_call(&mut self, mut records: Vec<&Record>) -> bool {
-        let mut backoff = Backoff::default();
+        let mut backoff = Backoff::new(limits::BACKOFF_MIN, limits::BACKOFF_MAX);
         let mut stop = self.stop.clone();
         loop {
             let outcome = tokio::select! {
@@ -126,7 +126,7 @@ impl Sender {
                 }
             };
             self.log_failure(&why, is_throttled);
-            let wait: Duration = backoff.next(rand::random());
+            let wait: Duration = backoff.next_jittered(rand::random());
             tokio::select! {
                 () = sleep(wait) => {}
                 () = must_end(&mut stop) => return false,

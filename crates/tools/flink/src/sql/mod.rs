@@ -16,7 +16,7 @@ pub use self::script::{Statement, statements};
 use crate::address::Address;
 use crate::error::FlinkError;
 use crate::http::{Body, Http};
-use crate::limits::{ASK_AGAIN, CALL_MAX};
+use crate::limits::{CALL_MAX, POLL_BACKOFF};
 
 /// The oldest version that writes rows as JSON, which Flink has since 1.17.
 const VERSION: &str = "v2";
@@ -209,15 +209,14 @@ impl Operation {
     /// As [`Operation::state`].
     #[boxed]
     pub async fn finished(&self) -> Result<OperationState, FlinkError> {
-        let (mut pause, longest) = ASK_AGAIN;
+        let mut backoff = POLL_BACKOFF;
         loop {
             match self.state().await? {
                 OperationState::Initialized | OperationState::Pending | OperationState::Running => {
-                    sleep(pause).await
+                    sleep(backoff.next_delay()).await
                 }
                 state => return Ok(state),
             }
-            pause = (pause * 2).min(longest);
         }
     }
 

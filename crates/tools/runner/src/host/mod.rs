@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use levada_client::{Error, Request, Signals};
+use levada_types::Backoff;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -36,7 +37,6 @@ use self::worker::{Listed, Worker};
 use crate::limits::{CALL_PAUSE_MAX, CALL_PAUSE_MIN, CONNECT_MAX, HOSTED_FUNCTIONS_MAX};
 use crate::node::Nodes;
 use crate::output::Output;
-use crate::pause::Pause;
 use crate::run::RunError;
 
 pub use self::machine::HostConfig;
@@ -108,7 +108,7 @@ struct Host {
 impl Host {
     /// Starts and stops workers as functions are created and deleted. Returns only if a node rejects the host.
     async fn follow(&mut self) -> Error {
-        let mut pause = Pause::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         let (mut digest, mut is_first) = (String::new(), true);
         loop {
             match self.list(&digest, false).await {
@@ -121,13 +121,13 @@ impl Host {
                     }
                     self.reconcile(listing.functions, !is_first);
                     (digest, is_first) = (listing.digest, false);
-                    pause.reset();
+                    backoff.reset();
                 }
                 Err(error) if error.is_retryable() => {
                     self.machine.output.say_failure(&error.with_node_hint());
                     self.machine.fail_over();
                     digest.clear();
-                    sleep(pause.next()).await;
+                    sleep(backoff.next_jittered(rand::random())).await;
                 }
                 Err(error) => return error,
             }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use http::HeaderValue;
-use levada_types::hex;
+use levada_types::{Backoff, hex};
 use levada_wire::lambda::{COLD_START_MAX, LATEST};
 use serde::Deserialize;
 use tokio::task::JoinSet;
@@ -29,7 +29,6 @@ use crate::log_shipper::{LogShipper, LogStream};
 use crate::node::exchange::Exchange;
 use crate::node::requests::{self, Done, Event};
 use crate::node::way::Way;
-use crate::pause::Pause;
 
 /// A function in the response of `ListHostedFunctions`.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
@@ -128,7 +127,7 @@ impl Worker {
 
     /// Runs one invocation at a time. Each request carries the previous result.
     async fn poll(self: Arc<Self>, mut way: Way) {
-        let mut pause = Pause::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         let mut done = None;
         loop {
             let since = Instant::now();
@@ -148,9 +147,11 @@ impl Worker {
                 _ => None,
             };
             if done.is_some() || since.elapsed() > EMPTY_WAIT_MIN {
-                pause.reset();
+                backoff.reset();
             } else {
-                self.stop.run_until_cancelled(sleep(pause.next())).await;
+                self.stop
+                    .run_until_cancelled(sleep(backoff.next_jittered(rand::random())))
+                    .await;
             }
         }
         // If the result is lost, the invocation fails and its event is retried.

@@ -13,6 +13,7 @@ use bytes::{Bytes, BytesMut};
 use http::StatusCode;
 use hyper::body::{Body, Frame};
 use levada_client::{Client, Request, StreamingResponse};
+use levada_types::Backoff;
 use levada_wire::lambda::exchange::{Given, Reader, Said, write};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, interval, sleep, timeout};
@@ -22,7 +23,6 @@ use super::requests::{Done, Event};
 use crate::limits::{
     BEAT_EVERY, CALL_PAUSE_MAX, CALL_PAUSE_MIN, CONNECT_MAX, OPENING_MAX, SILENCE_MAX,
 };
-use crate::pause::Pause;
 
 /// Whether a slot can speak by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -222,7 +222,7 @@ impl Exchange {
 
     /// Keeps it open, at one node or another, until this is dropped.
     pub(crate) async fn run(self: Arc<Self>, nodes: Arc<Nodes>, call: Request) {
-        let mut pause = Pause::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         let mut at = 1;
         loop {
             let opening = timeout(CONNECT_MAX, self.open(nodes.client(at), &call));
@@ -233,7 +233,7 @@ impl Exchange {
                 self.end();
                 drop(open);
                 if begun.elapsed() > CALL_PAUSE_MAX {
-                    pause.reset();
+                    backoff.reset();
                     continue;
                 }
                 // A node that ends it at once is not asked as fast as it answers.
@@ -241,7 +241,7 @@ impl Exchange {
                 at += 1;
             }
             self.standing.send_replace(Standing::Closed);
-            sleep(pause.next()).await;
+            sleep(backoff.next_jittered(rand::random())).await;
         }
     }
 

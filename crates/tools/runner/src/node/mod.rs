@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use levada_client::{Client, Error, Request, Response};
+use levada_types::Backoff;
 use tokio::time::sleep;
 
 use crate::limits::{CALL_MAX, CALL_PAUSE_MAX, CALL_PAUSE_MIN};
 use crate::output::Output;
-use crate::pause::Pause;
 
 /// Whether every other request would fail too: the function is gone, or the caller lacks permission.
 pub(crate) const fn is_fatal(error: &Error) -> bool {
@@ -59,7 +59,7 @@ impl Line {
 
     /// Retries a request until it succeeds or fails permanently, and logs an outage.
     pub(crate) async fn persist(&mut self, request: &Request) -> Result<Response, Error> {
-        let mut pause = Pause::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
+        let mut backoff = Backoff::new(CALL_PAUSE_MIN, CALL_PAUSE_MAX);
         loop {
             let client = self.nodes.client(self.index);
             match client.send(request).await {
@@ -73,12 +73,12 @@ impl Line {
                 }
                 Err(error) if error.is_retryable() => {
                     // A single failure, as when a node restarts, is not worth a line.
-                    if pause.has_failed_often() {
+                    if backoff.has_failed() {
                         self.nodes.has_failed.store(true, Ordering::Relaxed);
                         self.nodes.output.say_failure(&error.with_node_hint());
                     }
                     self.index += 1;
-                    sleep(pause.next()).await;
+                    sleep(backoff.next_jittered(rand::random())).await;
                 }
                 Err(error) => return Err(error),
             }

@@ -1,22 +1,22 @@
-//! What is said of an account itself: its alias, and what passwords must be.
+//! Account settings: the alias and the password policy.
 
 use crate::error::{IdentityError, Kind};
 use crate::rows::{AccountAlias, AccountSettings, PasswordPolicy};
 use crate::transaction::Transaction;
 
-/// There is one row of settings an account.
+/// The name of an account's only settings row.
 const SETTINGS: &str = "settings";
 
 impl Transaction<'_> {
-    /// What is said of the account.
+    /// The account's settings.
     pub fn account_settings(&self) -> AccountSettings {
         self.find(SETTINGS).unwrap_or_default()
     }
 
-    /// Gives the account another name, in the place of the one that it had.
+    /// Sets the account's alias, replacing any previous one.
     ///
     /// # Errors
-    /// Another account has it.
+    /// Another account has this alias.
     pub fn set_account_alias(&mut self, alias: &str) -> Result<(), IdentityError> {
         let account = self.account.to_string();
         let owner = self.find::<AccountAlias>(alias);
@@ -33,10 +33,10 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Takes the alias away.
+    /// Deletes the alias.
     ///
     /// # Errors
-    /// It is not the account's.
+    /// It is not this account's alias.
     pub fn delete_account_alias(&mut self, alias: &str) -> Result<(), IdentityError> {
         let mut settings = self.account_settings();
         if settings.alias.take_if(|has| has == alias).is_none() {
@@ -54,10 +54,10 @@ impl Transaction<'_> {
         }
     }
 
-    /// What passwords must be.
+    /// The account's password policy.
     ///
     /// # Errors
-    /// Nobody has said it.
+    /// None is set.
     pub fn password_policy(&self) -> Result<PasswordPolicy, IdentityError> {
         self.account_settings().passwords.ok_or_else(|| {
             let message = format!(
@@ -68,10 +68,10 @@ impl Transaction<'_> {
         })
     }
 
-    /// Says what passwords must be, or nothing of it.
+    /// Sets or deletes the password policy.
     ///
     /// # Errors
-    /// There is nothing to be taken away.
+    /// There is no policy to delete.
     pub fn set_password_policy(
         &mut self,
         policy: Option<PasswordPolicy>,

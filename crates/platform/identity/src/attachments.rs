@@ -1,4 +1,4 @@
-//! Policies of users, groups and roles: managed ones that are attached, inline ones, and the boundary.
+//! The policies of users, groups and roles: attached managed policies, inline policies and the permissions boundary.
 
 use crate::documents::{check_identity_policy, check_length};
 use crate::error::{IdentityError, Kind};
@@ -9,7 +9,7 @@ use crate::policies::{PolicyRef, not_attachable};
 use crate::rows::{Grants, Group, Policy, Role, User};
 use crate::transaction::{Page, Paging, Transaction, page_of};
 
-/// What policies can be attached to.
+/// The kind of entity that has policies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holder {
     /// A user.
@@ -21,7 +21,7 @@ pub enum Holder {
 }
 
 impl Holder {
-    /// As refusals call it.
+    /// The name of this kind in error messages.
     const fn word(self) -> &'static str {
         match self {
             Self::User => "user",
@@ -71,10 +71,10 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Attaches a managed policy. One that is attached stays so.
+    /// Attaches a managed policy. Attaching it again has no effect.
     ///
     /// # Errors
-    /// There is no such holder or policy, or it has too many.
+    /// The holder or the policy does not exist, or the holder has too many policies.
     pub fn attach(&mut self, holder: Holder, name: &str, arn: &str) -> Result<(), IdentityError> {
         let policy = PolicyRef::parse(arn)?;
         let mut grants = self.grants(holder, name)?;
@@ -133,10 +133,10 @@ impl Transaction<'_> {
         })
     }
 
-    /// Writes an inline policy in the place of one of that name.
+    /// Creates or replaces an inline policy.
     ///
     /// # Errors
-    /// There is no such holder, or the document is no such policy or too long.
+    /// The holder does not exist, or the document is invalid or too long.
     pub fn put_inline(
         &mut self,
         holder: Holder,
@@ -201,7 +201,7 @@ impl Transaction<'_> {
         self.put_grants(holder, name, grants)
     }
 
-    /// Sets what somebody may do at most, or takes that bound away.
+    /// Sets or removes a permissions boundary.
     ///
     /// # Errors
     /// There is no such holder or policy.
@@ -230,7 +230,7 @@ impl Transaction<'_> {
         self.put_grants(holder, name, grants)
     }
 
-    /// Counts one more whose boundary a policy is, and answers how it is kept.
+    /// Increments a policy's count of boundary uses, and returns its stored reference.
     pub(crate) fn new_boundary(&mut self, arn: &str) -> Result<String, IdentityError> {
         let policy = PolicyRef::parse(arn)?;
         if !self.is_policy(&policy) {
@@ -240,7 +240,7 @@ impl Transaction<'_> {
         Ok(policy.0)
     }
 
-    /// Lets go of the policies of somebody who is deleted.
+    /// Decrements the usage counts of a deleted entity's policies.
     pub(crate) fn release(&mut self, grants: &Grants) -> Result<(), IdentityError> {
         if !grants.attached.is_empty() {
             return Err(IdentityError::conflict("detach all policies"));
@@ -256,7 +256,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Notes on a policy of this account who has it. Those that come with the broker keep no count.
+    /// Updates the usage counts of a customer managed policy. AWS managed policies store no counts.
     fn count(&mut self, policy: &PolicyRef, change: impl FnOnce(&mut Policy)) {
         let name = policy.name().to_owned();
         if !policy.is_builtin()

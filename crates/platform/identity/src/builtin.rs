@@ -1,4 +1,4 @@
-//! AWS's managed policies: those of the services here, and those that function roles commonly attach.
+//! AWS managed policies: those of the services that Levada implements, and those that function roles commonly attach.
 //!
 //! They allow what the "AWS Managed Policy Reference" lists. Long ones omit most actions of services that Levada does not serve.
 
@@ -35,12 +35,12 @@ fn parse((position, definition): (usize, &str)) -> (String, Policy) {
     (reference.0, policy)
 }
 
-/// One of them, if there is one of that path and name.
+/// The AWS managed policy with this path and name, if it exists.
 pub(crate) fn policy(wanted: &PolicyRef) -> Option<Policy> {
     POLICIES.get(&wanted.0).cloned()
 }
 
-/// All of them, ordered by ARN.
+/// All AWS managed policies, ordered by ARN.
 pub(crate) fn all() -> impl Iterator<Item = (PolicyRef, Policy)> {
     POLICIES
         .iter()
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_can_be_read() {
+    fn every_builtin_policy_parses() {
         for (policy, row) in all() {
             let document = &row.versions[&1].document;
             assert!(

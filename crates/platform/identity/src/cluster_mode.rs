@@ -1,4 +1,4 @@
-//! The mode that the whole cluster has, and what it is where nobody has given one.
+//! The cluster's stored auth mode, and the default if none was set.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::mode::{AuthMode, ModeSetting};
 use crate::rows::Row;
 use crate::transaction::Transaction;
 
-/// How long a node waits before it asks a cluster again that did not answer.
+/// The delay before retrying when the catalog is unavailable.
 const ASK_AGAIN: Duration = Duration::from_millis(10);
 
-/// What the catalog has of it.
+/// The catalog row of the auth mode.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Mode {
-    /// A mode's word, or [`UNGIVEN`].
+    /// The mode's name, or [`UNSET`].
     mode: String,
-    /// When it was given, in milliseconds since 1970.
+    /// When it was set, in milliseconds since the epoch.
     #[serde(default)]
     since_ms: u64,
 }
@@ -42,12 +42,12 @@ impl Mode {
         })
     }
 
-    /// The mode that somebody gave the cluster. A word of a later version opens nothing.
+    /// The explicitly set mode. An unknown mode from a later version counts as `enforce`.
     pub(crate) fn given(&self) -> Option<AuthMode> {
         (self.mode != UNGIVEN).then(|| self.mode.parse().unwrap_or(AuthMode::Enforce))
     }
 
-    /// Since when callers have been told apart, if they are.
+    /// Since when callers have been authenticated. `None` in `open` mode.
     pub(crate) fn closed_since(&self) -> Option<u64> {
         let mode = self.given().unwrap_or_default();
         (mode != AuthMode::Open).then_some(self.since_ms)
@@ -55,11 +55,11 @@ impl Mode {
 }
 
 const MODE: &str = "mode";
-/// The word of a cluster that nobody has given a mode. One from before there were modes has no word at all: its callers have no keys,
-/// and must not be locked out.
+/// The stored value of a new cluster whose mode was not set. A cluster that predates auth modes has no row at all: its
+/// callers have no keys, and must not be locked out.
 const UNGIVEN: &str = "ungiven";
 
-/// The mode that holds, and the word that the catalog is to have, if another one than now.
+/// Returns the effective mode, and the value to store in the catalog if it must change.
 fn judge(
     kept: Option<&Mode>,
     setting: ModeSetting,
@@ -76,7 +76,7 @@ fn judge(
             return (AuthMode::Open, is_new.then_some(UNGIVEN));
         }
         (None, true) => match held {
-            // What a cluster did while it was upgraded it goes on with.
+            // A cluster retains the mode that it used during its upgrade.
             Some(held) => held,
             None if kept.is_some() || is_blank => AuthMode::Enforce,
             None => AuthMode::Report,
@@ -152,34 +152,34 @@ impl Identity {
         .await
     }
 
-    /// Whether it is known which mode holds.
+    /// Whether the auth mode has been determined.
     #[inline]
     pub fn is_settled(&self) -> bool {
         self.settled.get().is_some()
     }
 
-    /// Waits until it is known which mode holds.
+    /// Waits until the auth mode has been determined.
     #[boxed]
     pub async fn settled(&self) {
         self.settled.wait().await;
     }
 
-    /// Whether callers must prove who they are.
+    /// The effective auth mode.
     pub fn mode(&self) -> AuthMode {
         let held = || self.settled.get().copied();
         let given = self.mode_of_cluster().or_else(held);
         given.unwrap_or_else(|| self.setting.assumed())
     }
 
-    /// The mode that somebody gave the cluster.
+    /// The mode that is stored in the catalog, if one was set.
     pub fn mode_of_cluster(&self) -> Option<AuthMode> {
         self.kept().mode
     }
 
-    /// Sets whether callers must prove who they are, for the whole cluster.
+    /// Sets the auth mode of the whole cluster.
     ///
     /// # Errors
-    /// The change cannot be made.
+    /// The catalog cannot be updated.
     #[boxed]
     pub async fn set_mode(&self, mode: AuthMode, now_ms: u64) -> Result<(), IdentityError> {
         self.change(AccountId::DEFAULT, now_ms, |transaction| {
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn an_undecodable_mode_is_enforce() {
+    fn undecodable_mode_counts_as_enforce() {
         struct Corrupt;
         impl crate::transaction::Values for Corrupt {
             fn get(&self, _: &str, _: &str) -> Option<(bytes::Bytes, u64)> {
@@ -238,10 +238,10 @@ mod tests {
     }
 
     #[test]
-    fn a_new_cluster_is_open_to_its_own_machine_alone() {
+    fn new_cluster_defaults_to_open_only_if_unreachable_from_other_machines() {
         assert_eq!(judged(None, None, false, true), (Open, Some("ungiven")));
         assert_eq!(judged(None, None, true, true), (Enforce, Some("enforce")));
-        // It began on a laptop, and is reached from elsewhere since.
+        // The cluster started on loopback only, and later becomes reachable from other machines.
         assert_eq!(judged(Some("ungiven"), None, false, false), (Open, None));
         assert_eq!(
             judged(Some("ungiven"), None, true, false),
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn one_from_before_there_were_modes_locks_nobody_out() {
+    fn cluster_that_predates_auth_modes_does_not_default_to_enforce() {
         assert_eq!(judged(None, None, false, false), (Open, None));
         assert_eq!(judged(None, None, true, false), (Report, Some("report")));
         let reachable = ModeSetting {
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_cluster_was_given_no_configuration_changes() {
+    fn stored_mode_overrides_configured_mode() {
         for (word, mode) in [
             ("open", Open),
             ("report", Report),

@@ -1,4 +1,4 @@
-//! Policy documents, as they are written: whether they are policies, and not too long.
+//! Validates the syntax and length of policy documents.
 
 use levada_policy::iam::{self, PolicyError};
 
@@ -8,12 +8,12 @@ fn malformed(message: &'static str) -> IdentityError {
     IdentityError::new(Kind::MalformedPolicyDocument, message)
 }
 
-/// Characters that count: white space does not.
+/// The length that counts against quotas, which excludes whitespace.
 fn length(document: &str) -> usize {
     document.chars().filter(|c| !c.is_whitespace()).count()
 }
 
-/// Checks a policy that says what its bearer may do.
+/// Validates an identity policy.
 pub(crate) fn check_identity_policy(document: &str) -> Result<(), IdentityError> {
     match iam::Policy::parse_identity(document) {
         Ok(_) => Ok(()),
@@ -28,7 +28,7 @@ pub(crate) fn check_identity_policy(document: &str) -> Result<(), IdentityError>
     }
 }
 
-/// Checks a policy that says who may become a role.
+/// Validates a role's trust policy.
 pub(crate) fn check_trust_policy(document: &str, chars_max: usize) -> Result<(), IdentityError> {
     if length(document) > chars_max {
         return Err(IdentityError::quota("ACLSizePerRole", chars_max));
@@ -43,7 +43,7 @@ pub(crate) fn check_trust_policy(document: &str, chars_max: usize) -> Result<(),
     Ok(())
 }
 
-/// Checks that documents are not too long together.
+/// Checks the combined length of documents.
 pub(crate) fn check_length<'d>(
     documents: impl Iterator<Item = &'d String>,
     chars_max: usize,

@@ -1,50 +1,50 @@
-//! Why a management call is refused.
+//! The errors of IAM and STS operations.
 
 use std::borrow::Cow;
 
 use levada_broker::RouteError;
 use thiserror::Error;
 
-/// What is wrong, as callers tell it apart.
+/// The category of an error, which determines its AWS error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// There is nothing of that name.
+    /// The entity does not exist.
     NoSuchEntity,
     /// The name is taken.
     EntityAlreadyExists,
-    /// Something that depends on it must go first.
+    /// A dependent entity must be deleted first.
     DeleteConflict,
-    /// There may be no more of them.
+    /// A quota is exceeded.
     LimitExceeded,
-    /// The document is no policy, or none of this kind.
+    /// The document is not a valid policy of this kind.
     MalformedPolicyDocument,
-    /// Only the service that it is for changes it.
+    /// Only the linked service can modify the entity.
     Unmodifiable,
-    /// A value that the action does not take.
+    /// A value is invalid for this action.
     InvalidInput,
-    /// A value that does not go with others.
+    /// A value conflicts with other values.
     InvalidParameter,
-    /// A value that no action takes.
+    /// A value fails general validation.
     Validation,
-    /// The caller may not.
+    /// The caller is not authorized.
     AccessDenied,
-    /// An identity provider's token that is not good.
+    /// An identity provider's token is invalid.
     InvalidToken,
-    /// One that was.
+    /// An identity provider's token has expired.
     ExpiredToken,
-    /// The cluster is being upgraded, and some members do not know of users yet.
+    /// The cluster is being upgraded, and some members do not support IAM entities yet.
     NotYet,
 }
 
-/// Why a management call fails.
+/// Why an IAM or STS operation failed.
 #[derive(Debug, Error)]
 pub enum IdentityError {
-    /// By the caller's fault.
+    /// A client error.
     #[error("{message}")]
     Refused {
-        /// What is wrong.
+        /// The error's category.
         kind: Kind,
-        /// In AWS's words.
+        /// The message, as AWS words it.
         message: Cow<'static, str>,
     },
     /// The catalog cannot be reached.
@@ -53,7 +53,7 @@ pub enum IdentityError {
 }
 
 impl IdentityError {
-    /// A refusal.
+    /// Creates a client error.
     pub(crate) fn new(kind: Kind, message: impl Into<Cow<'static, str>>) -> Self {
         Self::Refused {
             kind,

@@ -1,4 +1,4 @@
-//! Groups, and who belongs to them.
+//! Groups and their members.
 
 use crate::error::IdentityError;
 use crate::ids;
@@ -7,16 +7,16 @@ use crate::rows::{Group, User};
 use crate::transaction::{Page, Paging, Transaction};
 
 impl Transaction<'_> {
-    /// A group.
+    /// Looks up a group.
     ///
     /// # Errors
-    /// There is none of that name.
+    /// The group does not exist.
     pub fn group(&self, name: &str) -> Result<Group, IdentityError> {
         self.find(name)
             .ok_or_else(|| IdentityError::not_found("group", name))
     }
 
-    /// Makes a group.
+    /// Creates a group.
     ///
     /// # Errors
     /// The name is taken.
@@ -35,7 +35,7 @@ impl Transaction<'_> {
         Ok(group)
     }
 
-    /// This account's groups below a path.
+    /// Lists the account's groups under a path prefix.
     pub fn groups(&self, path: &str, paging: Paging<'_>) -> Page<Group> {
         self.list(
             paging,
@@ -63,7 +63,7 @@ impl Transaction<'_> {
         Ok((group, users))
     }
 
-    /// Gives a group another name or path.
+    /// Changes a group's name or path.
     ///
     /// # Errors
     /// There is no such group, or the new name is taken.
@@ -111,10 +111,10 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Puts a user into a group. One that is in it stays there.
+    /// Adds a user to a group. Adding a member again has no effect.
     ///
     /// # Errors
-    /// There is no such user or group, or the user is in too many.
+    /// The user or the group does not exist, or the user is in too many groups.
     pub fn add_to_group(&mut self, group: &str, user: &str) -> Result<(), IdentityError> {
         let mut group = self.group(group)?;
         let mut user = self.user(user)?;
@@ -130,7 +130,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Takes a user out of a group.
+    /// Removes a user from a group.
     ///
     /// # Errors
     /// There is no such user or group.

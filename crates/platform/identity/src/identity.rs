@@ -1,4 +1,4 @@
-//! The way in: finds who a key stands for, and makes management calls.
+//! The crate's entry point: resolves access keys to principals, and runs IAM transactions.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -21,50 +21,50 @@ use crate::resolved_roles::ResolvedRole;
 use crate::secrets::Marks;
 use crate::transaction::{Transaction, Values};
 
-/// How long a key that this node does not know is looked for at the catalog's leader.
+/// The timeout for catching up with the catalog's leader, for example after an unknown access key.
 const LOOK_MAX: Duration = Duration::from_secs(5);
-/// How often a node asks whether its copy of the catalog is current, and after how long without an answer it trusts it no more:
-/// what a key may do could have been taken away since.
+/// How often a node confirms that its local catalog is current, and how long it trusts that catalog without a
+/// confirmation. After that, a key's permissions may have been revoked.
 const ASK_EVERY: Duration = Duration::from_secs(5);
 const TRUSTED_FOR: Duration = Duration::from_secs(30);
 /// Under `enforce`, how often a node renews its [`Lease`].
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 
-/// A key of the default account's root that the configuration names.
+/// A configured access key for the root of the default account.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RootKey {
-    /// What is sent of it.
+    /// The access key ID.
     pub access_key: String,
-    /// What signs.
+    /// The secret access key.
     pub secret: String,
 }
 
-/// The secret is never said.
+/// Omits the secret.
 impl std::fmt::Debug for RootKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "RootKey({})", self.access_key)
     }
 }
 
-/// Who calls and what they may, as this node knows it.
+/// This node's view of principals and their permissions.
 pub struct Identity {
     pub(crate) broker: Broker,
     pub(crate) setting: ModeSetting,
-    /// The mode that held when this node first knew it. What the cluster was given since counts before it.
+    /// The mode that this node determined at startup. A mode that was stored since takes precedence.
     pub(crate) settled: SetOnce<AuthMode>,
     root: Option<(String, Arc<Principal>)>,
     kept: RwLock<Kept>,
-    /// When the last look at the leader began.
+    /// When the last successful catch-up with the leader started.
     looked: Mutex<Option<Instant>>,
     lease: Lease,
 }
 
-/// What was read out of the catalog.
+/// Data that is cached from the catalog.
 #[derive(Default)]
 pub(crate) struct Kept {
-    /// The catalog's generation when it was last compared.
+    /// The catalog's generation when the cache was last validated.
     generation: u64,
-    /// That of the values which all this was made of.
+    /// The version of the catalog values that the cache was built from.
     version: u64,
     pub(crate) mode: Option<AuthMode>,
     marks: Option<Arc<Marks>>,
@@ -107,7 +107,7 @@ impl Values for CatalogValues<'_> {
 }
 
 impl Identity {
-    /// Over what a broker has. `root` is good for the root of `account`, whatever the catalog says.
+    /// Creates the view over a broker's catalog. `root` is valid for the root of `account`, regardless of the catalog.
     pub fn new(
         broker: Broker,
         setting: ModeSetting,
@@ -130,11 +130,11 @@ impl Identity {
         }
     }
 
-    /// Whom a key stands for that this node does not [know](Self::known): the catalog's leader is asked first, as another node may
-    /// just have made it.
+    /// Resolves a key that [`Self::lookup_local`] did not find. It first catches up with the catalog's leader, because
+    /// another node may just have created the key.
     ///
     /// # Errors
-    /// Nobody can say whether there is such a key, or whether it is good still.
+    /// The catalog is unavailable, so it is unknown whether the key exists and is still valid.
     #[boxed]
     pub async fn look_up(
         &self,
@@ -146,7 +146,7 @@ impl Identity {
         Ok(self.known(access_key, token, now_ms))
     }
 
-    /// Whom a key stands for, as far as this node knows. A temporary key needs its token.
+    /// Resolves an access key in the local catalog. A temporary key needs its session token.
     pub fn known(
         &self,
         access_key: &str,
@@ -216,15 +216,15 @@ impl Identity {
         current.filter(|current| current.secret == principal.secret)
     }
 
-    /// What marks that which clients hold, as soon as the cluster has a secret.
+    /// The keys that sign receipt handles and tokens. `None` until the cluster has a secret.
     pub fn marks(&self) -> Option<Arc<Marks>> {
         self.kept().marks.clone()
     }
 
-    /// What was read out of the catalog, anew if a value has changed since.
+    /// The cache, which is rebuilt if a catalog value has changed.
     pub(crate) fn kept(&self) -> RwLockReadGuard<'_, Kept> {
         let read = || self.kept.read().unwrap_or_else(PoisonError::into_inner);
-        // Taken before the catalog is read: what changes in between is seen at the next look.
+        // Read before the catalog, so that the next call sees any concurrent change.
         let generation = self.broker.catalog_generation();
         let kept = read();
         if kept.generation == generation {
@@ -254,8 +254,8 @@ impl Identity {
         read()
     }
 
-    /// Has this node's copy of the catalog be as new as the leader's. All who wait at a time are served by one question, however
-    /// many unknown keys are sent.
+    /// Brings the local catalog up to date with the leader. Concurrent callers share one request, however many unknown
+    /// keys arrive.
     async fn look_at_leader(&self) -> Result<(), RouteError> {
         let asked = Instant::now();
         let look = async {
@@ -277,17 +277,19 @@ impl Identity {
         self.lease.renew(at, self.broker.membership_view());
     }
 
-    /// Whether this node has heard of the catalog's leader lately. If not, keys may have been taken away that it takes for good.
+    /// Whether this node has recently confirmed its catalog with the leader. If not, it may accept keys that have been
+    /// revoked.
     pub fn is_current(&self) -> bool {
         self.lease.catalog_age() < TRUSTED_FOR
     }
 
-    /// Whether this node's catalog has every acknowledged revocation. Asks the leader only if the node's lease has expired.
+    /// Whether this node's catalog has every acknowledged revocation. Contacts the leader only if the node's lease has
+    /// expired.
     pub async fn confirm_current(&self) -> bool {
         self.lease.is_held() || self.renew_lease().await
     }
 
-    /// A node that has been cut off for long fails at once, instead of making every request wait.
+    /// A node that has been disconnected for a long time fails immediately, instead of making every request wait.
     #[boxed]
     async fn renew_lease(&self) -> bool {
         self.is_current() && self.look_at_leader().await.is_ok()
@@ -304,7 +306,7 @@ impl Identity {
         }
     }
 
-    /// Asks again and again whether this node's copy of the catalog is current. Runs as long as the node.
+    /// Periodically confirms that the local catalog is current. Runs for the lifetime of the node.
     #[boxed]
     pub async fn stay_current(&self) {
         loop {
@@ -317,7 +319,7 @@ impl Identity {
         }
     }
 
-    /// Reads what is kept of an account's identities in this node's copy, which has every change that was answered.
+    /// Reads an account's identities from the local catalog, without contacting the leader.
     pub fn read_here<T>(
         &self,
         account: AccountId,
@@ -328,10 +330,10 @@ impl Identity {
         read(&Transaction::new(&values, account, now_ms))
     }
 
-    /// Reads what is kept of an account's identities, as current as the catalog's leader has it.
+    /// Reads an account's identities after catching up with the catalog's leader.
     ///
     /// # Errors
-    /// As `read` does; or the leader does not answer.
+    /// `read` fails, or the leader does not respond.
     pub async fn read<T, E: From<IdentityError>>(
         &self,
         account: AccountId,
@@ -343,10 +345,11 @@ impl Identity {
         read(&Transaction::new(&values, account, now_ms))
     }
 
-    /// Changes it. `edit` runs again when somebody else was faster. When this answers, every node that can be reached obeys.
+    /// Changes an account's identities. `edit` runs again after a conflicting change. When this returns, every
+    /// reachable node enforces the change.
     ///
     /// # Errors
-    /// As `edit` does; or the change cannot be made.
+    /// `edit` fails, or the catalog cannot be updated.
     pub async fn change<T, E: From<IdentityError>>(
         &self,
         account: AccountId,
@@ -372,7 +375,7 @@ impl Identity {
         Ok(self.broker.catch_up_catalog().await?)
     }
 
-    /// Whether the changes were made; not, if something was changed since it was read.
+    /// Commits the writes. Returns false if a row has changed since it was read.
     #[boxed]
     async fn write(&self, writes: Vec<ValueWrite>) -> Result<bool, IdentityError> {
         if writes.is_empty() {
@@ -384,7 +387,7 @@ impl Identity {
                 "The cluster is being upgraded. Users and policies cannot be changed until one hour after the last node is upgraded.",
             ));
         }
-        // New rows take nothing away.
+        // Creating rows cannot revoke access.
         let may_revoke = writes.iter().any(|write| write.if_version != Some(0));
         match self.broker.set_values(writes).await? {
             Ok(()) => {

@@ -1,4 +1,4 @@
-//! Instance profiles. No machine asks for one here: they are for tools that make them together with a role.
+//! Instance profiles. They have no effect in Levada, and exist for tools that create them together with a role.
 
 use crate::error::{IdentityError, Kind};
 use crate::rows::{InstanceProfile, Role};
@@ -8,10 +8,10 @@ use crate::{ids, tags};
 const TAGS: &str = "TagsPerInstanceProfile";
 
 impl Transaction<'_> {
-    /// An instance profile.
+    /// Looks up an instance profile.
     ///
     /// # Errors
-    /// There is none of that name.
+    /// The profile does not exist.
     pub fn instance_profile(&self, name: &str) -> Result<InstanceProfile, IdentityError> {
         self.find(name).ok_or_else(|| {
             let message = format!("Instance Profile {name} cannot be found.");
@@ -19,7 +19,7 @@ impl Transaction<'_> {
         })
     }
 
-    /// Makes one, without a role.
+    /// Creates an instance profile without a role.
     ///
     /// # Errors
     /// The name is taken, or there are too many tags.
@@ -45,7 +45,7 @@ impl Transaction<'_> {
         Ok(profile)
     }
 
-    /// This account's below a path; of one role, if it is named.
+    /// Lists the account's instance profiles under a path prefix, optionally only those of one role.
     pub fn instance_profiles(
         &self,
         path: &str,
@@ -62,10 +62,10 @@ impl Transaction<'_> {
         )
     }
 
-    /// Gives an instance profile its role.
+    /// Adds a role to an instance profile.
     ///
     /// # Errors
-    /// It has one, or there is no such role or profile.
+    /// The profile already has a role, or the role or the profile does not exist.
     pub fn add_to_profile(&mut self, name: &str, role: &str) -> Result<(), IdentityError> {
         let mut profile = self.instance_profile(name)?;
         let mut role = self.role(role)?;
@@ -82,10 +82,10 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Takes its role away.
+    /// Removes the role from an instance profile.
     ///
     /// # Errors
-    /// It has another one, or there is no such profile.
+    /// The profile does not have this role, or does not exist.
     pub fn remove_from_profile(&mut self, name: &str, role: &str) -> Result<(), IdentityError> {
         let mut profile = self.instance_profile(name)?;
         let mut role = self.role(role)?;
@@ -98,7 +98,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Changes what tags an instance profile has.
+    /// Adds and removes tags of an instance profile.
     ///
     /// # Errors
     /// There is no such profile, or there are too many tags.

@@ -1,4 +1,4 @@
-//! Access keys of users, and of the roots of accounts.
+//! The access keys of users and of account roots.
 
 use levada_types::AccountId;
 
@@ -8,20 +8,21 @@ use crate::limits::KEYS_PER_USER_MAX;
 use crate::rows::{AccessKey, User};
 use crate::transaction::Transaction;
 
-/// The row that names the keys of an account's root. No user can be called so, and no list shows it, as it has no path.
+/// The name of the user row that lists the root's keys. It is not a valid user name, and lists omit it because it has
+/// no path.
 const ROOT: &str = "<root_account>";
 
-/// A key that was made: only now is its secret told.
+/// A newly created key. Its secret is returned only this once.
 #[derive(Clone, Debug)]
 pub struct NewKey {
     /// `AKIA...`
     pub id: String,
-    /// With the secret.
+    /// The key, including its secret.
     pub key: AccessKey,
 }
 
 impl Transaction<'_> {
-    /// Who has keys: a user, or the account's root.
+    /// The row that owns the keys: that of a user, or of the account's root.
     fn owner(&self, user: Option<&str>) -> Result<User, IdentityError> {
         let Some(user) = user else {
             return Ok(self.find(ROOT).unwrap_or_else(|| User {
@@ -32,10 +33,10 @@ impl Transaction<'_> {
         self.user(user)
     }
 
-    /// Makes a key for a user, or for the account's root.
+    /// Creates a key for a user, or for the account's root.
     ///
     /// # Errors
-    /// There is no such user, or it has as many as it may.
+    /// The user does not exist, or already has the maximum number of keys.
     pub fn create_key(&mut self, user: Option<&str>) -> Result<NewKey, IdentityError> {
         let mut owner = self.owner(user)?;
         if owner.keys.len() >= KEYS_PER_USER_MAX {
@@ -67,7 +68,7 @@ impl Transaction<'_> {
         Ok(owner.keys.iter().filter_map(found).collect())
     }
 
-    /// Switches a key on or off.
+    /// Activates or deactivates a key.
     ///
     /// # Errors
     /// Its owner has no such key.
@@ -95,12 +96,12 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// The account of a key, whoever asks.
+    /// The account that owns a key, which can be any account.
     pub fn account_of_key(&self, id: &str) -> Option<AccountId> {
         self.find::<AccessKey>(id)?.account.parse().ok()
     }
 
-    /// A key, if it is this account's.
+    /// Looks up a key of this account.
     ///
     /// # Errors
     /// There is no such key.

@@ -1,7 +1,8 @@
 //! The lease under which a node accepts keys from its local catalog.
 //!
-//! A revocation is acknowledged once every member has applied it or all leases have expired. Only members are asked, so only
-//! a member can acquire a lease, and their confirmations are not enough while a removed node may still hold one.
+//! A revocation is acknowledged once every member has applied it or all leases have expired. Only members confirm it,
+//! so only a member can acquire a lease, and their confirmations are not enough while a removed node may still hold
+//! one.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};

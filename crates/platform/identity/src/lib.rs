@@ -1,10 +1,10 @@
-//! Who calls, and what they may: users, groups, roles, policies and access keys.
+//! IAM identities and their permissions: users, groups, roles, policies and access keys.
 //!
-//! All of it is in the catalog, so that each node finds a key and decides by itself. [`Identity`] is the way in: a management
-//! call is a function over a [`Transaction`], which is written whole or not at all; a request of a key is judged by its
-//! [`Principal`], whose policies are parsed once.
+//! All of them are stored in the catalog, so each node resolves keys and authorizes requests locally. [`Identity`] is
+//! the entry point. An IAM operation is a function over a [`Transaction`], which commits atomically. A request is
+//! authorized through its key's [`Principal`], whose policies are parsed once.
 //!
-//! It knows no HTTP request, no signature and no wire protocol.
+//! This crate does not handle HTTP requests, signature verification or wire protocols.
 
 mod accounts;
 mod attachments;

@@ -1,4 +1,4 @@
-//! Bounds of users, keys and policies. Source: "IAM and AWS STS quotas", where no other is named.
+//! Limits of users, keys and policies. Unless stated otherwise, the source is "IAM and AWS STS quotas".
 
 /// Access keys of a user.
 pub(crate) const KEYS_PER_USER_MAX: usize = 2;
@@ -12,24 +12,24 @@ pub(crate) const VERSIONS_MAX: usize = 5;
 pub(crate) const MANAGED_POLICY_CHARS_MAX: usize = 6_144;
 /// Characters of all inline policies of a user, without white space.
 pub(crate) const USER_POLICIES_CHARS_MAX: usize = 2_048;
-/// The same of a group.
+/// Characters of all inline policies of a group.
 pub(crate) const GROUP_POLICIES_CHARS_MAX: usize = 5_120;
-/// The same of a role.
+/// Characters of all inline policies of a role.
 pub(crate) const ROLE_POLICIES_CHARS_MAX: usize = 10_240;
 /// Characters of a role's trust policy.
 pub(crate) const TRUST_POLICY_CHARS_MAX: usize = 2_048;
 /// Deleted roles of an account that are retained for the routes that name them. It equals AWS's default quota of roles.
 pub(crate) const DELETED_ROLES_MAX: usize = 1_000;
-/// Elements of a page, if the caller names no number, and at most.
+/// The default and the maximum page size.
 pub(crate) const PAGE_DEFAULT: usize = 100;
 pub(crate) const PAGE_MAX: usize = 1_000;
-/// Tries to make a change while others make theirs.
+/// Attempts of a change that conflicts with concurrent changes.
 pub(crate) const CHANGE_ATTEMPTS_MAX: usize = 16;
-/// Principals whose policies stay parsed. Beyond it the node begins anew.
+/// The maximum number of cached principals. When it is reached, the cache is cleared.
 pub(crate) const PRINCIPALS_KEPT_MAX: usize = 65_536;
-/// The estimated memory of their parsed policies. Each session of a role has its own copy.
+/// The maximum estimated memory of their parsed policies. Each session of a role has its own copy.
 pub(crate) const PRINCIPALS_KEPT_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// Actions on resources that a principal is known to be allowed.
+/// Allowed pairs of action and resource that are cached for a principal.
 pub(crate) const ALLOWED_KEPT_MAX: usize = 1_024;
-/// Signing keys that a principal keeps: regions and services that it calls on one day.
+/// Signing keys that are cached for a principal: one for each region and service that it calls on a day.
 pub(crate) const SIGNING_KEYS_KEPT_MAX: usize = 16;

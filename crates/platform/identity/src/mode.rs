@@ -1,25 +1,26 @@
-//! Whether callers must prove who they are: one word for the whole cluster.
+//! The cluster-wide auth mode.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Whether callers must prove who they are.
+/// Whether requests are authenticated and authorized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AuthMode {
-    /// Everybody is who they say they are. For laptops.
+    /// Callers are not authenticated. For local development.
     #[default]
     Open,
-    /// Everybody is let in, and who would be refused is counted and logged. For a cluster that is being switched over.
+    /// All requests are allowed, and those that `enforce` would reject are counted and logged. For migrating a cluster
+    /// to `enforce`.
     Report,
-    /// Who has no key, or no permission, is refused.
+    /// Requests without a valid key or without permission are rejected.
     Enforce,
 }
 
 impl AuthMode {
-    /// All of them, from the weakest on.
+    /// All modes, from the least to the most strict.
     pub const ALL: [Self; 3] = [Self::Open, Self::Report, Self::Enforce];
 
-    /// Its word.
+    /// The mode's name.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Open => "open",
@@ -35,17 +36,18 @@ impl fmt::Display for AuthMode {
     }
 }
 
-/// What a node's configuration says of the mode of a cluster that has none.
+/// The node's settings that determine the mode of a cluster without a stored one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ModeSetting {
-    /// The mode that it names.
+    /// The configured mode.
     pub said: Option<AuthMode>,
-    /// Whether other machines can reach the node. Only where they cannot does a cluster begin open without a word.
+    /// Whether other machines can reach the node. A cluster defaults to `open` only if they cannot.
     pub is_reachable: bool,
 }
 
 impl ModeSetting {
-    /// What holds for operators as long as the cluster has not been asked: a node without a majority needs them.
+    /// The mode that applies to operators until the cluster's mode is known, because a node without a majority must
+    /// remain operable.
     pub fn assumed(self) -> AuthMode {
         match (self.said, self.is_reachable) {
             (Some(said), _) => said,

@@ -13,15 +13,15 @@ const TAGS: &str = "TagsPerPolicy";
 /// The prefix of a marker that continues among AWS's policies. No policy name contains a colon.
 const BUILTIN_MARKER: &str = "aws:";
 
-/// A managed policy as it is referred to: what follows `arn:aws:iam::` in its ARN.
+/// A reference to a managed policy: the text after `arn:aws:iam::` in its ARN.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PolicyRef(pub String);
 
 impl PolicyRef {
-    /// The policy of an ARN, whatever its partition.
+    /// Parses a policy ARN with any AWS partition.
     ///
     /// # Errors
-    /// It is no ARN of a policy.
+    /// It is not the ARN of a policy.
     pub fn parse(arn: &str) -> Result<Self, IdentityError> {
         let mut parts = arn.splitn(6, ':');
         let head = (parts.next(), parts.next(), parts.next(), parts.next());
@@ -53,7 +53,7 @@ impl PolicyRef {
         self.0.rsplit('/').next().unwrap_or("")
     }
 
-    /// Its path: `/`, or with names between slashes.
+    /// Its IAM path, such as `/` or `/team/`.
     pub fn path(&self) -> &str {
         let behind = self
             .0
@@ -62,7 +62,7 @@ impl PolicyRef {
         behind.rfind('/').map_or("/", |end| &behind[..=end])
     }
 
-    /// Whether it comes with the broker.
+    /// Whether it is an AWS managed policy.
     pub fn is_builtin(&self) -> bool {
         self.0.starts_with("aws:")
     }
@@ -71,12 +71,12 @@ impl PolicyRef {
 /// Which policies are listed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PolicyScope {
-    /// All.
+    /// All policies.
     #[default]
     All,
-    /// Those that come with the broker.
+    /// AWS managed policies.
     Builtin,
-    /// The account's own.
+    /// Customer managed policies.
     Own,
 }
 
@@ -94,7 +94,7 @@ fn no_version(arn: &str, version: &str) -> IdentityError {
     IdentityError::new(Kind::NoSuchEntity, message)
 }
 
-/// `v3` is 3.
+/// Parses a version ID such as `v3`.
 fn number_of(version: &str) -> Option<u32> {
     version.strip_prefix('v')?.parse().ok()
 }
@@ -113,15 +113,15 @@ impl Transaction<'_> {
         (PolicyRef::of(self.account, &row) == *policy).then_some(row)
     }
 
-    /// How a policy of this account is referred to.
+    /// The reference to one of this account's policies.
     pub fn ref_of(&self, policy: &Policy) -> PolicyRef {
         PolicyRef::of(self.account, policy)
     }
 
-    /// A managed policy.
+    /// Looks up a managed policy.
     ///
     /// # Errors
-    /// There is none of that ARN.
+    /// The policy does not exist.
     pub fn policy(&self, arn: &str) -> Result<Policy, IdentityError> {
         self.by_ref(&PolicyRef::parse(arn)?)
             .ok_or_else(|| not_found(arn))
@@ -136,10 +136,10 @@ impl Transaction<'_> {
         self.by_ref(&policy).ok_or_else(|| not_found(arn))
     }
 
-    /// Makes a managed policy.
+    /// Creates a managed policy.
     ///
     /// # Errors
-    /// The name is taken, or the document is no such policy.
+    /// The name is taken, or the document is invalid.
     pub fn create_policy(
         &mut self,
         name: &str,
@@ -175,7 +175,7 @@ impl Transaction<'_> {
         Ok(policy)
     }
 
-    /// Managed policies, the account's own before those that come with the broker.
+    /// Lists managed policies: first the customer managed ones, then the AWS managed ones.
     pub fn policies(
         &self,
         scope: PolicyScope,
@@ -213,7 +213,7 @@ impl Transaction<'_> {
     /// Like [`Self::policy`], with this account's attachment counts for one of AWS's policies, which has no row to store them in.
     ///
     /// # Errors
-    /// There is none of that ARN.
+    /// The policy does not exist.
     pub fn policy_with_usage(&self, arn: &str) -> Result<Policy, IdentityError> {
         let (reference, mut policy) = (PolicyRef::parse(arn)?, self.policy(arn)?);
         if reference.is_builtin() {
@@ -232,7 +232,7 @@ impl Transaction<'_> {
     /// Deletes a managed policy with its only version.
     ///
     /// # Errors
-    /// Somebody has it, or it has more versions.
+    /// The policy is in use, or has further versions.
     pub fn delete_policy(&mut self, arn: &str) -> Result<(), IdentityError> {
         let policy = self.own_policy(arn)?;
         if policy.attachments > 0 || policy.boundaries > 0 {
@@ -247,10 +247,10 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Adds a version to a policy, and answers its number.
+    /// Adds a version to a policy, and returns its number.
     ///
     /// # Errors
-    /// It has as many as it may, or the document is no such policy.
+    /// The policy has the maximum number of versions, or the document is invalid.
     pub fn create_version(
         &mut self,
         arn: &str,
@@ -278,7 +278,7 @@ impl Transaction<'_> {
         Ok((number, version, is_default))
     }
 
-    /// A version of a policy: its number, itself, and whether it is the one that counts.
+    /// Returns a policy version with its number, and whether it is the default version.
     ///
     /// # Errors
     /// There is no such policy or version.
@@ -294,7 +294,7 @@ impl Transaction<'_> {
         Ok((number, found, number == policy.default_version))
     }
 
-    /// Makes another version count.
+    /// Sets the default version.
     ///
     /// # Errors
     /// There is no such policy or version.
@@ -310,7 +310,7 @@ impl Transaction<'_> {
     /// Deletes a version.
     ///
     /// # Errors
-    /// It is the one that counts, or there is none.
+    /// The version is the default one, or does not exist.
     pub fn delete_version(&mut self, arn: &str, version: &str) -> Result<(), IdentityError> {
         let mut policy = self.own_policy(arn)?;
         let number = number_of(version).ok_or_else(|| no_version(arn, version))?;
@@ -325,7 +325,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Puts tags on a policy.
+    /// Adds tags to a policy.
     ///
     /// # Errors
     /// There is no such policy, or there are too many tags.
@@ -340,7 +340,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Takes tags off a policy.
+    /// Removes tags from a policy.
     ///
     /// # Errors
     /// There is no such policy.

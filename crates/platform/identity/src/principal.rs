@@ -1,4 +1,4 @@
-//! Who an access key stands for, with all policies that say what it may do, parsed.
+//! The principal that an access key identifies, with all its parsed policies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,10 +11,10 @@ use ring::hmac;
 
 use crate::limits::{ALLOWED_KEPT_MAX, SIGNING_KEYS_KEPT_MAX};
 
-/// What marks begin with: no signature of a request does.
+/// Prefixes the input of [`Principal::mac`], so that the result cannot be used as a request signature.
 const MARKED: &[u8] = b"marked by levada\n";
 
-/// What kind of caller it is.
+/// The kind of principal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Actor {
     /// The root of its account.
@@ -25,10 +25,10 @@ pub enum Actor {
         id: String,
         /// Its name.
         name: String,
-        /// `/`, or with names between slashes.
+        /// Its IAM path, such as `/` or `/team/`.
         path: String,
     },
-    /// Somebody who has become a role for a while.
+    /// An assumed-role session.
     Session {
         /// The role's id, `AROA...`.
         id: String,
@@ -36,18 +36,18 @@ pub enum Actor {
         role: String,
         /// The role's path.
         path: String,
-        /// What the session is called.
+        /// The session's name.
         session: String,
     },
-    /// Somebody whom a user has given a part of what it may do.
+    /// A federated user, which has a subset of the issuing user's permissions.
     Federated {
-        /// What the user has called it.
+        /// The name that the issuing user gave it.
         name: String,
     },
 }
 
 impl Actor {
-    /// What somebody of an account is called in answers and refusals.
+    /// Its ARN in responses and error messages.
     pub fn arn(&self, partition: &str, account: AccountId) -> String {
         match self {
             Self::Root => format!("arn:{partition}:iam::{account}:root"),
@@ -74,25 +74,25 @@ impl Actor {
     }
 }
 
-/// Who calls.
+/// An authenticated caller with its policies.
 pub struct Principal {
     /// The account.
     pub account: AccountId,
-    /// Who of the account.
+    /// Its identity within the account.
     pub actor: Actor,
     /// The user who issued a federated session.
     pub(crate) issuer: Option<Actor>,
     /// Tags of the user or role, and of the session.
     pub tags: Vec<(String, String)>,
-    /// The keys of those that go on to sessions which begin in this one.
+    /// The keys of the transitive tags, which chained sessions inherit.
     pub(crate) transitive: Vec<String>,
-    /// Condition keys that were fixed when the session began, such as `aws:SourceIdentity`.
+    /// Condition keys that were fixed when the session started, such as `aws:SourceIdentity`.
     pub session_keys: BTreeMap<String, String>,
-    /// When the key's token was issued, if it is a temporary one; milliseconds since 1970.
+    /// When a temporary key was issued, in milliseconds since the epoch.
     pub issued_ms: Option<u64>,
-    /// Until when the key is good.
+    /// When a temporary key expires.
     pub(crate) expires_ms: Option<u64>,
-    /// What must come with each request of a temporary key.
+    /// The session token that each request with a temporary key must include.
     pub(crate) token: Option<String>,
     /// The id of the key that it was looked up by.
     pub(crate) access_key: String,
@@ -101,14 +101,14 @@ pub struct Principal {
     pub(crate) boundary: Option<Arc<iam::Policy>>,
     pub(crate) session: Option<Vec<Arc<iam::Policy>>>,
     pub(crate) signing_keys: RwLock<Vec<(Scope, SigningKey)>>,
-    /// What its own policies allow it whatever the circumstances, by action and resource.
+    /// A cache of the resources that its identity policies allow unconditionally, by action.
     pub(crate) allowed: RwLock<BTreeMap<String, BTreeSet<String>>>,
 }
 
 /// Day, region and service.
 pub(crate) type Scope = (String, String, String);
 
-/// No secret is said.
+/// Omits all secrets.
 impl fmt::Debug for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.arn("aws"))
@@ -167,17 +167,17 @@ impl Principal {
         self.issued_ms.is_none() || matches!(self.actor, Actor::Session { .. })
     }
 
-    /// Whether its key has had its time.
+    /// Whether its key has expired.
     pub fn is_expired(&self, now_ms: u64) -> bool {
         self.expires_ms.is_some_and(|end| end <= now_ms)
     }
 
-    /// What it is called in answers and refusals.
+    /// Its ARN in responses and error messages.
     pub fn arn(&self, partition: &str) -> String {
         self.actor.arn(partition, self.account)
     }
 
-    /// `aws:PrincipalArn`: of a session, the role's.
+    /// `aws:PrincipalArn`. For a role session, that is the role's ARN.
     pub fn principal_arn(&self, partition: &str) -> String {
         match &self.actor {
             Actor::Session { role, path, .. } => {
@@ -210,7 +210,7 @@ impl Principal {
         }
     }
 
-    /// Whether this is the secret of its key. How long that takes does not tell how much of it is right.
+    /// Whether `secret` is its secret access key, compared in constant time.
     pub fn has_secret(&self, secret: &str) -> bool {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         let mark = hmac::sign(&key, MARKED);
@@ -218,7 +218,7 @@ impl Principal {
         hmac::verify(&own, MARKED, mark.as_ref()).is_ok()
     }
 
-    /// Marks a text, so that it can be told later that it was marked with the secret of this key.
+    /// The HMAC of a text under this key's secret, by which the text can be authenticated later.
     pub fn mark(&self, text: &str) -> [u8; 32] {
         let key = hmac::Key::new(hmac::HMAC_SHA256, self.secret.as_bytes());
         let mut context = hmac::Context::with_key(&key);
@@ -234,7 +234,7 @@ impl Principal {
         hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, self.secret.as_bytes())
     }
 
-    /// The key by which its signatures of this scope are checked.
+    /// The key that verifies its signatures with this credential scope.
     pub fn signing_key(&self, signature: &Signature) -> SigningKey {
         let is_of = |((day, region, service), _): &&(Scope, SigningKey)| {
             *day == signature.date && *region == signature.region && *service == signature.service
@@ -261,7 +261,7 @@ impl Principal {
         key
     }
 
-    /// Whether it was found that its own policies allow this whatever the circumstances.
+    /// Whether the cache shows that its identity policies allow this unconditionally.
     pub fn is_allowed(&self, action: &str, resource: &str) -> bool {
         let allowed = self.allowed.read().unwrap_or_else(PoisonError::into_inner);
         allowed
@@ -269,14 +269,14 @@ impl Principal {
             .is_some_and(|resources| resources.contains(resource))
     }
 
-    /// Whether its own policies look at nothing but the action and the resource.
+    /// Whether its identity policies depend only on the action and the resource.
     pub fn is_unconditional(&self) -> bool {
         let session = self.session.iter().flatten();
         let mut own = self.identity.iter().chain(session).chain(&self.boundary);
         own.all(|policy| policy.is_unconditional())
     }
 
-    /// Notes that they allow this, if they look at nothing that can change.
+    /// Caches an allow decision if the policies are unconditional.
     fn note_allowed(&self, action: &str, resource: &str) {
         if !self.is_unconditional() {
             return;
@@ -289,10 +289,10 @@ impl Principal {
         resources.insert(resource.to_owned());
     }
 
-    /// Whether it may make a request of something, by its own policies and that of what it is asked of.
+    /// Authorizes a request against its identity policies and the resource policy.
     ///
     /// # Errors
-    /// The policy that keeps it from that.
+    /// Access is denied. The error names the kind of policy that denied it.
     pub fn authorize(
         &self,
         request: &iam::Request<'_>,

@@ -1,4 +1,4 @@
-//! Makes a principal of what is kept: a key's user with its groups, or a session's role.
+//! Builds a principal from stored rows: a key's user with its groups, or a session's role.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -14,14 +14,14 @@ use crate::rows::{AccessKey, Grants, Role};
 use crate::sessions::SessionToken;
 use crate::transaction::Transaction;
 
-/// What the root may do, for those who may do a part of it.
+/// The root's permissions, as the identity policy of sessions that the root issues.
 const EVERYTHING: &str =
     r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"*","Resource":"*"}}"#;
 
-/// Somebody who may call, without a key, and the policies that say what it may do, by name.
+/// A principal without a key, with its policies listed by name.
 #[derive(Debug)]
 pub struct Bearer {
-    /// Who it is.
+    /// The principal.
     pub principal: Principal,
     /// Its policies.
     pub policies: Vec<HeldPolicy>,
@@ -30,15 +30,15 @@ pub struct Bearer {
 /// A policy of a user, a group or a role.
 #[derive(Clone, Debug)]
 pub struct HeldPolicy {
-    /// Its name, or its account and path if it is a managed one.
+    /// Its name, or its account and path if it is a managed policy.
     reference: String,
-    /// Whose it is: `user ada`.
+    /// The entity that has the policy, such as `user ada`.
     holder: String,
-    /// It says what its holder may do at most.
+    /// Whether it is a permissions boundary.
     pub is_boundary: bool,
-    /// As it is written.
+    /// The document's text.
     pub document: String,
-    /// What that means.
+    /// The parsed document.
     pub policy: Arc<iam::Policy>,
 }
 
@@ -49,7 +49,7 @@ impl HeldPolicy {
     }
 }
 
-/// As people tell them apart.
+/// A label that distinguishes the policy from the principal's others.
 impl fmt::Display for HeldPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let of = if self.is_boundary {
@@ -62,10 +62,10 @@ impl fmt::Display for HeldPolicy {
 }
 
 impl Transaction<'_> {
-    /// The one that a name stands for: `ada` or `user/ada`, `role/reader`, `assumed-role/reader/session`, or `root`.
+    /// Resolves a name such as `ada`, `user/ada`, `role/reader`, `assumed-role/reader/session` or `root`.
     ///
     /// # Errors
-    /// There is nobody of that name.
+    /// No such principal exists.
     pub fn bearer(&self, name: &str) -> Result<Bearer, IdentityError> {
         if name == "root" {
             return Ok(Bearer {
@@ -109,7 +109,7 @@ impl Transaction<'_> {
         })
     }
 
-    /// What a group gives to its users.
+    /// The policies that a group grants to its users.
     ///
     /// # Errors
     /// There is no such group.
@@ -132,7 +132,7 @@ impl Transaction<'_> {
         own.chain(boundary.map(|one| held(one, true))).collect()
     }
 
-    /// Whom a lasting key stands for; nobody, if it is switched off.
+    /// The principal of a long-term key. `None` if the key is inactive.
     pub(crate) fn principal_of_key(&self, id: &str) -> Option<Principal> {
         let key: AccessKey = self.find(id)?;
         let account: AccountId = key.account.parse().ok()?;
@@ -161,7 +161,7 @@ impl Transaction<'_> {
         Some(principal)
     }
 
-    /// Whom a temporary key stands for. Nobody, if its user or role is not there any more.
+    /// The principal of a temporary key. `None` if its user or role was deleted.
     pub(crate) fn principal_of_session(&self, token: &SessionToken) -> Option<Principal> {
         let account: AccountId = token.account.parse().ok()?;
         let own = self.of_account(account);
@@ -213,7 +213,7 @@ impl Transaction<'_> {
         principal
     }
 
-    /// The inline and the attached ones.
+    /// The documents of the inline and the attached policies.
     fn documents_of<'a>(
         &'a self,
         grants: &'a Grants,
@@ -251,8 +251,8 @@ impl Transaction<'_> {
     }
 }
 
-/// A document was checked when it was written. One that cannot be read all the same denies everything: it may have denied
-/// something.
+/// Documents are validated when they are stored. One that still fails to parse denies everything, because it may have
+/// contained a `Deny`.
 fn parsed(document: &str) -> Arc<iam::Policy> {
     Arc::new(
         iam::Policy::parse_identity(document).unwrap_or_else(|error| {

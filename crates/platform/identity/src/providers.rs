@@ -1,4 +1,5 @@
-//! Identity providers (OpenID Connect), whose tokens let somebody become a role: a pod of Kubernetes, a build, without a key of its own.
+//! OpenID Connect identity providers. Their tokens let a workload without an access key, such as a Kubernetes pod or a
+//! CI job, assume a role.
 
 use std::collections::BTreeMap;
 
@@ -13,24 +14,24 @@ use crate::transaction::Transaction;
 use crate::web_tokens::{self, TokenError};
 
 const TAGS: &str = "TagsPerOpenIDConnectProvider";
-/// Names for which a provider's tokens are made.
+/// The maximum number of a provider's client IDs, which its tokens carry in `aud`.
 const AUDIENCES_MAX: usize = 100;
-/// Characters of a provider's keys.
+/// The maximum length of a provider's key set (JWKS).
 const KEYS_CHARS_MAX: usize = 65_536;
 
-/// Who has become a role by a token.
+/// The result of assuming a role with a web identity token.
 pub struct WebSession {
     /// The role.
     pub role: Role,
-    /// Its account.
+    /// The role's account.
     pub account: AccountId,
     /// The temporary key.
     pub session: Session,
-    /// Whom the token is about.
+    /// The token's `sub` claim.
     pub subject: String,
-    /// Whom it is for.
+    /// The matching value of the token's `aud` claim.
     pub audience: String,
-    /// The ARN of who has signed it.
+    /// The ARN of the provider that signed the token.
     pub provider: String,
 }
 
@@ -54,10 +55,10 @@ impl Provider {
 }
 
 impl Transaction<'_> {
-    /// A provider, by its ARN or its name.
+    /// Looks up a provider by its ARN or name.
     ///
     /// # Errors
-    /// There is none.
+    /// The provider does not exist.
     pub fn provider(&self, arn: &str) -> Result<Provider, IdentityError> {
         let name = arn
             .split_once(":oidc-provider/")
@@ -68,10 +69,10 @@ impl Transaction<'_> {
         })
     }
 
-    /// Makes a provider. Nobody becomes anything by its tokens before its keys are known.
+    /// Creates a provider. Its tokens are rejected until its signing keys are set.
     ///
     /// # Errors
-    /// The URL is none, or taken.
+    /// The URL is invalid or already registered.
     pub fn create_provider(
         &mut self,
         url: &str,
@@ -103,10 +104,10 @@ impl Transaction<'_> {
         Ok(provider)
     }
 
-    /// Tells the keys with which a provider signs, as it publishes them, and makes the provider if it is not there.
+    /// Sets a provider's signing keys (JWKS), and creates the provider if it does not exist.
     ///
     /// # Errors
-    /// They are no such keys.
+    /// The key set is invalid.
     pub fn trust_provider(
         &mut self,
         url: &str,
@@ -130,7 +131,7 @@ impl Transaction<'_> {
     /// Changes a provider.
     ///
     /// # Errors
-    /// There is none, or it would have too many audiences.
+    /// The provider does not exist, or would have too many client IDs.
     pub fn update_provider(
         &mut self,
         arn: &str,
@@ -171,17 +172,17 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Deletes a provider. Whoever became a role by it keeps that until its key ends.
+    /// Deletes a provider. Sessions that were issued for its tokens stay valid until they expire.
     ///
     /// # Errors
-    /// There is none.
+    /// The provider does not exist.
     pub fn delete_provider(&mut self, arn: &str) -> Result<(), IdentityError> {
         let provider = self.provider(arn)?;
         self.remove::<Provider>(&provider.name);
         Ok(())
     }
 
-    /// All of this account's.
+    /// Lists the account's providers.
     pub fn providers(&self) -> Vec<Provider> {
         self.all(
             |provider: &Provider| &provider.name,
@@ -190,10 +191,10 @@ impl Transaction<'_> {
         )
     }
 
-    /// Lets whoever brings a provider's token become a role, by the role's trust policy.
+    /// Assumes a role with a provider's token, if the role's trust policy allows it.
     ///
     /// # Errors
-    /// The token is not good, or the role does not trust it.
+    /// The token is invalid, or the role does not trust it.
     pub fn assume_role_by_token(
         &mut self,
         partition: &str,

@@ -9,12 +9,12 @@ use crate::principal::Principal;
 use crate::rows::{Grants, Role, Row};
 use crate::transaction::Transaction;
 
-/// The name of the row that stands for all evicted ones. It is not a valid role name.
+/// The name of the row that represents all evicted roles. It is not a valid role name.
 const EVICTED: &str = "*";
 /// The session name in `aws:userid`.
 const SESSION: &str = "levada";
 
-/// What the policies of other resources can test of a deleted role.
+/// The attributes of a deleted role that the policies of other resources can test.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct DeletedRole {
@@ -26,7 +26,7 @@ impl Row for DeletedRole {
     const KIND: &'static str = "iam/deleted-role";
 }
 
-/// What the catalog has under a role's name.
+/// The result of looking up a role by name in the catalog.
 #[derive(Debug)]
 pub enum ResolvedRole {
     /// The role exists.
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn an_evicted_role_does_not_count_as_one_that_never_existed() {
+    fn evicted_role_resolves_as_deleted_rather_than_missing() {
         let role = |number: usize| Role {
             id: "AROA".to_owned(),
             name: number.to_string(),

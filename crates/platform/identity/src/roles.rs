@@ -1,4 +1,4 @@
-//! Roles.
+//! IAM roles.
 
 use crate::documents::check_trust_policy;
 use crate::error::{IdentityError, Kind};
@@ -9,44 +9,44 @@ use crate::transaction::{Page, Paging, Transaction};
 use crate::{ids, tags};
 
 const TAGS: &str = "TagsPerRole";
-/// For how long a session lasts at most, unless the role says otherwise.
+/// The default of a role's maximum session duration.
 const SESSION_SECS_DEFAULT: u32 = 3_600;
 
-/// What a new role is made of.
+/// The parameters of a new role.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NewRole<'a> {
     /// Its name.
     pub name: &'a str,
     /// Its path.
     pub path: &'a str,
-    /// Who may become it.
+    /// The trust policy.
     pub trust: &'a str,
-    /// For people.
+    /// Its description.
     pub description: Option<&'a str>,
-    /// For how long a session may last.
+    /// The maximum session duration.
     pub session_secs_max: Option<u32>,
     /// See [`Role::signin_secs_max`].
     pub signin_secs_max: Option<u32>,
-    /// The policy that says what it may do at most.
+    /// The ARN of the permissions boundary.
     pub boundary: Option<&'a str>,
-    /// Keys and values.
+    /// Tag keys and values.
     pub tags: &'a [(String, String)],
 }
 
 impl Transaction<'_> {
-    /// A role.
+    /// Looks up a role.
     ///
     /// # Errors
-    /// There is none of that name.
+    /// The role does not exist.
     pub fn role(&self, name: &str) -> Result<Role, IdentityError> {
         self.find(name)
             .ok_or_else(|| IdentityError::not_found("role", name))
     }
 
-    /// Makes a role.
+    /// Creates a role.
     ///
     /// # Errors
-    /// The name is taken, or the trust policy is none.
+    /// The name is taken, or the trust policy is invalid.
     pub fn create_role(&mut self, new: NewRole<'_>) -> Result<Role, IdentityError> {
         check_trust_policy(new.trust, TRUST_POLICY_CHARS_MAX)?;
         if self.find::<Role>(new.name).is_some() {
@@ -70,7 +70,7 @@ impl Transaction<'_> {
         Ok(role)
     }
 
-    /// This account's roles below a path.
+    /// Lists the account's roles under a path prefix.
     pub fn roles(&self, path: &str, paging: Paging<'_>) -> Page<Role> {
         self.list(
             paging,
@@ -82,7 +82,7 @@ impl Transaction<'_> {
     /// Changes a role.
     ///
     /// # Errors
-    /// There is no such role, or `edit` refuses.
+    /// The role does not exist, or `edit` fails.
     pub fn update_role(
         &mut self,
         name: &str,
@@ -94,10 +94,10 @@ impl Transaction<'_> {
         Ok(role)
     }
 
-    /// Says anew who may become a role.
+    /// Replaces a role's trust policy.
     ///
     /// # Errors
-    /// There is no such role, or the document is no such policy.
+    /// The role does not exist, or the document is invalid.
     pub fn update_trust(&mut self, name: &str, document: &str) -> Result<(), IdentityError> {
         check_trust_policy(document, TRUST_POLICY_CHARS_MAX)?;
         let edit = |role: &mut Role| {
@@ -107,7 +107,7 @@ impl Transaction<'_> {
         self.update_role(name, edit).map(drop)
     }
 
-    /// Puts tags on a role.
+    /// Adds tags to a role.
     ///
     /// # Errors
     /// There is no such role, or there are too many tags.
@@ -120,7 +120,7 @@ impl Transaction<'_> {
             .map(drop)
     }
 
-    /// Takes tags off a role.
+    /// Removes tags from a role.
     ///
     /// # Errors
     /// There is no such role.
@@ -135,7 +135,7 @@ impl Transaction<'_> {
     /// Deletes a role.
     ///
     /// # Errors
-    /// It still has policies, or is in an instance profile; or it is a service's.
+    /// The role still has policies, is in an instance profile, or is a service-linked role.
     pub fn delete_role(&mut self, name: &str) -> Result<(), IdentityError> {
         let role = self.role(name)?;
         if role.path.starts_with(SERVICES_PATH) {

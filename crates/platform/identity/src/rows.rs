@@ -1,26 +1,27 @@
-//! What is kept of users, groups, roles, policies and keys, in JSON. Each field that a later version adds has a default.
+//! The stored JSON rows of users, groups, roles, policies and keys. Every field that a later version adds has a
+//! default.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// Something that is kept as a value of the catalog.
+/// A type that is stored as a catalog value.
 pub trait Row: Serialize + DeserializeOwned {
     /// The value's kind.
     const KIND: &'static str;
-    /// Its names are the same in all accounts.
+    /// Whether all accounts share one namespace for these rows.
     const IS_GLOBAL: bool = false;
 }
 
-/// The policies that a user, a group or a role has of its own.
+/// The policies of a user, a group or a role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Grants {
-    /// Documents by name.
+    /// Inline policy documents by name.
     pub inline: BTreeMap<String, String>,
     /// ARNs of managed policies.
     pub attached: BTreeSet<String>,
-    /// The ARN of the policy that says what it may do at most. Groups have none.
+    /// The ARN of the permissions boundary. Groups have none.
     pub boundary: Option<String>,
 }
 
@@ -30,13 +31,13 @@ pub struct Grants {
 pub struct User {
     /// `AIDA...`
     pub id: String,
-    /// As it was written when it was made.
+    /// The name in its original letter case.
     pub name: String,
-    /// `/`, or with names between slashes.
+    /// The IAM path, such as `/` or `/team/`.
     pub path: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
-    /// By key.
+    /// Tag values by key.
     pub tags: BTreeMap<String, String>,
     /// Names of its groups.
     pub groups: BTreeSet<String>,
@@ -52,11 +53,11 @@ pub struct User {
 pub struct Group {
     /// `AGPA...`
     pub id: String,
-    /// As it was written when it was made.
+    /// The name in its original letter case.
     pub name: String,
-    /// `/`, or with names between slashes.
+    /// The IAM path, such as `/` or `/team/`.
     pub path: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
     /// How many users it has.
     pub users: u64,
@@ -64,27 +65,27 @@ pub struct Group {
     pub grants: Grants,
 }
 
-/// A role: what somebody may become for a while.
+/// A role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Role {
     /// `AROA...`
     pub id: String,
-    /// As it was written when it was made.
+    /// The name in its original letter case.
     pub name: String,
-    /// `/`, or with names between slashes.
+    /// The IAM path, such as `/` or `/team/`.
     pub path: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
-    /// For people.
+    /// Its description.
     pub description: Option<String>,
-    /// For how long a session may last, in seconds.
+    /// The maximum session duration, in seconds.
     pub session_secs_max: u32,
     /// `MaxSigninSessionDuration`. It is stored, and has no effect.
     pub signin_secs_max: Option<u32>,
-    /// The policy that says who may become it.
+    /// The trust policy.
     pub trust: String,
-    /// By key.
+    /// Tag values by key.
     pub tags: BTreeMap<String, String>,
     /// Its policies.
     pub grants: Grants,
@@ -95,45 +96,45 @@ pub struct Role {
     pub had_deny: bool,
 }
 
-/// An instance profile: by it a machine has a role.
+/// An instance profile, which on AWS passes a role to an EC2 instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct InstanceProfile {
     /// `AIPA...`
     pub id: String,
-    /// As it was written when it was made.
+    /// The name in its original letter case.
     pub name: String,
-    /// `/`, or with names between slashes.
+    /// The IAM path, such as `/` or `/team/`.
     pub path: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
     /// The name of its role, if it has one.
     pub role: Option<String>,
-    /// By key.
+    /// Tag values by key.
     pub tags: BTreeMap<String, String>,
 }
 
-/// What is said of an account itself.
+/// The settings of an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct AccountSettings {
-    /// Another name of it.
+    /// The account alias.
     pub alias: Option<String>,
-    /// What passwords of its users must be.
+    /// The password policy.
     pub passwords: Option<PasswordPolicy>,
 }
 
-/// What passwords must be. There are none here: it is kept for tools that set it up.
+/// A password policy. Levada has no passwords, so it is stored only for tools that configure it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PasswordPolicy {
-    /// In characters.
+    /// The minimum length, in characters.
     pub length_min: u32,
-    /// Names of flags that are set, as IAM has them.
+    /// The IAM names of the flags that are set.
     pub flags: BTreeSet<String>,
-    /// For how many days one is good.
+    /// `MaxPasswordAge`, in days.
     pub days_max: Option<u32>,
-    /// How many of the last ones are not taken again.
+    /// `PasswordReusePrevention`: the number of previous passwords that cannot be reused.
     pub not_again: Option<u32>,
 }
 
@@ -152,25 +153,25 @@ pub struct Policy {
     pub id: String,
     /// Its name.
     pub name: String,
-    /// `/`, or with names between slashes.
+    /// The IAM path, such as `/` or `/team/`.
     pub path: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
-    /// The same of its last change.
+    /// The time of the last change, in milliseconds since the epoch.
     pub updated_ms: u64,
-    /// For people.
+    /// Its description.
     pub description: Option<String>,
-    /// By key.
+    /// Tag values by key.
     pub tags: BTreeMap<String, String>,
-    /// The number of the version that counts.
+    /// The number of the default version.
     pub default_version: u32,
-    /// The highest number that was given.
+    /// The highest version number so far.
     pub last_version: u32,
-    /// By number.
+    /// Its versions by number.
     pub versions: BTreeMap<u32, PolicyVersion>,
-    /// Users, groups and roles that have it.
+    /// The number of users, groups and roles that it is attached to.
     pub attachments: u64,
-    /// Users and roles whose boundary it is.
+    /// The number of users and roles that use it as their permissions boundary.
     pub boundaries: u64,
 }
 
@@ -180,7 +181,7 @@ pub struct Policy {
 pub struct PolicyVersion {
     /// The document as it was written.
     pub document: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
 }
 
@@ -190,17 +191,17 @@ pub struct PolicyVersion {
 pub struct AccessKey {
     /// Its account.
     pub account: String,
-    /// Its user; none is the account's root.
+    /// Its user, or `None` for the account's root.
     pub user: Option<String>,
-    /// What signs.
+    /// The secret access key.
     pub secret: String,
-    /// It is good at present.
+    /// Whether the key is active.
     pub active: bool,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
 }
 
-/// The secret is never said.
+/// Omits the secret.
 impl std::fmt::Debug for AccessKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("AccessKey")
@@ -219,15 +220,15 @@ pub struct Provider {
     pub name: String,
     /// Whether the URL was registered with a trailing slash, which is then part of the ARN.
     pub has_trailing_slash: bool,
-    /// Whom its tokens must be for.
+    /// The client IDs, of which a token's `aud` claim must contain one.
     pub audiences: BTreeSet<String>,
-    /// Of its certificates, as they were given; nobody is asked over the network, so that nothing depends on them.
+    /// Certificate thumbprints. They are stored but unused, because Levada never connects to the provider.
     pub thumbprints: Vec<String>,
-    /// The keys that it signs with, as it publishes them.
+    /// Its signing keys, as a JWKS document.
     pub keys: String,
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     pub created_ms: u64,
-    /// By key.
+    /// Tag values by key.
     pub tags: BTreeMap<String, String>,
 }
 

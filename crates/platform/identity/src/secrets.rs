@@ -1,5 +1,5 @@
-//! A secret that the nodes of a cluster share, and keys that are made of it: for the tokens of temporary keys, and for what clients hold
-//! and give back, so that they cannot make it up.
+//! The secret that a cluster's nodes share, and the keys derived from it. They protect session tokens, receipt handles
+//! and other opaque tokens against forgery.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use crate::rows::Row;
 use crate::transaction::Transaction;
 
-/// Where the secret is kept.
+/// The name of the secret's catalog row.
 const PLACE: &str = "sessions";
-/// For how long what was given out before there was a secret is still taken, in milliseconds: as long as a message can be in flight.
+/// How long handles and tokens that were issued without the secret are still accepted: the longest time that a message
+/// can be in flight.
 const TAKEN_WITHOUT_MS: u64 = 12 * 3_600_000;
 
-/// A secret of the cluster.
+/// The cluster's secret.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ClusterSecret {
@@ -28,21 +29,21 @@ impl Row for ClusterSecret {
     const IS_GLOBAL: bool = true;
 }
 
-/// Keys that mark what clients hold.
+/// The HMAC keys for handles and tokens that clients send back.
 #[derive(Clone, Debug)]
 pub struct Marks {
     /// For receipt handles of messages.
     pub receipts: hmac::Key,
-    /// For tokens of streams.
+    /// For stream tokens, such as shard iterators.
     pub tokens: hmac::Key,
-    /// Whether what is given out now is to have a mark. Where everybody is who he says he is, nobody needs to make anything up.
+    /// Whether new receipt handles are signed. Without authentication, a forged handle gains nothing.
     pub are_given: bool,
-    /// Until when what has no such mark is taken, in milliseconds since 1970.
+    /// Until when handles and tokens without these signatures are accepted, in milliseconds since the epoch.
     pub unmarked_until_ms: u64,
 }
 
 impl Transaction<'_> {
-    /// The cluster's secret; made now, if there is none.
+    /// The cluster's secret, which is created if it does not exist.
     pub(crate) fn secret(&mut self) -> ClusterSecret {
         self.find(PLACE).unwrap_or_else(|| {
             let new = ClusterSecret {
@@ -61,7 +62,7 @@ impl Transaction<'_> {
 }
 
 impl ClusterSecret {
-    /// `closed_since` is when the cluster began to tell callers apart, if it does.
+    /// Derives the HMAC keys. `authenticating_since` is when the cluster started to authenticate callers, if it does.
     pub(crate) fn marks(&self, closed_since: Option<u64>) -> Option<Marks> {
         let secret = BASE64_STANDARD.decode(&self.key).ok()?;
         let secret = hmac::Key::new(hmac::HMAC_SHA256, &secret);

@@ -1,14 +1,14 @@
-//! Roles that services would become: made by name of the service, and deleted by it. No service becomes one here; they are for tools that
-//! make them together with what they are for.
+//! Service-linked roles. No service assumes one in Levada; they exist for tools that create them together with other
+//! resources.
 
 use crate::error::{IdentityError, Kind};
 use crate::roles::NewRole;
 use crate::rows::Role;
 use crate::transaction::Transaction;
 
-/// The path of all of them, before the service's name.
+/// The path prefix of service-linked roles, which the service's name follows.
 pub(crate) const SERVICES_PATH: &str = "/aws-service-role/";
-/// Names that are not made of the service's. Source: the services' documentation.
+/// Role names that cannot be derived from the service's name. Source: the services' documentation.
 const NAMES: [(&str, &str); 12] = [
     ("autoscaling.amazonaws.com", "AutoScaling"),
     ("ecs.amazonaws.com", "ECS"),
@@ -23,7 +23,7 @@ const NAMES: [(&str, &str); 12] = [
     ("spotfleet.amazonaws.com", "EC2SpotFleet"),
     ("ssm.amazonaws.com", "AmazonSSM"),
 ];
-/// Services that have one such role and no more. Source: recorded answers.
+/// Services that allow only one such role, and thus no custom suffix. Source: recorded AWS responses.
 const WITHOUT_SUFFIX: [&str; 68] = [
     "accountdiscovery.ssm.amazonaws.com",
     "acm.amazonaws.com",
@@ -102,7 +102,7 @@ pub fn service_role(service: &str, suffix: Option<&str>) -> (String, String) {
     (format!("{SERVICES_PATH}{service}/"), name)
 }
 
-/// `AWSServiceRoleForBatch` of `batch.amazonaws.com`.
+/// For example `AWSServiceRoleForBatch` for `batch.amazonaws.com`.
 fn name_of(service: &str) -> String {
     let named = NAMES.iter().find(|(of, _)| *of == service);
     let name = named.map_or_else(
@@ -121,10 +121,10 @@ fn name_of(service: &str) -> String {
 }
 
 impl Transaction<'_> {
-    /// Makes the role of a service.
+    /// Creates a service-linked role.
     ///
     /// # Errors
-    /// It is there, or the service has one only.
+    /// The role exists, or the service allows no custom suffix.
     pub fn create_service_role(
         &mut self,
         service: &str,
@@ -158,10 +158,10 @@ impl Transaction<'_> {
         })
     }
 
-    /// Refuses what names no deletion that is done.
+    /// Checks that `task` is the ID of a completed deletion.
     ///
     /// # Errors
-    /// It names none, or the role is there.
+    /// The ID is malformed, or its role exists.
     pub fn check_service_role_deletion(&self, task: &str) -> Result<(), IdentityError> {
         let role = task
             .strip_prefix("task")
@@ -174,10 +174,10 @@ impl Transaction<'_> {
         Err(IdentityError::new(Kind::NoSuchEntity, message))
     }
 
-    /// Deletes the role of a service, and names the deletion: it is done.
+    /// Deletes a service-linked role immediately, and returns the ID of the deletion task.
     ///
     /// # Errors
-    /// There is none of that name.
+    /// No service-linked role has this name.
     pub fn delete_service_role(&mut self, name: &str) -> Result<String, IdentityError> {
         let role = self.role(name)?;
         let Some(service) = role.path.strip_prefix(SERVICES_PATH) else {
@@ -185,7 +185,7 @@ impl Transaction<'_> {
         };
         self.release(&role.grants)?;
         self.remove_role(role.clone());
-        // It ends as a UUID does, and tells nothing.
+        // The task ID ends with a random UUID, which has no meaning.
         let number = levada_types::hex(&rand::random::<[u8; 16]>());
         let (a, b, c, d) = (
             &number[..8],

@@ -1,5 +1,5 @@
-//! Temporary keys: for a role that somebody becomes, or for a user. Nothing is kept of them: the token that goes with each request
-//! says all, sealed under a secret of the cluster, and any node reads it.
+//! Temporary credentials for roles and users. They are not stored: the session token of each request contains the whole
+//! session, encrypted under the cluster's secret, so any node can read it.
 
 use std::collections::BTreeMap;
 
@@ -18,68 +18,70 @@ use crate::rows::Role;
 use crate::secrets::ClusterSecret;
 use crate::transaction::Transaction;
 
-/// What a sealed token begins with inside, so that another kind of sealed text is none.
+/// The associated data of a token's encryption, so that no other ciphertext is accepted as a session token.
 const PURPOSE: &[u8] = b"levada session token 1";
-/// Characters of a session's policies.
+/// The maximum length of a session's policies.
 const SESSION_POLICIES_CHARS_MAX: usize = 2_048;
-/// For how long a session that begins in another one lasts at most, in seconds.
+/// The maximum duration of a chained session, in seconds.
 const CHAINED_SECS_MAX: u32 = 3_600;
 const SESSION_SECS_DEFAULT: u32 = 3_600;
 
-/// The permissions to become a role, and to give the session tags.
+/// The actions for assuming a role and for tagging the session.
 const ASSUME: &str = "sts:AssumeRole";
 const TAG: &str = "sts:TagSession";
 /// The permission to give a session a source identity, and the condition key that then holds it.
 const SET_SOURCE_IDENTITY: &str = "sts:SetSourceIdentity";
 const SOURCE_IDENTITY: &str = "aws:SourceIdentity";
 
-/// What a session may do that was given nothing: what everybody may. A denial would bind policies of queues too, which may name it.
+/// The policy of a session without permissions. It allows only what every caller may do. A `Deny` would also override
+/// resource policies that name the session.
 const NOTHING: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"sts:GetCallerIdentity","Resource":"*"}}"#;
 
-/// What a token says.
+/// The content of a session token.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SessionToken {
-    /// The key that it belongs to.
+    /// The access key ID that the token belongs to.
     pub(crate) access_key: String,
     pub(crate) secret: String,
     pub(crate) account: String,
-    /// Of a role's session.
+    /// The role's name, for a role session.
     pub(crate) role: Option<String>,
-    /// Of a user's.
+    /// The user's name, for a user's session.
     pub(crate) user: Option<String>,
-    /// Whom that user, or the root if it has no name, gave a part of what it may do.
+    /// The federated user's name. Its issuer is `user`, or else the root.
     pub(crate) federated: Option<String>,
-    /// The role's id, or the user's: another one of the same name is somebody else.
+    /// The ID of the role or user, so that the token is not valid for a recreated one with the same name.
     pub(crate) id: String,
     pub(crate) session: String,
     pub(crate) issued_ms: u64,
     pub(crate) expires_ms: u64,
-    /// What the session may do at most.
+    /// The session policies, which limit its permissions.
     pub(crate) policies: Vec<String>,
     pub(crate) tags: BTreeMap<String, String>,
-    /// Those that go on to sessions which begin in this one.
+    /// The keys of the transitive tags, which chained sessions inherit.
     pub(crate) transitive: Vec<String>,
     /// Condition keys of every request in the session.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) keys: BTreeMap<String, String>,
 }
 
-/// A temporary key, as its owner gets it.
+/// Temporary credentials, as they are returned to the caller.
 #[derive(Clone)]
 pub struct Session {
     /// `ASIA...`
     pub access_key: String,
-    /// What signs.
+    /// The secret access key.
     pub secret: String,
-    /// What goes with each request.
+    /// The session token, which each request includes.
     pub token: String,
-    /// Until when it is good, in milliseconds since 1970.
+    /// When they expire, in milliseconds since the epoch.
     pub expires_ms: u64,
 }
 
 impl Session {
-    /// A key for where every key is taken and stands for an account: by its 12 digits, or any other for the `default` one.
+    /// Credentials for when authentication is off. The access key selects the account: it is the 12-digit account ID,
+    /// or a random key for the `default` account.
     pub fn unproved(account: AccountId, default: AccountId, secs: u32, now_ms: u64) -> Self {
         let access_key = if account == default {
             ids::temporary_key()
@@ -107,7 +109,7 @@ pub fn unverified_token(account: AccountId, actor: &Actor) -> String {
     })
 }
 
-/// Lets a caller become a role where nobody has to prove anything. The role need not be there.
+/// Assumes a role when authentication is off. The role need not exist.
 ///
 /// # Errors
 /// The ARN is not a role's.
@@ -132,37 +134,37 @@ fn account_and_name(role_arn: &str) -> Result<(AccountId, String), IdentityError
         .ok_or_else(|| IdentityError::new(Kind::Validation, format!("{role_arn} is invalid")))
 }
 
-/// What is asked of a role.
+/// The parameters of a request to assume a role.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SessionRequest<'a> {
     /// `arn:aws:iam::ACCOUNT:role/PATH/NAME`.
     pub role_arn: &'a str,
-    /// What the session is to be called.
+    /// The session's name.
     pub session: &'a str,
-    /// For how long, in seconds.
+    /// The session's duration, in seconds.
     pub secs: Option<u32>,
-    /// What it may do at most.
+    /// An inline session policy.
     pub policy: Option<&'a str>,
-    /// The same by managed policies.
+    /// The ARNs of managed session policies.
     pub policy_arns: &'a [String],
     /// Tags of the session.
     pub tags: &'a [(String, String)],
-    /// Those of them that go on to sessions which begin in this one.
+    /// The keys of the transitive tags, which chained sessions inherit.
     pub transitive: &'a [String],
     /// The person or program behind the session. Chained sessions inherit it.
     pub source_identity: Option<&'a str>,
 }
 
 impl Transaction<'_> {
-    /// The same for what belongs to another account.
+    /// A transaction over the same values for another account.
     pub fn of_account(&self, account: AccountId) -> Transaction<'_> {
         Transaction::new(self.values(), account, self.now_ms)
     }
 
-    /// Lets the caller become a role, by the role's trust policy and its own.
+    /// Assumes a role, if its trust policy and the caller's policies allow it.
     ///
     /// # Errors
-    /// It may not; and in the words of AWS what else is wrong.
+    /// Access is denied, or a parameter is invalid.
     pub fn assume_role(
         &mut self,
         caller: &Principal,
@@ -187,10 +189,10 @@ impl Transaction<'_> {
             return Err(IdentityError::new(Kind::AccessDenied, message));
         }
         let (account, name) = account_and_name(request.role_arn)?;
-        // Whether there is such a role is told to nobody who may not become it.
+        // An unauthorized caller must not learn whether the role exists.
         let role = self.of_account(account).role(&name).map_err(|_| denied())?;
         let names = [caller.arn(partition), caller.principal_arn(partition)];
-        // The role is found by its name in any case and under any path: policies are asked about the ARN that it has.
+        // The lookup ignores letter case and path, so policies are evaluated against the role's stored ARN.
         let arn = format!(
             "arn:{partition}:iam::{account}:role{}{}",
             role.path, role.name
@@ -203,7 +205,7 @@ impl Transaction<'_> {
             return Err(denied_to(SET_SOURCE_IDENTITY));
         }
         let trust = iam::Policy::parse(&role.trust).map_err(|_| denied())?;
-        // A session's tags take the place of the role's in conditions.
+        // In conditions, a session's tags override those of the role.
         let tagging = (!request.tags.is_empty()).then_some(TAG);
         let identifying = source_identity.and(Some(SET_SOURCE_IDENTITY));
         for action in std::iter::once(ASSUME).chain(tagging).chain(identifying) {
@@ -253,7 +255,7 @@ impl Transaction<'_> {
         Ok((role, account, session))
     }
 
-    /// A key of a role, for whoever was found to be trusted.
+    /// Issues credentials for a role. The caller has already checked the trust policy.
     pub(crate) fn begin_role(
         &mut self,
         role: &Role,
@@ -306,7 +308,7 @@ impl Transaction<'_> {
         Ok(policies)
     }
 
-    /// A temporary key for the caller itself.
+    /// Issues temporary credentials for the caller itself.
     ///
     /// # Errors
     /// The caller's own key is a temporary one.
@@ -328,10 +330,11 @@ impl Transaction<'_> {
         Ok(self.begin_session(token, secs))
     }
 
-    /// A temporary key for somebody else, who may do what both the caller and the request's policies allow.
+    /// Issues credentials for a federated user, with the permissions that both the caller and the request's policies
+    /// allow.
     ///
     /// # Errors
-    /// The caller's own key is a temporary one, or a policy is none.
+    /// The caller's own key is a temporary one, or a policy is invalid.
     pub fn federation_token(
         &mut self,
         caller: &Principal,
@@ -376,7 +379,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// What a token says, if it is one of this cluster's.
+    /// Decrypts a session token. `None` unless this cluster issued it.
     pub(crate) fn open_token(&self, token: &str) -> Option<SessionToken> {
         open(&self.known_secret()?, token)
     }

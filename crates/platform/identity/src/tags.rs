@@ -6,7 +6,7 @@ use levada_types::limits::TAGS_MAX;
 
 use crate::error::{IdentityError, Kind};
 
-/// Puts tags over those of the same keys. Keys that differ in case only are one.
+/// Adds tags, replacing those with the same keys. Keys are case-insensitive.
 pub(crate) fn add(
     tags: &mut BTreeMap<String, String>,
     added: &[(String, String)],
@@ -28,7 +28,7 @@ pub(crate) fn add(
     Ok(())
 }
 
-/// Takes tags away.
+/// Removes tags.
 pub(crate) fn remove(tags: &mut BTreeMap<String, String>, keys: &[String]) {
     let same = |key: &String| {
         keys.iter()

@@ -1,5 +1,5 @@
-//! Reads and changes of what is kept of identities, as one step: what was read has not changed when the changes are made, or none
-//! of them is.
+//! Optimistic transactions over identity rows. The writes are applied atomically, and only if the rows that they
+//! replace have not changed since they were read.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,11 +13,11 @@ use crate::error::IdentityError;
 use crate::limits::{PAGE_DEFAULT, PAGE_MAX};
 use crate::rows::Row;
 
-/// Where values are read: the catalog, or a map in a test.
+/// The source of values: the catalog, or a map in tests.
 pub trait Values {
     /// A value and its version.
     fn get(&self, kind: &str, name: &str) -> Option<(Bytes, u64)>;
-    /// Up to `max` values of a kind whose name begins with `prefix`, by name, from the first one behind `after`.
+    /// Up to `max` values of a kind whose names start with `prefix` and follow `after`, ordered by name.
     fn page(
         &self,
         kind: &str,
@@ -27,24 +27,24 @@ pub trait Values {
     ) -> Vec<(String, Bytes)>;
 }
 
-/// A management call of one account.
+/// One IAM operation on one account.
 pub struct Transaction<'a> {
     values: &'a dyn Values,
-    /// Whose users and policies it is about.
+    /// The account that it applies to.
     pub(crate) account: AccountId,
-    /// Milliseconds since 1970.
+    /// The start time, in milliseconds since the epoch.
     pub(crate) now_ms: u64,
     writes: Vec<ValueWrite>,
-    /// The versions of what was looked for, by kind and name.
+    /// The versions of the rows that were read, by kind and name.
     seen: RefCell<BTreeMap<(&'static str, String), u64>>,
 }
 
-/// Some of many, with what the next page begins behind.
+/// One page of a list, with the marker of the next page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page<T> {
     /// In order of name.
     pub items: Vec<T>,
-    /// There are more behind it.
+    /// Set if more items follow.
     pub marker: Option<String>,
 }
 
@@ -71,7 +71,7 @@ impl<T> Page<T> {
         }
     }
 
-    /// All that there are.
+    /// A single page with all items.
     pub(crate) fn whole(items: Vec<T>) -> Self {
         Self {
             items,
@@ -80,12 +80,12 @@ impl<T> Page<T> {
     }
 }
 
-/// Which page is asked for.
+/// Selects a page.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Paging<'a> {
-    /// Of the page before.
+    /// The marker from the previous page.
     pub marker: Option<&'a str>,
-    /// How many at most.
+    /// The maximum number of items.
     pub max: Option<usize>,
 }
 
@@ -96,7 +96,7 @@ impl Paging<'_> {
 }
 
 impl<'a> Transaction<'a> {
-    /// Begins one.
+    /// Starts a transaction.
     pub fn new(values: &'a dyn Values, account: AccountId, now_ms: u64) -> Self {
         Self {
             values,
@@ -107,27 +107,27 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Whose users and policies it is about.
+    /// The account that it applies to.
     pub fn account(&self) -> AccountId {
         self.account
     }
 
-    /// When it began, in milliseconds since 1970.
+    /// The start time, in milliseconds since the epoch.
     pub fn now_ms(&self) -> u64 {
         self.now_ms
     }
 
-    /// Where it reads.
+    /// The source of its reads.
     pub(crate) fn values(&self) -> &dyn Values {
         self.values
     }
 
-    /// What it changes.
+    /// The writes to commit.
     pub fn into_writes(self) -> Vec<ValueWrite> {
         self.writes
     }
 
-    /// The name that the value of something has. Names that differ in case only are one.
+    /// The name of a row's catalog value. Names are case-insensitive.
     fn value_name<T: Row>(&self, name: &str) -> String {
         if T::IS_GLOBAL {
             name.to_owned()
@@ -136,7 +136,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Something, by its name, as it will be after what this has changed so far.
+    /// Reads a row by name, including this transaction's own writes.
     pub fn find<T: Row>(&self, name: &str) -> Option<T> {
         self.try_find(name)?.ok()
     }
@@ -159,13 +159,13 @@ impl<'a> Transaction<'a> {
         Some(decode_row(T::KIND, &name, &value?))
     }
 
-    /// Writes something in the place of what was found.
+    /// Creates or replaces a row. A row that is replaced must have been read first.
     pub fn put<T: Row>(&mut self, name: &str, row: &T) {
         let value = serde_json::to_vec(row).unwrap_or_default();
         self.write::<T>(name, Some(value.into()));
     }
 
-    /// Removes something that was found.
+    /// Removes a row, which must have been read first.
     pub fn remove<T: Row>(&mut self, name: &str) {
         self.write::<T>(name, None);
     }
@@ -179,12 +179,12 @@ impl<'a> Transaction<'a> {
             kind: T::KIND.to_owned(),
             name,
             value,
-            // What nobody has looked for must not be there.
+            // A row that was not read must not exist yet.
             if_version: Some(seen.unwrap_or(0)),
         });
     }
 
-    /// A page of this account's, of those that `wanted` takes.
+    /// A page of the account's rows that satisfy `predicate`.
     pub fn list<T: Row>(
         &self,
         paging: Paging<'_>,
@@ -220,8 +220,8 @@ impl<'a> Transaction<'a> {
 }
 
 impl Transaction<'_> {
-    /// Up to `max` of this account's whose names begin with `prefix`, by name, as they were before this changed anything.
-    /// An unreadable row is logged, and returned as an error.
+    /// Up to `max` of the account's rows whose names start with `prefix`, ordered by name, without this transaction's
+    /// writes. An unreadable row is logged, and returned as an error.
     pub fn below<T: Row>(&self, prefix: &str, max: usize) -> Vec<Result<T, IdentityError>> {
         let prefix = self.value_name::<T>(prefix);
         let values = self.values.page(T::KIND, &prefix, None, max);
@@ -229,7 +229,7 @@ impl Transaction<'_> {
         values.into_iter().map(read).collect()
     }
 
-    /// All of this account's that `wanted` takes, each as `shown` makes it.
+    /// All of the account's rows that satisfy `predicate`, each mapped by `convert`.
     pub fn all<T: Row, S>(
         &self,
         name_of: impl Fn(&T) -> &str,
@@ -253,7 +253,7 @@ impl Transaction<'_> {
     }
 }
 
-/// A page of names that are at hand.
+/// A page of names that are already in memory.
 pub(crate) fn page_of<'n>(
     names: impl Iterator<Item = &'n String>,
     paging: Paging<'_>,
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_row_is_reported() {
+    fn unreadable_row_is_reported() {
         let values = Contended(Cell::new(1));
         let rows = Transaction::new(&values, AccountId::DEFAULT, 0).below::<Role>("", 1);
         assert!(matches!(
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_read_does_not_hide_a_concurrent_change() {
+    fn second_read_does_not_hide_a_concurrent_change() {
         let values = Contended(Cell::new(1));
         let mut transaction = Transaction::new(&values, AccountId::DEFAULT, 0);
         transaction.find::<Role>("role");

@@ -1,4 +1,4 @@
-//! Users.
+//! IAM users.
 
 use crate::error::IdentityError;
 use crate::rows::{AccessKey, Group, User};
@@ -8,19 +8,19 @@ use crate::{ids, tags};
 const TAGS: &str = "TagsPerUser";
 
 impl Transaction<'_> {
-    /// A user.
+    /// Looks up a user.
     ///
     /// # Errors
-    /// There is none of that name.
+    /// The user does not exist.
     pub fn user(&self, name: &str) -> Result<User, IdentityError> {
         self.find(name)
             .ok_or_else(|| IdentityError::not_found("user", name))
     }
 
-    /// Makes a user.
+    /// Creates a user.
     ///
     /// # Errors
-    /// The name is taken, there are too many tags, or the boundary is no policy.
+    /// The name is taken, there are too many tags, or the boundary policy does not exist.
     pub fn create_user(
         &mut self,
         name: &str,
@@ -44,7 +44,7 @@ impl Transaction<'_> {
         Ok(user)
     }
 
-    /// This account's users below a path.
+    /// Lists the account's users under a path prefix.
     pub fn users(&self, path: &str, paging: Paging<'_>) -> Page<User> {
         self.list(
             paging,
@@ -53,10 +53,10 @@ impl Transaction<'_> {
         )
     }
 
-    /// Gives a user another name or path.
+    /// Changes a user's name or path.
     ///
     /// # Errors
-    /// There is none of that name, or the new one is taken.
+    /// The user does not exist, or the new name is taken.
     pub fn update_user(
         &mut self,
         name: &str,
@@ -104,7 +104,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Puts tags on a user.
+    /// Adds tags to a user.
     ///
     /// # Errors
     /// There is no such user, or there are too many tags.
@@ -119,7 +119,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Takes tags off a user.
+    /// Removes tags from a user.
     ///
     /// # Errors
     /// There is no such user.

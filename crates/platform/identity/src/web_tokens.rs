@@ -1,4 +1,4 @@
-//! Tokens of identity providers (OpenID Connect): who somebody is, signed by a key that the provider has published (RFC 7519, 7517).
+//! Verifies OpenID Connect tokens (JWT, RFC 7519) against a provider's published keys (JWKS, RFC 7517).
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -10,19 +10,19 @@ use ring::signature::{
 };
 use serde::Deserialize;
 
-/// Keys that a provider may have: it has two while it changes them.
+/// The maximum number of a provider's keys. It normally has two during a rotation.
 const KEYS_MAX: usize = 32;
-/// By how much a provider's clock may be ahead, in seconds.
+/// How far a provider's clock may be ahead, in seconds.
 const CLOCK_SECS_MAX: u64 = 300;
 
-/// What a token says.
+/// A token's claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct Claims {
     /// The provider's URL.
     pub(crate) iss: String,
-    /// Who it is.
+    /// The subject.
     pub(crate) sub: String,
-    /// Whom it is for.
+    /// The intended recipients.
     #[serde(default)]
     pub(crate) aud: Audience,
     exp: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Claims {
     nbf: u64,
 }
 
-/// One name, or several.
+/// The `aud` claim: one client ID, or several.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Audience {
@@ -53,16 +53,16 @@ impl Audience {
     }
 }
 
-/// Why a token is not taken.
+/// Why a token is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TokenError {
-    /// It is no token, or was changed.
+    /// It is malformed, or its signature is wrong.
     Invalid,
     /// Its `alg` is not one that STS accepts.
     UnsupportedAlgorithm,
-    /// None of the keys that are known has signed it.
+    /// It was not signed with any known key.
     NoKey,
-    /// Its time is over, or has not come.
+    /// It has expired, or is not valid yet.
     Expired,
 }
 
@@ -86,7 +86,7 @@ struct Header {
     kid: Option<String>,
 }
 
-/// A provider's keys, as it publishes them.
+/// A provider's key set (JWKS).
 #[derive(Deserialize)]
 struct KeySet {
     keys: Vec<PublicKey>,
@@ -112,13 +112,13 @@ fn part<'t, T: Deserialize<'t>>(bytes: &'t [u8]) -> Result<T, TokenError> {
     serde_json::from_slice(bytes).map_err(|_| TokenError::Invalid)
 }
 
-/// What a token says, before it is known whether it is true: it names the provider whose keys to look for.
+/// Parses a token's claims without verifying them, to find the provider whose keys must verify it.
 pub(crate) fn read(token: &str) -> Result<Claims, TokenError> {
     let claims = token.split('.').nth(1).and_then(decoded);
     part(&claims.ok_or(TokenError::Invalid)?)
 }
 
-/// Checks a token's signature and its time.
+/// Checks a token's signature and validity period.
 pub(crate) fn verify(token: &str, key_set: &str, now_ms: u64) -> Result<(), TokenError> {
     let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Invalid)?;
     let header = signed
@@ -150,7 +150,7 @@ pub(crate) fn verify(token: &str, key_set: &str, now_ms: u64) -> Result<(), Toke
     Ok(())
 }
 
-/// Whether a text is a set of keys of which one can be used.
+/// Whether a text is a key set with at least one usable key.
 pub(crate) fn has_keys(key_set: &str) -> bool {
     let known = serde_json::from_str::<KeySet>(key_set);
     known.is_ok_and(|known| {
@@ -207,7 +207,7 @@ mod tests {
 
     use super::*;
 
-    /// A token and the keys to check it with.
+    /// Returns a token and the key set that verifies it.
     fn token(claims: &str) -> (String, String) {
         let random = SystemRandom::new();
         let pair = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_is_good_by_its_key_and_in_its_time() {
+    fn token_is_valid_only_with_its_key_and_within_its_lifetime() {
         let (good, keys) = token(r#"{"iss":"https://i","sub":"me","aud":"sts","exp":1000}"#);
         assert_eq!(read(&good).unwrap().aud.names(), ["sts"]);
         assert_eq!(verify(&good, &keys, 999_999), Ok(()));
@@ -246,7 +246,7 @@ mod tests {
         for at in 0..good.len() {
             assert!(
                 good.is_char_boundary(at) && verify(&good[..at], &keys, 0).is_err(),
-                "cut at {at}"
+                "truncated at {at}"
             );
         }
         let none = BASE64_URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);

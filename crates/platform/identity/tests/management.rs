@@ -1,4 +1,5 @@
-//! Management calls over a map in place of the catalog: what is refused, and that concurrent changes are seen.
+//! Tests IAM operations against a map instead of the catalog: validation errors, and the detection of concurrent
+//! changes.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -46,7 +47,7 @@ impl Values for Map {
 }
 
 impl Map {
-    /// Writes all or nothing, as the catalog does.
+    /// Applies the writes atomically, as the catalog does.
     fn write(&self, writes: Vec<ValueWrite>) -> bool {
         let version = |write: &ValueWrite| self.get(&write.kind, &write.name).map_or(0, |(_, v)| v);
         if writes.iter().any(|write| {
@@ -75,7 +76,7 @@ impl Map {
         let answer = edit(&mut transaction)?;
         assert!(
             self.write(transaction.into_writes()),
-            "nobody else changes anything"
+            "there is no concurrent writer"
         );
         Ok(answer)
     }
@@ -93,12 +94,12 @@ fn kind_of<T>(result: Result<T, IdentityError>) -> Option<Kind> {
 }
 
 #[test]
-fn a_user_goes_when_nothing_depends_on_it() {
+fn user_can_be_deleted_only_without_dependents() {
     let map = Map::default();
     let tags = [("team".to_owned(), "a".to_owned())];
     map.change(|of| of.create_user("Ada", "/", None, &tags))
         .unwrap();
-    // Names that differ in case only are one.
+    // Names are case-insensitive.
     let again = map.change(|of| of.create_user("ada", "/", None, &[]));
     assert_eq!(kind_of(again), Some(Kind::EntityAlreadyExists));
     map.change(|of| of.create_group("dev", "/")).unwrap();
@@ -143,7 +144,7 @@ fn a_user_goes_when_nothing_depends_on_it() {
 }
 
 #[test]
-fn a_renamed_user_keeps_keys_and_groups() {
+fn renamed_user_retains_keys_and_groups() {
     let map = Map::default();
     map.change(|of| of.create_user("ada", "/", None, &[]))
         .unwrap();
@@ -173,7 +174,7 @@ fn a_renamed_user_keeps_keys_and_groups() {
 }
 
 #[test]
-fn a_change_of_what_was_read_is_seen() {
+fn commit_fails_after_concurrent_change() {
     let map = Map::default();
     map.change(|of| of.create_user("ada", "/", None, &[]))
         .unwrap();
@@ -187,7 +188,7 @@ fn a_change_of_what_was_read_is_seen() {
 }
 
 #[test]
-fn a_change_sees_what_it_has_changed_before() {
+fn transaction_reads_its_own_writes() {
     let map = Map::default();
     let first = map.change(|of| of.create_key(None)).unwrap().id;
     let second = map.change(|of| {
@@ -205,7 +206,7 @@ fn a_change_sees_what_it_has_changed_before() {
 }
 
 #[test]
-fn policies_are_counted_and_bounded() {
+fn policy_usage_counts_and_limits_are_enforced() {
     let map = Map::default();
     map.change(|of| of.create_user("ada", "/", None, &[]))
         .unwrap();
@@ -257,7 +258,7 @@ fn policies_are_counted_and_bounded() {
 }
 
 #[test]
-fn documents_must_be_policies_of_their_kind() {
+fn invalid_policy_documents_are_rejected() {
     let map = Map::default();
     map.change(|of| of.create_user("ada", "/", None, &[]))
         .unwrap();
@@ -300,13 +301,13 @@ fn documents_must_be_policies_of_their_kind() {
 }
 
 #[test]
-fn pages_follow_each_other() {
+fn pagination_returns_every_user_once() {
     let map = Map::default();
     for n in 0..7 {
         map.change(|of| of.create_user(&format!("u{n}"), "/", None, &[]))
             .unwrap();
     }
-    // The root's keys are named by a row that is no user.
+    // The row that lists the root's keys must not appear as a user.
     map.change(|of| of.create_key(None)).unwrap();
     let (mut names, mut marker) = (Vec::new(), None::<String>);
     loop {

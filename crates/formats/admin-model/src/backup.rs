@@ -1,4 +1,4 @@
-//! Backups. Keys are required here: a default could yield an incomplete backup that looks complete.
+//! Backups. All JSON keys are required here: a default could yield an incomplete backup that looks complete.
 
 use std::collections::BTreeMap;
 

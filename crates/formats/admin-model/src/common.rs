@@ -1,8 +1,8 @@
-//! Parts of several documents.
+//! Types that several documents share.
 
 use serde::{Deserialize, Serialize};
 
-/// The account and region that a document describes, and when it was made.
+/// The account and region that a document describes, and when it was created.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Origin {

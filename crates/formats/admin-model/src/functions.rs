@@ -44,7 +44,7 @@ impl Function {
         self.process_count.or(self.workers())
     }
 
-    /// The number of invocations that can run at once.
+    /// The number of invocations that can run concurrently.
     pub fn workers(&self) -> Option<u64> {
         Some(self.idle? + self.busy?)
     }

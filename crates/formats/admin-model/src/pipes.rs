@@ -24,9 +24,10 @@ pub struct Pipe {
     pub state: State,
     pub source: String,
     pub target: String,
-    /// The source's records that the pipe has not settled. Unknown if the source is remote, missing or unavailable.
+    /// The number of source records that the pipe has not finished processing. Unknown if the source is remote, missing
+    /// or unavailable.
     pub backlog: Option<u64>,
-    /// The most recent error that no success has followed.
+    /// The most recent error, unless a delivery has succeeded since.
     pub last_error: Option<LastError>,
 }
 
@@ -43,7 +44,7 @@ pub enum State {
 }
 
 impl State {
-    /// The state in lists.
+    /// The state as it is displayed in lists.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Running => "running",

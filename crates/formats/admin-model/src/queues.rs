@@ -70,7 +70,7 @@ pub struct QueueDetails {
     #[serde(rename = "dead_letters_of")]
     pub dead_letter_sources: Vec<String>,
     pub partitions: Vec<QueuePartition>,
-    /// The first few, oldest first.
+    /// The first few blocked FIFO groups, oldest first.
     pub blocked_groups: Vec<BlockedGroup>,
 }
 
@@ -112,7 +112,7 @@ pub struct Released {
     pub released: Vec<String>,
 }
 
-/// The part of a queue in one partition.
+/// The share of a queue that is stored in one partition.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct QueuePartition {

@@ -70,7 +70,7 @@ pub struct StateRequest {
     pub body: &'static str,
 }
 
-/// Pausing or resuming.
+/// Whether to pause or to resume routes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Switch {
     Pause,
@@ -92,7 +92,7 @@ impl Route {
         }
     }
 
-    /// None if pausing the route would lose records.
+    /// The request that pauses or resumes the route. `None` if pausing it would lose records.
     pub fn request(&self, switch: Switch) -> Option<StateRequest> {
         let (verb, body) = match switch {
             Switch::Pause => ("stop", r#"{"Enabled":false}"#),
@@ -142,7 +142,8 @@ impl Usage {
         }
     }
 
-    /// The routes that a switch changes, each with its request. A pipe that uses the resource twice appears once.
+    /// The routes that `switch` pauses or resumes, each with its request. A pipe that uses the resource twice appears
+    /// once.
     pub fn plan(&self, switch: Switch) -> Vec<(&Route, StateRequest)> {
         let mut seen = std::collections::BTreeSet::new();
         self.routes
@@ -153,7 +154,7 @@ impl Usage {
             .collect()
     }
 
-    /// Sentences about the routes that a switch does not reach.
+    /// Messages for the user about the routes that `switch` cannot pause or resume.
     pub fn exceptions(&self, switch: Switch) -> Vec<String> {
         let mut groups = std::collections::BTreeMap::<_, Vec<&Route>>::new();
         for route in &self.routes {
@@ -167,7 +168,7 @@ impl Usage {
         running.chain(self.caveats()).collect()
     }
 
-    /// Sentences about the routes that the document lacks.
+    /// Messages for the user about the routes that the response omits.
     pub fn caveats(&self) -> Vec<String> {
         let unlisted = (self.unlisted > 0).then(|| {
             format!(
@@ -182,7 +183,7 @@ impl Usage {
     }
 }
 
-/// The first few routes by name, and the number of the others.
+/// The names of the first few routes, and the number of the remaining ones.
 pub fn labels<'a>(routes: impl IntoIterator<Item = &'a Route>) -> String {
     const NAMED_MAX: usize = 10;
     let mut routes = routes.into_iter();

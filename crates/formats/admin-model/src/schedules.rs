@@ -52,7 +52,7 @@ pub enum State {
 }
 
 impl State {
-    /// The state in lists.
+    /// The state as it is displayed in lists.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Enabled => "enabled",
@@ -86,7 +86,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    /// The outcome in lists.
+    /// The outcome as it is displayed in lists.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Delivered => "delivered",

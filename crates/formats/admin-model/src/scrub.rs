@@ -16,7 +16,7 @@ pub struct Scrub {
     pub nodes: Vec<NodeScrub>,
 }
 
-/// One node.
+/// The scrub state of one node.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeScrub {

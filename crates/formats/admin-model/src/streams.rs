@@ -138,7 +138,7 @@ pub enum ConsumerKind {
     Firehose,
     Channel,
     TableDestination,
-    /// A type of a newer version.
+    /// A type that a newer version added.
     #[default]
     #[serde(other)]
     Other,
@@ -178,7 +178,7 @@ impl ConsumerKind {
 #[serde(default)]
 pub struct Lag {
     pub records: Option<u64>,
-    /// The age of the oldest of them, or 0 if there is none.
+    /// The age of the oldest unprocessed record, or 0 if there is none.
     pub age_ms: Option<u64>,
     /// Records after the checkpoints that retention has already removed.
     pub expired_records: u64,
@@ -205,7 +205,7 @@ impl Lag {
         }
     }
 
-    /// The lag in the shards of both.
+    /// Combines the lags of two sets of shards.
     #[must_use]
     pub fn merge(self, other: Self) -> Self {
         let unknown_shards = self.unknown_shards + other.unknown_shards;
@@ -238,7 +238,7 @@ impl Lag {
     }
 }
 
-/// The shares of the retention period from which a lag is reported. The Prometheus alerts use the same values.
+/// The percentages of the retention period at which a lag is reported. The Prometheus alerts use the same values.
 const WARNING_PERCENT: u64 = 50;
 const CRITICAL_PERCENT: u64 = 80;
 
@@ -271,7 +271,8 @@ pub struct LeaseLag {
 /// The hash key of a lease table, in every version of the KCL.
 pub const LEASE_KEY: &str = "leaseKey";
 
-/// The parts of a lease's key: `SHARD`, or `ACCOUNT:STREAM:CREATION:SHARD` in an application that reads several streams.
+/// The components of a lease key: `SHARD`, or `ACCOUNT:STREAM:CREATION:SHARD` in an application that reads several
+/// streams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LeaseKey<'a> {
     pub account: Option<&'a str>,

@@ -16,7 +16,7 @@ pub struct Tiering {
     pub nodes: Vec<NodeTiering>,
 }
 
-/// One node. `url` is absent if it has no tiered storage, or did not respond.
+/// The tiering state of one node. `url` is absent if the node has no tiered storage, or did not respond.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeTiering {

@@ -105,6 +105,6 @@ pub struct FilterTest {
 pub struct FilterResult {
     pub number: String,
     pub passes: bool,
-    /// Why it would not.
+    /// Why the subscription would not receive it.
     pub reason: Option<String>,
 }

@@ -181,7 +181,7 @@ pub struct Edge {
     pub error: Option<String>,
     /// Why it would not work on AWS.
     pub note: Option<String>,
-    /// The UUID of the event source mapping that it stands for.
+    /// The UUID of the event source mapping that it represents.
     #[serde(skip)]
     pub mapping: Option<String>,
 }

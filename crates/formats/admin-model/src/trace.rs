@@ -80,7 +80,7 @@ step_kinds! {
 }
 
 impl StepKind {
-    /// Whether it ends the stay of a message in a resource.
+    /// Whether the step is the final outcome of a message in a resource.
     pub const fn is_outcome(self) -> bool {
         matches!(
             self,
@@ -97,7 +97,7 @@ impl StepKind {
         )
     }
 
-    /// Whether it makes its trace a failed one.
+    /// Whether the step marks its trace as failed.
     pub const fn is_failure(self) -> bool {
         matches!(self.level(), Level::Error)
     }
@@ -145,7 +145,7 @@ pub fn is_address(text: &str) -> bool {
     text.starts_with("arn:") || text.contains("://")
 }
 
-/// Removes what surrounds a value that was copied from JSON.
+/// Strips the quotes and punctuation around a value that was copied from JSON.
 pub fn unquoted(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ',' | '\u{feff}'))
 }
@@ -168,8 +168,8 @@ impl Trace {
     }
 }
 
-/// One step, or several repetitions of it. Those have the time of the first, and the other values of the last.
-/// Text that does not apply is empty.
+/// One step, or several repetitions of it. Repetitions have the time of the first one, and the other values of the last
+/// one. Text fields that do not apply are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct TraceStep {

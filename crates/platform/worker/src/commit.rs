@@ -5,7 +5,8 @@ use std::sync::Arc;
 use levada_broker::{Broker, DropReason, Queue, RouteError};
 use levada_types::Receipt;
 
-/// Permission to delete records or to move a checkpoint past them. Its constructors are the only valid reasons.
+/// Proof that records may be deleted, or that a checkpoint may move past them. Its constructors are the only valid
+/// reasons.
 #[derive(Clone, Copy, Debug)]
 #[must_use = "records that are not committed are delivered again"]
 pub struct Settled(());

@@ -1,4 +1,4 @@
-//! What the background workers of all services share. It knows no service and no target.
+//! The shared runtime of all services' background workers. It does not depend on any service or target.
 //!
 //! [`reconcile`] starts a [`Worker`] for each route that the node owns, and [`run`] drives it. The worker reads a
 //! [`QueueSource`] or a [`ShardSource`], follows a [`RetryPolicy`], and needs a [`Settled`] to delete a message or advance a checkpoint.

@@ -1,4 +1,4 @@
-//! When a failed attempt is repeated, and when a record goes to its failure destination instead.
+//! Decides when to retry a failed attempt, and when to send a record to its failure destination instead.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub struct RetryPolicy {
 /// The failed attempts to deliver a record.
 #[derive(Clone, Copy, Debug)]
 pub struct Failures {
-    /// Their number.
+    /// The number of failed attempts.
     pub count: u32,
     /// The record's age.
     pub age: Duration,
@@ -45,7 +45,7 @@ impl Failures {
         }
     }
 
-    /// Failures of another operation than a delivery, which a retry may overcome.
+    /// Retryable failures of an operation other than a delivery.
     pub const fn new(count: u32, age: Duration) -> Self {
         Self {
             count,
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_record_stays_until_its_failure_destination_accepts_it() {
+    async fn record_is_retained_until_its_failure_destination_accepts_it() {
         let failures = Failures::new(9, SECOND * 99);
         assert!(
             matches!(POLICY.retry_or_dead_letter(failures, async |_| None).await, Disposition::RetryAfter(delay) if delay == SECOND * 3)
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_operation_ends_with_its_last_error() {
+    async fn exhausted_retries_return_the_last_error() {
         for (permanent, expected) in [(2, 2), (9, 4)] {
             let mut errors = 1..;
             let result = POLICY.run(

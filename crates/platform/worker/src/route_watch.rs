@@ -17,7 +17,7 @@ struct Owner {
     is_local: bool,
 }
 
-/// What a configuration was read from.
+/// The rows and the leadership that a configuration depends on.
 #[derive(Default)]
 pub(crate) struct Dependencies {
     /// The version of each row, or `None` if it was missing.

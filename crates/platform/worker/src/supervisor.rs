@@ -43,7 +43,7 @@ impl<K: Ord + Clone, H> Supervisor<K, H> {
         self.running.keys()
     }
 
-    /// Frees a key at once, while its worker finishes in the background.
+    /// Frees a key immediately, while its worker finishes in the background.
     pub(crate) fn detach(&mut self, key: &K) {
         if let Some((_, task)) = self.running.remove(key) {
             self.keys.remove(&task.id());
@@ -70,7 +70,7 @@ impl<K: Ord + Clone, H> Supervisor<K, H> {
         });
     }
 
-    /// Aborts the workers that are no longer wanted. Their successors resume from the last commit.
+    /// Aborts the workers that are no longer needed. Their successors resume from the last commit.
     pub fn retain(&mut self, mut is_wanted: impl FnMut(&K, &H) -> bool) {
         for (_, (_, task)) in self
             .running

@@ -1,4 +1,4 @@
-//! The loop itself: load the configuration, read, deliver, and back off after an error.
+//! The worker loop: load the configuration, read, deliver, and back off after an error.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ impl<T: Clone + PartialEq + Send + Sync> ConfigSource for watch::Receiver<Option
     }
 
     async fn changed(&self, config: &T) {
-        // If the sender is gone, `current` stops the worker.
+        // If the sender was dropped, `current` stops the worker.
         let _ = self
             .clone()
             .wait_for(|current| current.as_ref() != Some(config))
@@ -46,7 +46,7 @@ impl<T: Clone + PartialEq + Send + Sync> ConfigSource for watch::Receiver<Option
 
 /// The steps that differ between services. `C` is the configuration.
 pub trait Worker<C>: Send {
-    /// Records, or the news that a queue has some.
+    /// Records, or a signal that a queue has some.
     type Batch: Send;
     /// Why a step failed.
     type Error: Send;

@@ -1,4 +1,4 @@
-//! The places from which workers read: queues, shards and timers.
+//! The sources from which workers read: queues, shards and timers.
 
 pub(crate) mod internal_queue;
 pub(crate) mod queue;

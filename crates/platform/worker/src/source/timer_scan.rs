@@ -1,4 +1,4 @@
-//! Paces the repeated scan of a store's timers, in the order of their keys.
+//! Limits the rate of the repeated scan of a store's timers, in the order of their keys.
 //!
 //! The scan repeats because any node can store a timer, with its own rules. It reads only the index, which is in memory.
 
@@ -24,7 +24,7 @@ pub(super) struct Scan {
 }
 
 impl Scan {
-    /// The next page, if it is due. New rules restart the scan at once.
+    /// The next page, if it is due. New rules restart the scan immediately.
     pub(super) fn next_request(&mut self, revision: u64, now_ms: u64) -> Option<ListBlobs> {
         if revision != self.revision {
             *self = Self {

@@ -113,7 +113,7 @@ impl Timers<'_> {
         // Stores that are created concurrently would all be placed in the same partition, so they are created in order.
         for name in STORES.map(|number| self.store_name(number)) {
             if self.broker.blob_store(&name).is_none() {
-                // A refusal means that another request has created it.
+                // A rejection means that another request has created it.
                 let _ = self
                     .broker
                     .create_blob_store(&name, self.account, BTreeMap::new())

@@ -23,7 +23,7 @@ use crate::worker::ConfigSource;
 /// How long messages wait for a slot before they return to the queue.
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(3_600);
 
-/// What the tasks of one worker share.
+/// The state that the tasks of one worker share.
 pub(super) struct Shared<H, S> {
     pub(super) host: Arc<Host>,
     pub(super) handler: H,

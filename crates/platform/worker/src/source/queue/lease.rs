@@ -130,7 +130,7 @@ impl Lease {
         self.entries.iter().map(Entry::size).sum()
     }
 
-    /// What is missing from a full batch, or `None` if nothing is.
+    /// The remaining capacity of a batch, or `None` if the batch is full.
     pub(super) fn space(&self, limit: BatchLimit) -> Option<BatchLimit> {
         let records = limit.records.saturating_sub(self.entries.len());
         let bytes = limit.bytes.saturating_sub(self.size());

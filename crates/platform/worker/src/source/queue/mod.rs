@@ -79,9 +79,9 @@ pub struct Message {
 /// How a queue is read.
 #[derive(Clone, Debug)]
 pub struct QueueSettings {
-    /// Whom the memory is charged to.
+    /// The owner that the memory is charged to.
     pub owner: Owner,
-    /// How many copies of a message's body the handler holds at once.
+    /// How many copies of a message's body the handler holds concurrently.
     pub copies: usize,
     /// The size of a full batch. Each message counts with one more byte, for a separator.
     pub batch: BatchLimit,
@@ -117,7 +117,8 @@ impl QueueSettings {
 pub trait QueueHandler: Send + Sync + 'static {
     /// The route's configuration.
     type Config: Clone + PartialEq + Send + Sync;
-    /// What a batch needs in order to run, such as a function's process. It is reserved before messages are received.
+    /// A resource that a batch needs in order to run, such as a function's process. It is reserved before messages are
+    /// received.
     type Slot: Default + Send;
 
     /// The queue. An error is reported and retried.

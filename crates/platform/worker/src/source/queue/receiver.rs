@@ -1,8 +1,9 @@
 //! Receives messages within a memory permit. No worker receives in another way.
 //!
-//! The permit is acquired first. It covers the stored form of as many messages as the receive can return, and the copies of one.
-//! If the copies of all need more, and that is not available at once, the last messages are released. A queue's
-//! `MaximumMessageSize` is no bound, because it does not apply to messages that were sent before it was lowered.
+//! The permit is acquired first. It covers the stored form of as many messages as the receive can return, and the
+//! copies of one. If the copies of all need more, and that is not available immediately, the last messages are
+//! released. A queue's `MaximumMessageSize` is no bound, because it does not apply to messages that were sent before it
+//! was lowered.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,11 +93,11 @@ fn options(max: usize) -> ReceiveOptions {
     }
 }
 
-/// Waits for memory, and leases up to `max` messages from a part that this node leads. The caller renews and settles them.
-/// It may hold `copies` of each payload. Cancelling the call releases the messages.
+/// Waits for memory, and leases up to `max` messages from a queue partition that this node leads. The caller renews and
+/// settles them. It may hold `copies` of each payload. Cancelling the call releases the messages.
 ///
 /// # Errors
-/// The part is unavailable.
+/// The partition is unavailable.
 #[boxed]
 pub async fn receive_part(
     host: &Host,
@@ -145,7 +146,7 @@ pub(super) struct Receiver {
     was_empty: bool,
     /// Whether the last receive lacked memory. The next one reserves for the worst case.
     pub(super) was_short: bool,
-    /// The right to make the next receive from a remote queue.
+    /// The permit for the next receive from a remote queue.
     pub(super) slot: Option<ReceiveSlot>,
 }
 
@@ -161,7 +162,8 @@ impl Receiver {
         }
     }
 
-    /// Waits until the queue may have a message, or until a remote queue may be asked for up to `max`. It can be cancelled.
+    /// Waits until the queue may have a message, or until a receive of up to `max` from a remote queue may start. It
+    /// can be cancelled.
     #[boxed]
     pub(super) async fn wait(
         &mut self,
@@ -186,7 +188,7 @@ impl Receiver {
         Ok(())
     }
 
-    /// Whether the next receive is the long poll of an idle remote queue, which asks for one message.
+    /// Whether the next receive is the long poll of an idle remote queue, which requests one message.
     fn is_probe(&self, source: &QueueSource) -> bool {
         source.queue().is_none() && self.width == 0 && !self.was_short
     }

@@ -32,7 +32,7 @@ pub trait Progress: Serialize + DeserializeOwned + Send + Sync + 'static {
     }
 }
 
-/// Where a checkpoint is stored, and its content until then.
+/// The name of a checkpoint, and the progress to use until one is stored.
 pub struct Start<P> {
     /// The name of the reader.
     pub reader: String,

@@ -67,7 +67,7 @@ impl<'a> ShardSource<'a> {
     }
 
     /// Reads the next records before `end`, or `None` once there are no more. Another node may have chosen `end`, so
-    /// this asks the leader if the local replica ends earlier.
+    /// this reads from the leader if the local replica ends earlier.
     ///
     /// # Errors
     /// The shard is unavailable.
@@ -135,13 +135,13 @@ impl<'a> ShardSource<'a> {
     }
 }
 
-/// The end positions of closed shards with unread records. A worker stores them, because the catalog forgets a shard when
-/// its last record expires.
+/// The end positions of closed shards with unread records. A worker stores them, because the catalog removes a shard
+/// when its last record expires.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClosedShards(BTreeMap<u32, u64>);
 
 impl ClosedShards {
-    /// Adds the stream's closed shards, and keeps those for which `is_unread(shard, end)` holds.
+    /// Adds the stream's closed shards, and retains those for which `is_unread(shard, end)` holds.
     #[must_use]
     pub fn updated(&self, stream: &Stream, is_unread: impl Fn(u32, u64) -> bool) -> Self {
         let closed = stream.shards().filter(|shard| shard.end != 0);

@@ -1,4 +1,4 @@
-//! Starts the turns of a route's shards when they are due, and follows changes of the route and of its stream.
+//! Starts a task for each shard of a route when it is due, and follows changes of the route and of its stream.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,15 +16,15 @@ use super::turn::{Active, ERROR_DELAY, Route, Turn};
 use crate::supervisor::resume_panic;
 use crate::worker::ConfigSource;
 
-/// Turns of a route that load their checkpoint or wait for memory at one time.
+/// The maximum number of a route's tasks that concurrently load their checkpoint or wait for memory.
 const STARTING_TURNS_MAX: usize = 4;
 /// The interval at which idle shards drop their cached checkpoints.
 const DEACTIVATE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A turn, and when its shard needs the next one.
+/// A finished task, and when its shard needs the next one.
 type Ended<C, P> = (Turn<C, P>, Option<Wait>);
 
-/// A shard that needs a turn.
+/// A shard that needs a task.
 struct Due {
     stream: Arc<Stream>,
     index: usize,
@@ -151,7 +151,7 @@ where
     }
 
     fn start_turn(&mut self, config: &S::Config, due: Due, admission: OwnedSemaphorePermit) {
-        // The turn checks again after its read. This check keeps a denied route from reading each of its shards.
+        // The task checks again after its read. This check prevents a denied route from reading each of its shards.
         if !self.route.handler.may_read(config) {
             self.denied_until = Some(Instant::now() + ERROR_DELAY);
             return;
@@ -205,7 +205,7 @@ where
         let result = self
             .expired
             .update(broker, id, stream, running, finished, count);
-        // A removed shard is counted after its last turn.
+        // A removed shard is counted after its last task.
         result.await.is_err() || running.iter().any(|number| stream.shard(*number).is_none())
     }
 }

@@ -1,4 +1,4 @@
-//! What a service supplies to read a stream.
+//! The types that a service supplies to read a stream.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub struct StreamReader {
     pub id: String,
     /// The stream's ID.
     pub stream: u64,
-    /// Whom its memory is charged to.
+    /// The owner that its memory is charged to.
     pub owner: Owner,
     /// The service for which expired records are counted.
     pub service: &'static str,
@@ -75,7 +75,7 @@ pub enum Stop {
     Retry(Duration),
     /// Continue from the stored checkpoint.
     Reload,
-    /// The same after an error.
+    /// Continue from the stored checkpoint after an error.
     Failed(RouteError),
 }
 

@@ -1,7 +1,7 @@
 //! Measures the lag of consumers from their stored checkpoints and the ends of their shards.
 //!
-//! A meter asks for each shard's ends once, however many consumers it has. After a timeout it stops asking that partition, so an
-//! outage delays a measurement only once.
+//! A meter queries each shard's ends once, however many consumers it has. After a timeout it stops querying that
+//! partition, so an outage delays a measurement only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use super::cursor::EXPIRED_MAX;
 
-/// It exceeds the time of an election.
+/// Longer than an election takes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The shards of one consumer that are measured concurrently.
 const CONCURRENT_SHARDS_MAX: usize = 16;

@@ -1,7 +1,7 @@
 //! Passes the records of a stream to a handler, with a checkpoint for each shard. Child shards wait for their parents.
 //!
-//! A shard has a task and memory only during a turn, which processes one batch. A batch that waits for its window or for a retry
-//! is read again.
+//! A shard has a task and memory only while it processes one batch. A batch that waits for its window or for a retry is
+//! read again.
 
 pub(crate) mod checkpoint;
 pub(crate) mod cursor;

@@ -1,4 +1,4 @@
-//! Decides which shard of a route has its turn next. An idle shard is a few words here, and has no task or timer.
+//! Decides which shard of a route runs next. An idle shard needs only a few bytes here, and has no task or timer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use levada_broker::{ShardEnd, Stream};
 use levada_engine::proto::ShardRow;
 use tokio::time::Instant;
 
-/// When a shard needs its next turn: as soon as one condition holds.
+/// When a shard needs its next task: as soon as one of the conditions holds.
 #[derive(Clone, Copy)]
 pub(super) struct Wait {
     /// The shard has a record at this position, or is closed.
@@ -48,10 +48,10 @@ struct Slot<A> {
     active: Option<A>,
 }
 
-/// The shards of a stream, in the order of its row. `A` is what an active shard retains.
+/// The shards of a stream, in the order of its row. `A` is the state that an active shard retains.
 pub(super) struct Schedule<A> {
     slots: Vec<Slot<A>>,
-    /// Where the next search starts, so that shards take turns.
+    /// Where the next search starts, so that shards run in round-robin order.
     cursor: usize,
     pub(super) running: BTreeSet<u32>,
     pub(super) finished: BTreeSet<u32>,
@@ -119,7 +119,7 @@ impl<A> Schedule<A> {
         Err(earliest)
     }
 
-    /// Starts a shard's turn, and returns what it has retained.
+    /// Marks a shard as running, and returns its retained state.
     pub(super) fn begin(&mut self, index: usize) -> Option<A> {
         let slot = &mut self.slots[index];
         (self.cursor, slot.wait) = (index + 1, None);
@@ -127,7 +127,7 @@ impl<A> Schedule<A> {
         slot.active.take()
     }
 
-    /// Ends a turn. Without a wait, the shard is finished, and [`Self::update`] must follow.
+    /// Records the end of a shard's task. Without a wait, the shard is finished, and [`Self::update`] must follow.
     pub(super) fn end(&mut self, number: u32, wait: Option<Wait>, active: Option<A>) {
         self.running.remove(&number);
         if wait.is_none() {
@@ -137,7 +137,7 @@ impl<A> Schedule<A> {
         }
     }
 
-    /// Drops what shards retain while they only wait for new records.
+    /// Drops the retained state of shards that only wait for new records.
     pub(super) fn deactivate(&mut self, ends: &[ShardEnd]) {
         for (slot, end) in self.slots.iter_mut().zip(ends) {
             if slot

@@ -1,4 +1,5 @@
-//! One turn of a shard: loads its checkpoint, acquires memory, reads a batch, and passes it to the handler.
+//! The task that processes one batch of a shard: it loads the checkpoint, acquires memory, reads the batch, and passes
+//! it to the handler.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +24,7 @@ pub(super) const ERROR_DELAY: Duration = Duration::from_secs(1);
 /// The pause when the local replica lacks records that are known to exist.
 const LAG_DELAY: Duration = Duration::from_millis(50);
 
-/// What the turns of a route share.
+/// The state that the tasks of a route share.
 pub(super) struct Route<S, H> {
     pub(super) host: Arc<Host>,
     pub(super) reader: StreamReader,
@@ -33,14 +34,14 @@ pub(super) struct Route<S, H> {
     pub(super) memory: Semaphore,
 }
 
-/// What a shard retains between turns while it is active.
+/// The state that an active shard retains between tasks.
 pub(super) struct Active<P> {
     checkpoint: Checkpoint<P>,
     /// The end of the current batching window, and of the records that it has applied to.
     window: Option<(Instant, u64)>,
 }
 
-/// The input of a turn.
+/// The input of a shard's task.
 pub(super) struct Turn<C, P> {
     pub(super) config: C,
     pub(super) stream: Arc<Stream>,
@@ -48,12 +49,12 @@ pub(super) struct Turn<C, P> {
     pub(super) index: usize,
     pub(super) end: ShardEnd,
     pub(super) active: Option<Box<Active<P>>>,
-    /// Held until the turn has its memory.
+    /// Held until the task has its memory.
     pub(super) admission: Option<OwnedSemaphorePermit>,
 }
 
 impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
-    /// Returns when the shard needs its next turn, or `None` if it is closed and fully settled.
+    /// Returns when the shard needs its next task, or `None` if it is closed and fully settled.
     pub(super) async fn take_turn(&self, turn: &mut Turn<S::Config, H::Progress>) -> Option<Wait> {
         let result = self.try_turn(turn).await;
         turn.admission = None;
@@ -169,7 +170,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
         Ok((share, read))
     }
 
-    /// Passes a batch to the handler, and stores its progress. The result is that of the turn.
+    /// Passes a batch to the handler, and stores its progress. The result is that of the task.
     async fn process(
         &self,
         config: &S::Config,

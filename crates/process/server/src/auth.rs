@@ -1,4 +1,5 @@
-//! Whether callers must prove who they are: the cluster's own word, and the first key.
+//! Determines the cluster's auth mode at startup, creates the initial root key, and handles the `auth/` admin
+//! operations.
 
 use std::io;
 use std::path::Path;
@@ -18,16 +19,16 @@ use tracing::{info, warn};
 use crate::config::Config;
 use crate::files;
 
-/// Where a node puts the root key that it had to make, in the form that AWS's tools read.
+/// The file to which a node writes a generated root key, in the format of an AWS credentials file.
 pub(crate) const ROOT_KEY_FILE: &str = "root-key";
-/// Where a node leaves a token for operators on its machine: whoever may read its data may operate it.
+/// The file with the token for operators on the node's machine. Any user who can read the node's data can operate it.
 pub const OPERATOR_TOKEN_FILE: &str = "operator-token";
-/// How often a cluster that is being upgraded is asked whether it can keep a mode.
+/// How often a node retries storing the auth mode while the cluster is being upgraded.
 const KEEP_AGAIN: Duration = Duration::from_secs(60);
-/// What operations here begin with.
+/// The prefix of this module's operations.
 const PREFIX: &str = "auth/";
 
-/// Makes a token for operators, another one at each start.
+/// Creates a new operator token at each start.
 pub(crate) fn let_operators_in(gateway: &Gateway, config: &Config) {
     let token = levada_types::hex(&rand::random::<[u8; 32]>());
     let file = config.data_dir.join(OPERATOR_TOKEN_FILE);
@@ -39,9 +40,9 @@ pub(crate) fn let_operators_in(gateway: &Gateway, config: &Config) {
     }
 }
 
-/// Finds out whether callers must prove who they are, and has the first key made where they must. The cluster's own mode counts;
-/// where it has none, the configuration's becomes it, so that no node's file can open what was closed. Answers whether the cluster
-/// keeps it.
+/// Determines the auth mode, and creates the initial root key under `enforce`. The stored mode takes precedence. If
+/// there is none, the configured mode is stored, so that no node's configuration can later disable authentication.
+/// Returns whether the cluster has stored the mode.
 pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     let identity = host.identity();
     let is_kept = identity.settle(host.now_ms()).await;
@@ -72,14 +73,14 @@ pub(crate) async fn settle(host: &Host, config: &Config) -> bool {
     is_kept
 }
 
-/// Has a cluster that is being upgraded keep its mode as soon as it can.
+/// Stores the auth mode as soon as the cluster's upgrade allows it.
 pub(crate) async fn keep(host: &Host) {
     while !host.identity().settle(host.now_ms()).await {
         tokio::time::sleep(KEEP_AGAIN).await;
     }
 }
 
-/// Makes the first key, if the root of the default account has none.
+/// Creates the initial key, if the root of the default account has none.
 async fn make_first_key(host: &Host, config: &Config) -> Result<(), IdentityError> {
     let made = host
         .identity()
@@ -109,7 +110,7 @@ async fn make_first_key(host: &Host, config: &Config) -> Result<(), IdentityErro
     Ok(())
 }
 
-/// Writes a file that is its user's alone, whoever could read the one before it.
+/// Writes a file that only its owner can read, regardless of the previous file's permissions.
 fn write_private(file: &Path, text: &str) -> io::Result<()> {
     match std::fs::remove_file(file) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -118,7 +119,7 @@ fn write_private(file: &Path, text: &str) -> io::Result<()> {
     files::create(file, text, 0o600)
 }
 
-/// Whether an operation is one of these.
+/// Whether this module handles the operation.
 pub(crate) fn is_operation(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
@@ -129,12 +130,12 @@ struct Request {
     mode: Option<String>,
     account: Option<String>,
     url: Option<String>,
-    /// As an identity provider publishes them.
+    /// An identity provider's key set (JWKS).
     keys: Option<String>,
     audiences: Vec<String>,
 }
 
-/// Carries out `auth/mode` or `auth/root-key`.
+/// Executes an `auth/` operation.
 pub(crate) fn operate(
     broker: Option<Broker>,
     account: AccountId,

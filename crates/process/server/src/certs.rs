@@ -1,4 +1,4 @@
-//! Certificates for the nodes of a cluster that has no authority of its own: `levada certs create`.
+//! `levada certs create`: node certificates for a cluster that has no certificate authority of its own.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,13 +12,13 @@ use thiserror::Error;
 
 use crate::files;
 
-/// The authority's files, beside those of the nodes.
+/// The certificate authority's files, in the same directory as those of the nodes.
 const CA: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
-/// Certificates are good from this long before now, for those whose clock is late.
+/// Certificates are backdated by this much, for peers whose clock is behind.
 pub(crate) const BEGUN_BEFORE: Duration = Duration::from_secs(86_400);
 
-/// Why there are no certificates.
+/// Why certificates could not be created.
 #[derive(Debug, Error)]
 pub enum CertsError {
     /// A file cannot be read or written.
@@ -26,19 +26,19 @@ pub enum CertsError {
     File {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         error: io::Error,
     },
-    /// The library cannot make one, or read the authority's key.
+    /// Generating a certificate or parsing the authority's key failed.
     #[error("failed to create a certificate: {0}")]
     Unmade(#[from] rcgen::Error),
-    /// Nothing is overwritten.
+    /// The file exists, and is never overwritten.
     #[error("{0} already exists; remove the file to create a new certificate")]
     Exists(PathBuf),
 }
 
-/// Makes a certificate and a key for each node in a directory, and an authority before, if there is none. All are for `name` and good
-/// for so many days. Returns the files.
+/// Creates a certificate and a key for each node in a directory, and a certificate authority if there is none. All are
+/// issued for `name` and valid for `days`. Returns the created files.
 ///
 /// # Errors
 /// A node has a certificate already, or the directory cannot be used.
@@ -69,7 +69,7 @@ pub fn create(
         made.extend([ca, ca_key]);
         key
     };
-    // It signs by its name and key alone, which are the same as when it was made.
+    // Signing needs only the authority's name and key, which are the same as when it was created.
     let authority = Issuer::new(of_authority(good_for)?, key);
     for node in nodes {
         let (certificate, private) = (
@@ -85,9 +85,9 @@ pub fn create(
     Ok(made)
 }
 
-/// Makes a certificate good for so long from now.
+/// Makes a certificate valid for `validity` from now.
 pub(crate) fn good_from_now(params: &mut CertificateParams, good_for: Duration) {
-    // The library's times come from another crate, and begin for us where the system's do.
+    // rcgen uses another crate's time type, so the current time is computed from the Unix epoch.
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = rcgen::date_time_ymd(1970, 1, 1) + since.unwrap_or_default();
     params.not_before = now - BEGUN_BEFORE;
@@ -104,7 +104,7 @@ fn of_authority(good_for: Duration) -> Result<CertificateParams, rcgen::Error> {
     Ok(params)
 }
 
-/// A node dials and is dialled: its certificate is good for both.
+/// A node both opens and accepts connections, so its certificate is valid for clients and servers.
 fn of_node(node: &str, name: &str, good_for: Duration) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(vec![name.to_owned()])?;
     good_from_now(&mut params, good_for);

@@ -1,4 +1,4 @@
-//! The console, as the gateway asks for it: its pages are made of what the views of this server say.
+//! Connects the web console to the gateway. The console renders its pages from this server's admin operations.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -11,7 +11,7 @@ use serde_json::Value;
 pub(crate) struct Console(levada_console::Console);
 
 impl Console {
-    /// One by which people can change something only if that is switched on.
+    /// Creates the console, which is read-only unless `may_change` is set.
     pub(crate) fn new(may_change: bool) -> Self {
         Self(levada_console::Console::new(may_change))
     }
@@ -53,7 +53,7 @@ impl levada_gateway::Console for Console {
     }
 }
 
-/// What the pages ask, for who looks at them.
+/// Executes the console's requests on behalf of the current visitor.
 struct Asked<'d>(Desk<'d>);
 
 impl Documents for Asked<'_> {

@@ -1,5 +1,5 @@
-//! What `levada doctor` finds: in a configuration, in a data directory, and in the documents of a running cluster. The console shows
-//! the last of them too.
+//! The checks of `levada doctor`: of a configuration, a data directory, and the admin documents of a running cluster.
+//! The console also shows the cluster checks.
 
 mod backups;
 mod cluster;
@@ -33,10 +33,10 @@ pub use self::quotas::check_quotas;
 pub use self::scrub::check_scrub;
 pub use self::tiering::check_tiering;
 
-/// A certificate that ends sooner than this should have been renewed by now.
+/// A certificate that expires within this period should already have been renewed.
 const RENEWED_BEFORE: Duration = Duration::from_secs(14 * 86_400);
 
-/// Looks at a configuration file as `levada serve` would read it; also gives it, if it can be used.
+/// Checks a configuration file as `levada serve` would read it. Also returns the configuration if it is valid.
 pub fn check_config(
     path: Option<&Path>,
     variable: impl Fn(&str) -> Option<String>,
@@ -76,7 +76,7 @@ pub fn check_config(
     (findings, Some(config))
 }
 
-/// Says what callers from other machines have to show.
+/// Reports whether callers from other machines must authenticate.
 fn who_may_call(config: &Config) -> Finding {
     let listen = config.http_listen;
     match config.auth {
@@ -92,7 +92,7 @@ fn who_may_call(config: &Config) -> Finding {
     }
 }
 
-/// Says what stays in the house. That is no mistake: who has no topics sends no mail.
+/// Reports the transports that are not configured. That is not an error, because a node without topics sends no email.
 fn check_ways_out(delivery: &Delivery) -> Option<Finding> {
     let ways = [
         (delivery.mail.is_some(), "emails", "[delivery.mail]"),
@@ -120,7 +120,7 @@ fn check_tls(tls: &Tls) -> Vec<Finding> {
     check_certificate(&tls.certificate, &tls.key, "clients")
 }
 
-/// Checks a certificate and its key. `whom` it is shown would refuse one that is not good.
+/// Checks a certificate and its key. `recipients` names those who would reject an invalid certificate.
 fn check_certificate(certificate: &Path, key: &Path, whom: &str) -> Vec<Finding> {
     let loaded = match levada_gateway::Tls::load(certificate, key) {
         Ok(loaded) => loaded,
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_stays_in_the_house_is_said() {
+    fn unconfigured_transports_are_reported() {
         let said = |text: &str| {
             let dir = tempfile::tempdir().unwrap();
             let path = dir.path().join("node.toml");
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_is_judged_in_words() {
+    fn configuration_findings_have_expected_severity_and_text() {
         assert_eq!(worst("").0, Severity::Fine);
         assert_eq!(worst("dta_dir = \"x\"").0, Severity::Problem);
         let (severity, said) = worst("auth = \"open\"\n[http]\nlisten = \"0.0.0.0:4566\"");

@@ -1,5 +1,5 @@
-//! What a person at a terminal is told once a node is ready: where it is, where its data is, and what to try next. Whoever
-//! writes the log to a file has the same in its lines.
+//! The banner that a node prints to a terminal once it is ready: its address, its data directory, and commands to try.
+//! The log has the same information.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::net::SocketAddr;
@@ -10,11 +10,11 @@ use crate::auth::ROOT_KEY_FILE;
 use crate::config::{Config, LogFormat};
 use crate::function_host::connect_address;
 
-/// Says it, if the log is for people and one of them looks at it.
+/// Prints the banner if the log format is text and standard error is a terminal.
 pub(crate) fn greet(config: &Config, http: SocketAddr, auth: AuthMode) {
     let mut out = std::io::stderr();
     if config.log.format == LogFormat::Text && out.is_terminal() {
-        // A terminal that has gone misses nothing.
+        // The write fails only if the terminal was closed.
         let _ = out.write_all(greeting(config, http, auth).as_bytes());
     }
 }
@@ -37,7 +37,7 @@ fn greeting(config: &Config, http: SocketAddr, auth: AuthMode) -> String {
         }
         _ => "AWS_ACCESS_KEY_ID=any AWS_SECRET_ACCESS_KEY=any".to_owned(),
     };
-    // Levada's own commands ask the default port unless they are told another.
+    // Levada's commands use the default port unless an option specifies another.
     let asked = if own == "http://127.0.0.1:4566" {
         String::new()
     } else {
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_greeting_has_what_can_be_copied() {
+    fn greeting_contains_ready_to_run_commands() {
         let config = Config::load(None, |_| None).unwrap();
         let said = greeting(&config, "127.0.0.1:4566".parse().unwrap(), AuthMode::Open);
         assert!(

@@ -1,9 +1,9 @@
-//! One node as a process: its configuration, its wiring, its logs, its metrics, and its end.
+//! One node as a process: its configuration, wiring, logs, metrics and shutdown.
 //!
-//! The `levada` binary calls [`Config::load`] and [`serve`]. What a page of management says is here; how
-//! it is served is the gateway's.
+//! The `levada` binary calls [`Config::load`] and [`serve`]. This crate produces the content of the admin endpoints,
+//! and the gateway serves it.
 
-// A request is one future, and each layer below is one more level of its type: rustc's own limit is 128.
+// A request is one future, and each layer adds a level to its type. rustc's default limit is 128.
 #![recursion_limit = "256"]
 
 mod auth;

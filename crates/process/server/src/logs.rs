@@ -1,5 +1,5 @@
-//! What the process says on its standard error: a line for each thing that an operator should know, and
-//! nothing while all is well.
+//! Logging to standard error: one line for each event that an operator should know about, and nothing during normal
+//! operation.
 
 use std::io::IsTerminal as _;
 
@@ -7,7 +7,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::config::{self, ConfigError, Log, LogFormat};
 
-/// Levels that may stand alone; then they are for Levada's own crates.
+/// A filter that is only one of these levels applies to Levada's own crates.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// Crate names of earlier releases that a filter may still use.
@@ -45,15 +45,15 @@ pub fn start_logs(log: &Log) -> Result<(), ConfigError> {
     Ok(())
 }
 
-/// Says which variables look like settings and are none.
+/// Warns about `LEVADA_*` variables that are not settings.
 pub fn warn_of_unknown_variables() {
     if let Some(said) = config::unknown_variables(config::variables()) {
         tracing::warn!("{said}");
     }
 }
 
-/// The libraries below say much that is of no use to an operator; openraft calls it an error when a
-/// replica is shut down. What matters of theirs, our crates say.
+/// Builds the filter directives. Dependencies log much that is useless to an operator: openraft, for example, logs a
+/// replica's shutdown as an error. Levada's crates log the events that matter.
 fn directives(filter: &str) -> String {
     const BELOW: &str = "error,openraft=off";
     let filter = RENAMED_CRATES
@@ -62,7 +62,7 @@ fn directives(filter: &str) -> String {
             filter.replace(old, new)
         });
     match filter.as_str() {
-        // As Python and syslog call it.
+        // The spelling of Python and syslog.
         "warning" => format!("{BELOW},levada=warn"),
         level if LEVELS.contains(&level) => format!("{BELOW},levada={level}"),
         // A misspelt level must not silence the rest.
@@ -71,7 +71,7 @@ fn directives(filter: &str) -> String {
     }
 }
 
-/// Whether a filter is one word and no level.
+/// Whether a filter is a single word that is not a level.
 fn is_module(filter: &str) -> bool {
     let filter = filter.trim().to_ascii_lowercase();
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "_:-".contains(c);
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_level_alone_is_for_our_own_crates() {
+    fn bare_level_applies_only_to_levada_crates() {
         assert_eq!(directives(" Debug "), "error,openraft=off,levada=debug");
         assert_eq!(directives("Warning"), "error,openraft=off,levada=warn");
         assert_eq!(directives("openraft=info"), "openraft=info");

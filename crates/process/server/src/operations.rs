@@ -1,4 +1,5 @@
-//! `POST /_levada/...`: operations as JSON. What each does is the cluster's; here are only its words.
+//! `POST /_levada/...`: the JSON requests and responses of cluster operations. The cluster crate implements the
+//! operations.
 
 use bytes::Bytes;
 use levada_admin_model::node_names::NodeNames;
@@ -14,10 +15,10 @@ use serde_json::{Value, json};
 
 use crate::{backups, config, status};
 
-/// Times that an operation is tried whose members change under it.
+/// Attempts of an operation that races with a membership change.
 const TRIES_MAX: usize = 3;
 
-/// Everything that an operation may be told.
+/// The parameters of an operation. Each operation uses a subset.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct Request {
@@ -33,7 +34,7 @@ struct Request {
     blocks_from: Option<usize>,
 }
 
-/// Carries out `name` on the node, if there is one yet.
+/// Executes the operation `name`, if the node has joined its cluster.
 pub(crate) fn operate(
     node: Option<(Operator, ClusterStatus)>,
     master_keys: Option<MasterKeys>,
@@ -67,7 +68,7 @@ pub(crate) fn operate(
             *node = names.resolve(node).to_owned();
         }
         let mut outcome = run(&operator, &status, &name, &request).await;
-        // A node that says where it is reached changes the members too. Each try looks again.
+        // A node that announces its address also changes the membership. Each attempt reads the membership again.
         for _ in 1..TRIES_MAX {
             if !matches!(outcome, Some(Err(OperationError::Raced))) {
                 break;
@@ -114,7 +115,7 @@ async fn begin_backup(
     }
 }
 
-/// A new key for a backup, in clear for who makes it, and wrapped for whoever restores it.
+/// Creates a backup key: in plaintext for the writer, and wrapped for a restore.
 async fn backup_key(keys: MasterKeys) -> Result<backup::DataKey, String> {
     let made = tokio::task::spawn_blocking(move || keys.make()).await;
     let (key, wrapped) = made
@@ -165,7 +166,7 @@ async fn run(
             "cluster/add" => {
                 let address = request.address.as_deref();
                 let address = address.ok_or_else(|| missing("an address"))?;
-                // It would be waited for.
+                // The cluster would wait for a node with an invalid address.
                 let address = config::member_address(address).map_err(|expected| {
                     OperationError::Refused(format!("{address:?} is not {expected}"))
                 })?;
@@ -215,7 +216,7 @@ async fn run(
     result.await.transpose()
 }
 
-/// A piece of a backup, as it is.
+/// Returns a chunk of a backup as raw bytes.
 async fn read(operator: &Operator, request: &Request) -> AdminAnswer {
     let chunk = operator.backup_read(
         request.session.unwrap_or(0),
@@ -239,7 +240,7 @@ fn transfers(seen: Seen) -> backup::Transfers {
     }
 }
 
-/// The cluster by the word of each member.
+/// Converts the members' reports to the admin API's document.
 fn report(operator: &Operator, report: &ClusterReport) -> report::Report {
     let members = report
         .members

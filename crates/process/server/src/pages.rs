@@ -1,4 +1,4 @@
-//! The pages of management, as the gateway asks for them.
+//! Implements the admin endpoints that the gateway serves.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
@@ -16,13 +16,13 @@ use serde_json::json;
 use crate::config::Config;
 use crate::{auth, doctor, operations, prometheus, scrub, status, tiering};
 
-/// What the pages are made of.
+/// The state behind the admin endpoints.
 pub(crate) struct Pages {
-    /// Put in when it has joined its cluster, taken out when the process stops.
+    /// Set when the node has joined its cluster, and removed when the process stops.
     node: RwLock<Option<Node>>,
     /// The reason for not being ready until `node` is set.
     start_phase: RwLock<StartPhase>,
-    /// Set with the node.
+    /// Set together with `node`.
     host: OnceLock<Arc<Host>>,
     /// Set once the auth mode is confirmed and the initial root key exists.
     admits_callers: AtomicBool,
@@ -33,16 +33,16 @@ pub(crate) struct Pages {
     stopping: AtomicBool,
     was_ready: AtomicBool,
     requests: Arc<RequestMetrics>,
-    /// Of callers whose access key is no account.
+    /// The account of callers whose access key is not an account number.
     account: AccountId,
-    /// Under which keys backups are encrypted, if they are.
+    /// The master keys that encrypt backups, if there are any.
     master_keys: Option<MasterKeys>,
     plaintext_peers: bool,
     started: Instant,
 }
 
 impl Pages {
-    /// Pages of a process that has just started.
+    /// Creates the state of a process that has just started.
     pub(crate) fn new(
         requests: Arc<RequestMetrics>,
         config: &Config,
@@ -81,20 +81,20 @@ impl Pages {
             .unwrap_or_else(PoisonError::into_inner) = phase;
     }
 
-    /// The node is there.
+    /// Publishes the node once it has joined its cluster.
     pub(crate) fn put_node(&self, node: Node, host: Arc<Host>) {
         let _ = self.host.set(host);
         *self.node.write().unwrap_or_else(PoisonError::into_inner) = Some(node);
     }
 
-    /// Where the members' peers reach them.
+    /// The peer addresses of the members.
     pub(crate) fn peer_addresses(&self) -> Vec<String> {
         let members = self.with_node(|node| node.status().members);
         let members = members.into_iter().flatten();
         members.map(|member| member.peer_address).collect()
     }
 
-    /// It is known who may call.
+    /// Records that the auth mode is confirmed, so that callers can be admitted.
     pub(crate) fn let_callers_in(&self) {
         self.admits_callers.store(true, Ordering::SeqCst);
     }
@@ -103,7 +103,7 @@ impl Pages {
         self.host.get()
     }
 
-    /// From now on the node is not ready, so that nobody sends it new clients.
+    /// Makes the node report that it is not ready, so that load balancers send it no new clients.
     pub(crate) fn begin_stopping(&self) {
         self.stopping.store(true, Ordering::SeqCst);
     }
@@ -115,7 +115,7 @@ impl Pages {
         }
     }
 
-    /// The node, to shut it down.
+    /// Removes the node in order to shut it down.
     pub(crate) fn take_node(&self) -> Option<Node> {
         self.node
             .write()
@@ -123,7 +123,7 @@ impl Pages {
             .take()
     }
 
-    /// Whether callers must prove who they are.
+    /// The effective auth mode.
     fn mode(&self) -> AuthMode {
         self.host()
             .map_or(AuthMode::Enforce, |host| host.identity().mode())

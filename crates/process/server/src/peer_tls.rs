@@ -1,6 +1,7 @@
-//! TLS between nodes over TCP, by the certificates that the configuration names (`levada_rpc::PeerTls` says who is a node).
+//! TLS between nodes over TCP, with the configured certificates. `levada_rpc::PeerTls` decides which certificates
+//! identify a node.
 //!
-//! The files are read again as those for clients are. Connections that are open stay as they are.
+//! The files are reloaded like those of the client listener. Open connections are not affected.
 
 use std::convert::Infallible;
 use std::io;
@@ -20,27 +21,27 @@ use tracing::{debug, warn};
 use crate::config::PeerTls as Settings;
 use crate::tls;
 
-/// Handshakes of peers at a time. Further ones wait to be accepted.
+/// Concurrent peer handshakes. Further connections wait to be accepted.
 const HANDSHAKES_MAX: usize = 128;
-/// How long one may take.
+/// The timeout of a handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 /// Connections that wait to be served.
 const ACCEPTED_MAX: usize = 64;
-/// After an error of the listener.
+/// The delay after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// What a TLS connection begins with: a handshake record.
+/// The first byte of a TLS connection: the type of a handshake record.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-/// Why nodes cannot speak TLS.
+/// Why TLS between nodes cannot be set up.
 #[derive(Debug, Error)]
 pub enum PeerTlsError {
     /// The files cannot be used.
     #[error(transparent)]
     Files(#[from] TlsError),
-    /// The name is none.
+    /// The certificate name is invalid.
     #[error("peers.tls.name is {0:?}: expected a DNS name or an IP address")]
     Name(String),
-    /// The library refuses the whole.
+    /// The TLS library rejected the configuration.
     #[error("invalid TLS configuration: {0}")]
     Library(String),
 }
@@ -52,7 +53,7 @@ pub(crate) struct PeerTlsFiles {
     current: RwLock<Current>,
 }
 
-/// What the files said last.
+/// The most recently loaded files.
 #[derive(Clone, Debug)]
 struct Current {
     tls: PeerTls,
@@ -73,7 +74,7 @@ impl PeerTlsFiles {
         current.tls.clone()
     }
 
-    /// Takes other files when they have changed and fit each other. Says whether it did. Blocks on the disk.
+    /// Reloads the files if they have changed and are consistent. Returns whether it did. Blocks on the disk.
     fn reload(&self) -> Result<bool, PeerTlsError> {
         let new = read(&self.settings)?;
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
@@ -82,7 +83,7 @@ impl PeerTlsFiles {
         Ok(is_other)
     }
 
-    /// Does so again and again.
+    /// Reloads the files periodically.
     pub(crate) async fn follow(self: Arc<Self>) -> Infallible {
         tls::look_again("nodes", None, move || self.reload()).await
     }
@@ -91,7 +92,7 @@ impl PeerTlsFiles {
         let stream = plain(address).await?;
         match self.current().connect(stream).await {
             Ok(connection) => Ok(connection),
-            // A node that speaks no TLS yet takes the handshake for nonsense, and hangs up.
+            // A node without TLS cannot parse the handshake, and closes the connection.
             Err(error) if self.settings.allow_plain => {
                 debug!(address, %error, "TLS connection to a peer failed; falling back to plaintext");
                 Ok(Box::new(plain(address).await?))
@@ -119,7 +120,7 @@ async fn plain(address: &str) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// The transport of a node.
+/// The TLS transport of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct TlsTransport(pub(crate) Arc<PeerTlsFiles>);
 
@@ -142,7 +143,7 @@ impl Transport for TlsTransport {
     }
 }
 
-/// Accepts until nobody takes connections any more. A handshake that takes its time keeps no other one waiting.
+/// Accepts connections until the receiver is dropped. A slow handshake does not delay others.
 async fn accept(
     tls: Arc<PeerTlsFiles>,
     listener: TcpListener,
@@ -214,7 +215,7 @@ mod tests {
         certs::create(directory, &nodes, name, 10).unwrap();
     }
 
-    /// Listens with the one, dials with the other, and says whether a byte arrives.
+    /// Listens with `listens`, connects with `dials`, and returns whether a byte arrives.
     async fn talk(listens: &Settings, dials: &Settings) -> bool {
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = port.local_addr().unwrap();
@@ -226,7 +227,7 @@ mod tests {
             let mut connection = client.connect(&address.to_string()).await.ok()?;
             connection.write_all(b"x").await.ok()?;
             connection.flush().await.ok()?;
-            // Who is refused after his own side of the handshake hears of it here.
+            // A client that is rejected after its side of the handshake has finished gets the error here.
             connection.read_u8().await.ok()
         };
         let served = async {
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_nodes_of_the_cluster_are_spoken_to() {
+    async fn only_certificates_of_cluster_nodes_are_accepted() {
         let (own, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         make(own.path(), &["a", "b"], PEER_NAME_DEFAULT);
         make(own.path(), &["guest"], "some-application");
@@ -253,12 +254,12 @@ mod tests {
         assert!(talk(&a, &b).await);
         assert!(
             !talk(&a, &guest).await,
-            "signed by the same, and for another name"
+            "signed by the same authority, but for another name"
         );
         assert!(!talk(&guest, &a).await);
         let stranger = settings(other.path(), other.path(), "c");
         assert!(!talk(&a, &stranger).await);
-        // Both authorities are known while one takes the place of the other.
+        // Both authorities are trusted during a rotation.
         let both = own.path().join("both.pem");
         let text = |path: &Path| std::fs::read_to_string(path.join("ca.pem")).unwrap();
         std::fs::write(&both, text(own.path()) + &text(other.path())).unwrap();
@@ -274,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_without_tls_is_let_in_while_that_is_allowed() {
+    async fn plaintext_peer_is_accepted_only_with_allow_plain() {
         let dir = tempfile::tempdir().unwrap();
         make(dir.path(), &["a"], PEER_NAME_DEFAULT);
         let strict = settings(dir.path(), dir.path(), "a");
@@ -302,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_follows_its_files() {
+    fn certificate_is_reloaded_when_its_files_change() {
         let dir = tempfile::tempdir().unwrap();
         make(dir.path(), &["a"], PEER_NAME_DEFAULT);
         let settings = settings(dir.path(), dir.path(), "a");

@@ -1,4 +1,4 @@
-//! What the operating system knows of this process, from `/proc`. Elsewhere the figures are missing.
+//! Process metrics from `/proc`. They are missing on other platforms.
 
 use std::fs;
 use std::sync::LazyLock;
@@ -7,26 +7,25 @@ use levada_descriptors::Budget;
 use levada_gateway::limits::{CONNECTIONS_MAX, connections_max};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Figures of the process.
+/// The metrics of this process.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Process {
-    /// Bytes of memory that are its own and in use.
+    /// Resident memory, in bytes.
     pub(crate) resident_bytes: Option<u64>,
     /// CPU time since its start, in seconds.
     pub(crate) cpu_seconds: Option<f64>,
     /// Open files and sockets.
     pub(crate) open_files: Option<u64>,
-    /// How many there may be; none where there is no limit.
+    /// The limit on open files, or `None` if there is none.
     pub(crate) open_files_max: Option<u64>,
     /// When it started, in seconds since the epoch.
     pub(crate) started_at_seconds: Option<f64>,
 }
 
-/// Ticks a second in `/proc/self/stat`, and bytes of a page in `/proc/self/statm`: what Linux has on
-/// every machine that we build for.
+/// The ticks per second in `/proc/self/stat`. Linux uses this value on all supported architectures.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// Read once: the machine's own start, from which it is counted, moves whenever its clock is set.
+/// Read only once, because it is relative to the boot time, which changes whenever the clock is set.
 static STARTED_AT_SECONDS: LazyLock<Option<f64>> = LazyLock::new(|| {
     let machine = fs::read_to_string("/proc/stat").ok()?;
     let process = fs::read_to_string("/proc/self/stat").ok()?;
@@ -34,7 +33,7 @@ static STARTED_AT_SECONDS: LazyLock<Option<f64>> = LazyLock::new(|| {
 });
 
 impl Process {
-    /// Looks.
+    /// Reads the current metrics.
     pub(crate) fn look() -> Self {
         Self {
             resident_bytes: fs::read_to_string("/proc/self/status")
@@ -68,8 +67,8 @@ fn cpu_seconds(stat: &str) -> Option<f64> {
     Some(ticks_as_seconds(stat, 11)? + ticks_as_seconds(stat, 12)?)
 }
 
-/// From `/proc/stat` when the machine started, and from `/proc/self/stat` how long after that the process did: the 20th field
-/// after the name.
+/// Adds the boot time from `/proc/stat` and the process's start time after boot from `/proc/self/stat`, which is the
+/// 20th field after the name.
 fn started_at_seconds(machine: &str, process: &str) -> Option<f64> {
     let machine = machine
         .lines()
@@ -77,17 +76,17 @@ fn started_at_seconds(machine: &str, process: &str) -> Option<f64> {
     Some(machine.trim().parse::<f64>().ok()? + ticks_as_seconds(process, 19)?)
 }
 
-/// A time in `/proc/self/stat`, by how many fields stand between the name and it.
+/// Reads a time in `/proc/self/stat`. `skipped` is the number of fields between the name and that time.
 fn ticks_as_seconds(stat: &str, skipped: usize) -> Option<f64> {
     let (_, rest) = stat.rsplit_once(')')?;
     let ticks: f64 = rest.split_ascii_whitespace().nth(skipped)?.parse().ok()?;
     Some(ticks / TICKS_PER_SECOND)
 }
 
-/// macOS refuses a higher limit of open files, whatever it names as the maximum (`OPEN_MAX`).
+/// macOS rejects a higher limit on open files, regardless of the maximum that it reports (`OPEN_MAX`).
 const MACOS_OPEN_FILES_MAX: u64 = 10_240;
 
-/// Lets the process open as many files as it is allowed to: every connection is one.
+/// Raises the limit on open files to its maximum, because every connection needs a descriptor.
 pub(crate) fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
@@ -113,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proc_is_read() {
+    fn metrics_are_read_from_proc() {
         assert_eq!(
             resident_bytes("Name:\tx\nVmRSS:\t    5432 kB\n"),
             Some(5_562_368)

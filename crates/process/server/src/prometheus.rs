@@ -1,6 +1,6 @@
 //! The page of `/metrics`, in Prometheus's text format. Names and meanings: `docs/reference/metrics.md`.
 //!
-//! A node reports the parts of queues that it leads: sum over nodes for the whole.
+//! A node reports the queue partitions that it leads. Sum over all nodes for a queue's total.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -14,17 +14,17 @@ use levada_node::{ClusterStatus, MemberHealth, NodeStats};
 
 use crate::process::Process;
 
-/// Figures of a node at one moment.
+/// A snapshot of a node's metrics.
 pub(crate) struct NodeFigures {
     pub(crate) status: ClusterStatus,
     pub(crate) stats: NodeStats,
     pub(crate) backups: Vec<LastBackup>,
     pub(crate) broker: Broker,
-    /// Whether callers must prove who they are.
+    /// The effective auth mode.
     pub(crate) auth: AuthMode,
 }
 
-/// The whole page.
+/// Renders all metrics.
 pub(crate) fn page(
     requests: &RequestMetrics,
     host: Option<&Host>,
@@ -239,7 +239,7 @@ fn write_queues(page: &mut Page, node: &NodeFigures) {
         .queues
         .iter()
         .filter_map(|figures| Some((node.broker.queue(figures.0)?, figures)))
-        // Delivery queues have names that no user knows.
+        // Subscriptions' delivery queues have internal names that users do not know.
         .filter(|(queue, _)| queue.subscription.is_none());
     let named: Vec<_> = named.collect();
     let name = "levada_queue_messages";
@@ -321,7 +321,7 @@ fn write_partitions(page: &mut Page, status: &ClusterStatus) {
                    value: &dyn Fn(&levada_node::PartitionStatus) -> Option<u64>| {
         page.family(name, "gauge", help);
         for partition in &status.partitions {
-            // Of a partition that has no copy here most is not known.
+            // Most values are unknown for a partition without a local replica.
             if let Some(value) = value(partition) {
                 page.line(name, &[("partition", &partition.partition.0)], value);
             }
@@ -506,7 +506,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_without_a_node_is_well_formed() {
+    fn page_without_a_node_is_well_formed() {
         let text = page(
             &RequestMetrics::default(),
             None,

@@ -1,4 +1,4 @@
-//! The life of the process: start, ready, stop.
+//! The lifecycle of the process: startup, readiness and shutdown.
 
 use std::convert::Infallible;
 use std::net::{SocketAddr, TcpListener};
@@ -35,20 +35,21 @@ use crate::trace::otlp::Exporter;
 use crate::transports::{Transports, TransportsError};
 use crate::{auth, doctor, function_host, greeting, process, restart, services, startup};
 
-/// Time for requests under way, once the process was told to stop.
+/// How long requests in flight may take to finish after a stop signal.
 const DRAIN_MAX: Duration = Duration::from_secs(4);
-/// How often a node that has started asks whether it is ready.
+/// How often a starting node checks whether it is ready.
 const READY_POLL: Duration = Duration::from_millis(10);
-/// For how long a start may wait for other nodes without a word.
+/// How long a start waits for other nodes before it logs the reason.
 const WAIT_UNSAID_MAX: Duration = Duration::from_secs(5);
-/// How long a call waits for a node that is starting: as long as for a partition without a leader.
+/// How long a call waits for a node that is starting: as long as it would wait for a partition without a leader.
 const START_WAIT_MAX: Duration = Duration::from_secs(10);
 /// How long a removed node with `peers.rejoin` waits for its supervisor's signal. Exiting first would kill a pod's preStop hook.
 const REMOVED_LINGER: Duration = Duration::from_secs(15);
-/// Time for the stop once the workers have finished: after that the process ends, as it could have been killed at any time.
+/// The timeout of the shutdown after the workers have finished. The process then exits, which is as safe as being
+/// killed.
 const STOP_MAX: Duration = Duration::from_secs(9);
 
-/// Why a node did not serve.
+/// Why a node failed to start or stopped serving.
 #[derive(Debug, Error)]
 pub enum ServeError {
     /// The node did not start.
@@ -63,7 +64,7 @@ pub enum ServeError {
     /// The certificate for the other nodes cannot be used.
     #[error("failed to set up TLS between nodes: {0}")]
     PeerTls(#[from] PeerTlsError),
-    /// What is to leave the broker cannot.
+    /// The outbound transports cannot be set up.
     #[error(transparent)]
     Transports(#[from] TransportsError),
     /// The settings of tiered storage are incomplete.
@@ -75,16 +76,16 @@ pub enum ServeError {
     /// The development directory, the time zone database, the startup template or an init script failed.
     #[error("{0}")]
     Startup(String),
-    /// There is no key for signatures.
+    /// The key for signing SNS messages is unavailable.
     #[error("failed to set up SNS message signing: {0}")]
     Signing(#[from] levada_sns::SigningError),
-    /// The node was taken out of its cluster while it served.
+    /// The node was removed from its cluster while it was running.
     #[error("{0}")]
     Removed(String),
     /// The node must replace its data, which it does at its next start.
     #[error("{0}")]
     Fenced(String),
-    /// The system gives no threads, or no signals.
+    /// The operating system failed to create threads or signal handlers.
     #[error("operating system error while starting the node: {0}")]
     System(#[from] io::Error),
 }
@@ -92,11 +93,11 @@ pub enum ServeError {
 /// Why a node cannot listen.
 #[derive(Debug)]
 pub struct ListenError {
-    /// Where.
+    /// The listen address.
     pub address: SocketAddr,
-    /// What the system said.
+    /// The I/O error.
     pub error: io::Error,
-    /// What can be said instead: the option, or the setting.
+    /// The option or setting that selects another address.
     pub setting: &'static str,
 }
 
@@ -126,12 +127,12 @@ impl fmt::Display for ListenError {
     }
 }
 
-/// How a node came to its end.
+/// How a node shut down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// In good order.
+    /// The shutdown completed.
     Graceful,
-    /// Cut short, by a second signal or because it took too long.
+    /// The shutdown was interrupted by a second signal or a timeout.
     Forced,
 }
 
@@ -139,7 +140,7 @@ pub enum Ending {
 ///
 /// Its data is encrypted under the master keys, if there are any.
 ///
-/// The port is open before the node has found the others, so that it can say that it lives.
+/// The port opens before the node has found its peers, so that it can respond to liveness probes.
 pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<Ending, ServeError> {
     let begun = Instant::now();
     let mut signals = Signals::new()?;
@@ -286,13 +287,13 @@ fn cannot_listen(address: SocketAddr, error: io::Error, setting: &'static str) -
     })
 }
 
-/// What TLS is spoken with, if it is.
+/// Loads the certificate of the TLS listener, if there is one.
 fn certificate(config: &Config) -> Result<Option<Arc<levada_gateway::Tls>>, TlsStartError> {
     let started = |tls| tls::start(tls, config.public_url.as_deref()).map(Arc::new);
     config.tls.as_ref().map(started).transpose()
 }
 
-/// Starts the node and serves. Ends only with the reason why the node did not start, or may not go on.
+/// Starts the node and serves. Returns only if the node fails to start or must stop, with the reason.
 pub(crate) async fn run(
     pages: &Pages,
     gateway: &Arc<Gateway>,
@@ -369,9 +370,9 @@ pub(crate) async fn run(
         .clone()
         .map(|collector| Exporter::new(&host, collector));
     gateway.open(Arc::clone(&host));
-    // Only now: whoever reads that this node is ready may ask it at once.
+    // Not earlier, because a client may send requests as soon as it sees that the node is ready.
     pages.put_node(node, Arc::clone(&host));
-    // A node without a majority is the one that needs an operator.
+    // The token does not wait for a majority, because a node without one needs an operator most.
     auth::let_operators_in(gateway, config);
     let supervisor = host.broker().supervisor();
     let workers = host.services().map(|service| {
@@ -404,7 +405,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Says once what a start waits for, if it takes long: a person would think that it hangs.
+/// Logs once what a slow start is waiting for, so that it does not appear to hang.
 async fn say_if_it_waits<T>(config: &Config, pages: &Pages, start: impl Future<Output = T>) -> T {
     let Some(peers) = &config.peers else {
         return start.await;
@@ -425,7 +426,8 @@ async fn say_if_it_waits<T>(config: &Config, pages: &Pages, start: impl Future<O
     start.await
 }
 
-/// Where the node runs: on this machine, over TLS to its peers and on encrypted files, if that is set.
+/// The node's environment: the real clock, network and disk, with peer TLS and encryption at rest if they are
+/// configured.
 fn environment(
     config: &Config,
     peer_tls: Option<Arc<PeerTlsFiles>>,
@@ -446,7 +448,7 @@ fn environment(
     }
 }
 
-/// Has the certificate for nodes follow its files.
+/// Reloads the peer certificate when its files change.
 async fn follow_peers(peer_tls: Option<Arc<PeerTlsFiles>>) -> Infallible {
     match peer_tls {
         Some(tls) => tls.follow().await,
@@ -454,7 +456,7 @@ async fn follow_peers(peer_tls: Option<Arc<PeerTlsFiles>>) -> Infallible {
     }
 }
 
-/// Starts the node. One that was taken out and may come back does so with an empty directory.
+/// Starts the node. A removed node that may rejoin starts with an empty directory.
 async fn start(config: &Config, environment: Environment) -> Result<Node, StartError> {
     let options = node_options(config);
     let may_come_back = config.peers.as_ref().is_some_and(|peers| peers.rejoin);
@@ -496,7 +498,7 @@ async fn be_ready(pages: &Pages, host: &Host, config: &Config, http: SocketAddr,
     tokio::join!(store_mode, join_all(services));
 }
 
-/// Turns new clients away, answers those that are here, ends deliveries, hands the leaders over.
+/// Stops accepting clients, finishes the requests in flight, ends deliveries, and transfers leaderships.
 async fn stop(listening: Listening, pages: &Pages) -> Ending {
     pages.begin_stopping();
     let stopped = async {

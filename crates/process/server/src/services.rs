@@ -23,7 +23,7 @@ use crate::remotes::RemoteAdmin;
 use crate::topology::TopologyAdmin;
 use crate::trace::TraceAdmin;
 
-/// What services are built from.
+/// The inputs for building services.
 pub(crate) struct Setup<'a> {
     pub(crate) config: &'a Config,
     pub(crate) node: &'a levada_node::Node,

@@ -1,4 +1,4 @@
-//! The document of `/_levada/status`: what an operator sees of the cluster from one node.
+//! The response of `/_levada/status`: the cluster as one node sees it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use levada_node::{
 };
 use levada_types::NodeId;
 
-/// The document.
+/// Builds the status document.
 pub(crate) fn document(
     status: ClusterStatus,
     readiness: Readiness,
@@ -95,7 +95,7 @@ fn partition(partition: &PartitionStatus, repair: &RepairStatus) -> Partition {
     }
 }
 
-/// Entries that each member lacks, by its number.
+/// The number of log entries that each member lacks, by node ID.
 pub(crate) fn lag(lag: &BTreeMap<NodeId, u64>) -> BTreeMap<String, u64> {
     lag.iter()
         .map(|(node, lag)| (node.to_string(), *lag))
@@ -109,7 +109,7 @@ mod tests {
     use serde_json::{Value, json};
 
     #[test]
-    fn a_status_is_a_document() {
+    fn cluster_status_converts_to_expected_json() {
         let status = ClusterStatus {
             cluster: 255,
             node: NodeId(u64::MAX),

@@ -1,4 +1,5 @@
-//! TLS for clients: a pair of files that is made if it should be, and a certificate that follows its files.
+//! TLS for clients: generates a self-signed certificate if configured, and reloads the certificate when its files
+//! change.
 
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -17,25 +18,25 @@ use tracing::{info, warn};
 use crate::config::Tls;
 use crate::{certs, files};
 
-/// How often the files are read again. Platforms that renew a certificate do so days before the old one ends.
+/// How often the files are reloaded. Platforms renew a certificate days before the old one expires.
 const LOOK_PERIOD: Duration = Duration::from_secs(30);
-/// A self-signed certificate is good for ten years: nobody renews it.
+/// A self-signed certificate is valid for ten years, because it is never renewed.
 const GOOD_FOR: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// Why there is no TLS.
+/// Why TLS cannot be set up.
 #[derive(Debug, Error)]
 pub enum TlsStartError {
     /// The files cannot be used.
     #[error(transparent)]
     Files(#[from] TlsError),
-    /// A self-signed certificate was wanted, and one of the files is there.
+    /// A self-signed certificate is configured, but only one of its two files exists.
     #[error(
         "{there} exists but {missing} does not; restore the missing file, or remove the existing one to generate a new self-signed certificate"
     )]
     HalfThere {
-        /// The file that is there.
+        /// The existing file.
         there: PathBuf,
-        /// The file that is not.
+        /// The missing file.
         missing: PathBuf,
     },
     /// A self-signed certificate cannot be written.
@@ -43,15 +44,15 @@ pub enum TlsStartError {
     Unwritable {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The I/O error.
         error: io::Error,
     },
-    /// A self-signed certificate cannot be made.
+    /// A self-signed certificate cannot be generated.
     #[error("failed to create a self-signed certificate: {0}")]
     Unmade(#[from] rcgen::Error),
 }
 
-/// The certificate to serve with; it is made before, if it should be and is not there.
+/// Loads the server certificate. With `self_signed`, a missing certificate is generated first.
 pub(crate) fn start(
     tls: &Tls,
     public_url: Option<&str>,
@@ -72,8 +73,8 @@ pub(crate) fn start(
     Ok(loaded)
 }
 
-/// Shows a new certificate when the files have changed: at once on SIGHUP, else within [`LOOK_PERIOD`]. Without TLS the signal
-/// is left as it is: it ends a node whose terminal is closed.
+/// Reloads the certificate when its files change: immediately on SIGHUP, or else within [`RELOAD_INTERVAL`]. Without
+/// TLS, SIGHUP is not handled, so it ends a node whose terminal is closed.
 pub(crate) fn follow(
     tls: Option<Arc<levada_gateway::Tls>>,
 ) -> io::Result<impl Future<Output = Infallible>> {
@@ -87,7 +88,7 @@ pub(crate) fn follow(
     })
 }
 
-/// Has a certificate's files read again and again. `whom` it is shown is for the log.
+/// Reloads a certificate's files periodically. `recipients` identifies the certificate in the log.
 pub(crate) async fn look_again<E: Display + Send + 'static>(
     whom: &str,
     mut hangup: Option<Signal>,
@@ -102,14 +103,14 @@ pub(crate) async fn look_again<E: Display + Send + 'static>(
             _ = ticks.tick() => false,
             () = hung_up(hangup.as_mut()) => true,
         };
-        // A file may be on a disk that takes its time.
+        // The disk may be slow.
         let reloaded = tokio::task::spawn_blocking(reload.clone()).await;
         let Ok(reloaded) = reloaded else { continue };
         match reloaded {
             Ok(true) => info!("reloaded the TLS certificate for {whom}"),
             Ok(false) if is_asked => info!("the TLS certificate files have not changed"),
             Ok(false) => {}
-            // Said once, and not every half minute until somebody comes.
+            // Logs an error once, instead of at every interval until it is fixed.
             Err(e) if is_asked || told != e.to_string() => {
                 warn!(whom, error = %e, "failed to reload the TLS certificate; still using the previous one");
                 told = e.to_string();
@@ -148,7 +149,7 @@ fn make_if_missing(tls: &Tls, public_url: Option<&str>) -> Result<(), TlsStartEr
     Ok(())
 }
 
-/// By what this node may be called: what a client's certificate check compares.
+/// The names and addresses by which clients may reach this node, for the certificate's subject alternative names.
 fn names(listen: SocketAddr, public_url: Option<&str>) -> Vec<String> {
     let mut names = vec![
         "localhost".to_owned(),
@@ -178,7 +179,7 @@ fn names(listen: SocketAddr, public_url: Option<&str>) -> Vec<String> {
     names
 }
 
-/// A certificate that vouches for itself and for nothing else, and its key, both in PEM form.
+/// Generates a self-signed certificate that is not a certificate authority, and its key, both in PEM format.
 fn self_signed(names: Vec<String>) -> Result<(String, String), rcgen::Error> {
     let key = KeyPair::generate()?;
     let mut params = CertificateParams::new(names)?;
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_is_made_once_and_fits_its_key() {
+    fn self_signed_certificate_is_generated_once_and_matches_its_key() {
         let dir = tempfile::tempdir().unwrap();
         let tls = at(dir.path());
         let loaded = start(&tls, Some("https://queues.example.com:4443")).unwrap();
@@ -235,11 +236,11 @@ mod tests {
         let mode = std::os::unix::fs::PermissionsExt::mode(
             &std::fs::metadata(&tls.key).unwrap().permissions(),
         );
-        assert_eq!(mode & 0o077, 0, "a key is its owner's");
+        assert_eq!(mode & 0o077, 0, "only the owner may access the key");
     }
 
     #[test]
-    fn half_a_pair_is_not_overwritten() {
+    fn incomplete_certificate_pair_is_not_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let tls = at(dir.path());
         start(&tls, None).unwrap();
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_called_by_its_addresses_and_by_its_public_url() {
+    fn certificate_names_include_addresses_and_public_url() {
         let names = names("10.1.2.3:1".parse().unwrap(), Some("https://[fd00::1]:443"));
         for name in ["localhost", "127.0.0.1", "::1", "10.1.2.3", "fd00::1"] {
             assert!(names.iter().any(|n| n == name), "{name} of {names:?}");

@@ -1,4 +1,4 @@
-//! The ways out of the broker as they are configured.
+//! Builds the outbound transports from the configuration.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -22,18 +22,18 @@ use thiserror::Error;
 
 use crate::config::{self, Config};
 
-/// How often the members' names are looked up.
+/// How often the members' host names are resolved.
 const MEMBERS_LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// Why there are no ways out.
+/// Why the outbound transports cannot be set up.
 #[derive(Debug, Error)]
 pub enum TransportsError {
-    /// The certificates to trust by cannot be read.
+    /// The trusted certificates cannot be read.
     #[error("delivery.trust: {path}: {error}")]
     Trust {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// Why it is unusable.
         error: String,
     },
     /// TLS cannot be set up.
@@ -42,15 +42,15 @@ pub enum TransportsError {
     /// The mail server cannot be used.
     #[error("delivery.mail: {0}")]
     Mail(#[from] MailSettingsError),
-    /// The gateway for text messages cannot be used.
+    /// The SMS gateway cannot be used.
     #[error("delivery.sms: {0}")]
     Sms(#[from] SmsSettingsError),
-    /// An address is none. The configuration was checked for that.
+    /// A URL is invalid. Loading the configuration has already checked for that.
     #[error("delivery: {0}")]
     Url(#[from] BadUrl),
 }
 
-/// All ways out.
+/// All outbound transports.
 #[derive(Clone, Debug)]
 pub(crate) struct Transports {
     senders: Senders,
@@ -59,8 +59,8 @@ pub(crate) struct Transports {
 }
 
 impl Transports {
-    /// As configured. Names of other nodes are looked up, so that nothing is delivered to their ports.
-    /// If `transport` is given, it replaces the network for HTTP requests.
+    /// Builds the configured transports. It resolves the other nodes' names, so that deliveries to their ports can be
+    /// blocked. If `transport` is given, it replaces the network for HTTP requests.
     pub(crate) async fn open(
         config: &Config,
         transport: Option<Arc<dyn Transport>>,
@@ -109,7 +109,7 @@ impl Transports {
         })
     }
 
-    /// Keeps deliveries from the ports of members that join or move later. `members` gives their addresses for peers.
+    /// Blocks deliveries to the ports of members that join or move later. `members` returns their peer addresses.
     pub(crate) async fn follow(&self, members: impl Fn() -> Vec<String>) -> Infallible {
         loop {
             self.guard.set_members(addresses_of(members()).await);
@@ -117,18 +117,18 @@ impl Transports {
         }
     }
 
-    /// A handle on them; all share their bounds.
+    /// Handles to the transports. All handles share the same limits.
     pub(crate) fn senders(&self) -> Senders {
         self.senders.clone()
     }
 
-    /// Where messages go.
+    /// The settings that select where messages are sent.
     pub(crate) fn exit_settings(&self) -> ExitSettings {
         self.exit
     }
 }
 
-/// Ports on which nodes of this cluster listen: those of this one, and of the peers that it was told.
+/// The ports on which this cluster's nodes listen: those of this node, and those of the configured peers.
 fn own_ports(config: &Config) -> BTreeSet<u16> {
     let peers = config.peers.as_ref();
     let members = peers.into_iter().flat_map(|peers| &peers.members);
@@ -144,7 +144,8 @@ fn own_ports(config: &Config) -> BTreeSet<u16> {
 async fn addresses_of(members: Vec<String>) -> BTreeSet<IpAddr> {
     let mut addresses = BTreeSet::new();
     for member in members {
-        // One that has no address now may have one later; private addresses are refused anyway unless they are allowed.
+        // A name that does not resolve now is retried later. Private addresses are rejected anyway, unless they are
+        // allowed.
         if let Ok(found) = tokio::net::lookup_host(member.as_str()).await {
             addresses.extend(found.map(|address| address.ip()));
         }

@@ -1,4 +1,4 @@
-//! `[sns]` and `[delivery]`: what leaves the broker, by which ways, and where to it may go.
+//! `[sns]` and `[delivery]`: the outbound transports, and the destinations that they may reach.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,63 +11,64 @@ use super::values::{self, Meaning};
 use super::variables::Variables;
 use super::{ConfigError, fields};
 
-/// What leaves the broker.
+/// The settings of outbound delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// Messages that go to queues alone are signed, too.
+    /// Whether messages that are delivered only to queues are also signed.
     pub sign_for_queues: bool,
-    /// Networks and hosts that endpoints may be in although they are not public.
+    /// Non-public networks and hosts that endpoints may be in.
     pub allow: Vec<Allowed>,
-    /// Endpoints may be on this machine.
+    /// Whether endpoints may be on this machine.
     pub allow_loopback: bool,
-    /// Certificates that servers are trusted by besides the system's, in PEM form.
+    /// A PEM file with certificates to trust in addition to the system's.
     pub trust: Option<PathBuf>,
     /// The mail server, if there is one.
     pub mail: Option<Mail>,
-    /// The gateway for text messages, if there is one.
+    /// The SMS gateway, if there is one.
     pub sms: Option<Sms>,
-    /// Where the platforms of apps are.
+    /// The addresses of the mobile push platforms.
     pub push: PushAddresses,
-    /// Where functions are invoked, if anywhere.
+    /// The URL of an external Lambda endpoint, if there is one.
     pub lambda: Option<String>,
-    /// What was sent by mail, to phones and to functions is kept in the outbox, too.
+    /// Whether messages that were sent by email, to phones and to functions are also stored in the outbox.
     pub keep_copies: bool,
 }
 
-/// The mail server, and who mails are from.
+/// The SMTP server and the sender address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mail {
-    /// Its name or address.
+    /// Its host name or address.
     pub host: String,
     /// Its port.
     pub port: u16,
-    /// How it is spoken to.
+    /// How the connection is secured.
     pub security: MailSecurity,
-    /// Name and password, if it wants some.
+    /// The user name and password, if the server requires them.
     pub credentials: Option<(String, Secret)>,
-    /// The address that mails are from.
+    /// The sender address.
     pub from: String,
 }
 
-/// The gateway for text messages.
+/// The SMS gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sms {
-    /// Where to. It may have a key in it.
+    /// Its URL, which can contain an API key.
     pub url: Secret,
-    /// Such as POST.
+    /// The HTTP method, such as POST.
     pub method: String,
-    /// Such as a key of the gateway's.
+    /// Request headers, such as the gateway's API key.
     pub headers: BTreeMap<String, Secret>,
-    /// What is sent.
+    /// The request body.
     pub body: SmsBody,
-    /// What is found in the answer of a message that was taken, if not each 2xx is such an answer.
+    /// A regular expression that the response must match for a message to count as accepted. Without it, any 2xx status
+    /// counts.
     pub success: Option<String>,
 }
 
-/// What a gateway for text messages is sent.
+/// The body of a request to the SMS gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SmsBody {
-    /// Nothing: all is in the URL.
+    /// No body: the URL contains all parameters.
     None,
     /// A form.
     Form(BTreeMap<String, String>),
@@ -75,7 +76,7 @@ pub enum SmsBody {
     Json(serde_json::Value),
 }
 
-/// A text that is shown nowhere.
+/// A string that is redacted in debug output.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
 
@@ -155,7 +156,7 @@ fn allowed<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Vec<Allowed>, D::Er
     texts.iter().map(one).collect()
 }
 
-/// Sets what the environment says instead of the file.
+/// Overrides the file's settings with environment variables.
 pub(super) fn overlay(table: &mut Table, variables: &Variables<'_>) -> Result<(), ConfigError> {
     let mut allow = None;
     variables.set("LEVADA_DELIVERY_ALLOW", &mut allow, allowed_of)?;
@@ -199,7 +200,8 @@ fn allowed_of(text: &str) -> Meaning<Vec<Allowed>> {
     })
 }
 
-/// Fills in the defaults. If the node can be reached from this machine alone, its users are on it, and their endpoints may be.
+/// Fills in the defaults. If only this machine can reach the node, loopback endpoints are allowed, because its users
+/// are local.
 pub(super) fn complete(
     sns: SnsTable,
     table: Table,
@@ -340,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn a_laptop_may_be_delivered_to_and_a_server_may_not() {
+    fn loopback_endpoints_are_allowed_by_default_only_on_a_local_node() {
         assert!(load("").unwrap().allow_loopback);
         let open = "[http]\nlisten = \"0.0.0.0:4566\"\n";
         assert!(!load(open).unwrap().allow_loopback);
@@ -356,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn ways_are_configured() {
+    fn transport_settings_are_parsed() {
         let all = load(
             r#"
 [delivery.mail]
@@ -393,7 +395,7 @@ keep_copies = true
     }
 
     #[test]
-    fn mistakes_are_told() {
+    fn invalid_settings_are_reported() {
         for (text, told) in [
             ("[delivery]\nallow = [\"10.0.0.0/40\"]", "10.0.0.0/40"),
             ("[delivery.mail]\nfrom = \"a@b\"", "delivery.mail.server"),

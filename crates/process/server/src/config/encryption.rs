@@ -5,32 +5,32 @@ use std::path::PathBuf;
 use super::environment::overlay;
 use super::{ConfigError, Secret, file};
 
-/// Under which master keys a node's data and backups are encrypted.
+/// The master keys that encrypt a node's data and backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Encryption {
-    /// The one that is used from now on.
+    /// The current key.
     pub key: MasterKeySource,
-    /// A file with the one that was used before.
+    /// A file with the previous key.
     pub old_key_file: Option<PathBuf>,
 }
 
-/// Where a master key is.
+/// The source of a master key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MasterKeySource {
     /// In a file.
     File(PathBuf),
     /// In the setting itself.
     Text(Secret),
-    /// In a KMS, which is asked at each start and does not give it away.
+    /// In a KMS, which is called at each start and never reveals the key.
     Kms {
-        /// Its id, its ARN or an alias.
+        /// Its ID, ARN or alias.
         key: String,
-        /// The KMS; AWS's own of the region if none is named.
+        /// The KMS endpoint. The default is AWS's endpoint for the region.
         endpoint: Option<String>,
     },
 }
 
-/// Fills in the defaults of `[encryption]`. Nothing that is said means no encryption.
+/// Fills in the defaults of `[encryption]`. Without any setting, encryption is off.
 pub(super) fn complete(file: file::Encryption) -> Result<Option<Encryption>, ConfigError> {
     let together = |text: &str| Err(ConfigError::Together(text.to_owned()));
     let key = match (file.key_file, file.key, file.kms_key) {
@@ -64,7 +64,7 @@ pub(super) fn complete(file: file::Encryption) -> Result<Option<Encryption>, Con
 }
 
 impl Encryption {
-    /// What the environment alone says, for commands that read no configuration.
+    /// Reads the settings from the environment alone, for commands that load no configuration file.
     pub fn from_variables(
         variable: impl Fn(&str) -> Option<String>,
     ) -> Result<Option<Self>, ConfigError> {

@@ -1,4 +1,4 @@
-//! The variables `LEVADA_*`, which come before the file, and the options of a command, which come before them.
+//! The `LEVADA_*` variables, which override the file, and command-line options, which override both.
 
 use std::cell::RefCell;
 
@@ -9,19 +9,19 @@ use super::{
     ConfigError, DELETED_NAME_WAIT_SECS_MAX, ON_DEMAND_WINDOW_SECS_MAX, PARTITIONS_MAX, delivery,
 };
 
-/// Variables of this program that are no settings of a node: commands ask for them.
+/// Variables that commands read, and that are not node settings.
 const OF_COMMANDS: [&str; 4] = [
     "LEVADA_ENDPOINT",
     "LEVADA_KUBERNETES_SERVICE",
     "LEVADA_KUBERNETES_DOMAIN",
     "LEVADA_KUBERNETES_PEERS_PORT",
 ];
-/// Below this two names have little in common, and the one is not what was meant by the other.
+/// The minimum similarity for suggesting a known variable instead of an unknown one.
 const ALIKE_MIN: f64 = 0.5;
-/// What is not called so here.
+/// Names that users commonly try instead of `LEVADA_HTTP_LISTEN`.
 const CALLED_ELSEWHERE: [&str; 3] = ["LEVADA_PORT", "LEVADA_HTTP_PORT", "LEVADA_HOST"];
 
-/// What an option of a command says in place of a variable.
+/// A command-line option that overrides a variable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spoken {
     /// The option, such as `--listen`.
@@ -32,7 +32,7 @@ pub struct Spoken {
     pub value: String,
 }
 
-/// Sets what the environment says instead of the file.
+/// Overrides the file's settings with environment variables.
 pub(super) fn overlay(
     file: &mut File,
     variable: &dyn Fn(&str) -> Option<String>,
@@ -176,7 +176,7 @@ pub(super) fn overlay(
     )
 }
 
-/// Sets what options say instead of both, one after the other, and names the option where one has a mistake.
+/// Applies command-line options in order. An error names the invalid option.
 pub(super) fn overlay_options(file: &mut File, options: &[Spoken]) -> Result<(), ConfigError> {
     for spoken in options {
         let value = |variable: &str| (variable == spoken.variable).then(|| spoken.value.clone());
@@ -200,8 +200,8 @@ pub fn variables() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os().map(move |(name, value)| (text(name), text(value)))
 }
 
-/// Names every variable that begins as ours do and that nothing asks for, each with the one that was probably meant. What Kubernetes
-/// and Docker set in every container for a service named levada is left out.
+/// Lists the unknown `LEVADA_*` variables, each with the one that was probably meant. Omits those that Kubernetes and
+/// Docker set in every container for a service named levada.
 pub fn unknown_variables(variables: impl IntoIterator<Item = (String, String)>) -> Option<String> {
     let known = known_variables();
     let unknown = variables.into_iter().filter(|(name, value)| {
@@ -222,21 +222,21 @@ pub fn unknown_variables(variables: impl IntoIterator<Item = (String, String)>) 
     })
 }
 
-/// Those that are asked for, by asking.
+/// Collects the known variables by recording which ones [`overlay`] reads.
 fn known_variables() -> Vec<String> {
     let known = RefCell::new(OF_COMMANDS.map(str::to_owned).to_vec());
     let ask = |name: &str| {
         known.borrow_mut().push(name.to_owned());
         None
     };
-    // Nothing is said, so that nothing can be wrong.
+    // No variable has a value, so this cannot fail.
     let asked = overlay(&mut File::default(), &ask);
     debug_assert!(asked.is_ok());
     known.into_inner()
 }
 
-/// Whether a variable is one of those that tell a container where a service is: `LEVADA_SERVICE_HOST`, `LEVADA_PORT`,
-/// `LEVADA_PORT_4566_TCP_ADDR` and their like, also of a service whose name goes on, such as `levada-peers`.
+/// Whether a variable is a container service link, such as `LEVADA_SERVICE_HOST`, `LEVADA_PORT` or
+/// `LEVADA_PORT_4566_TCP_ADDR`. This includes services with longer names, such as `levada-peers`.
 fn is_service_link(name: &str, value: &str) -> bool {
     let is_of_port = |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit());
     name.ends_with("_SERVICE_HOST")
@@ -250,7 +250,7 @@ fn nearest<'a>(name: &str, known: &'a [String]) -> Option<&'a str> {
     if CALLED_ELSEWHERE.contains(&name) {
         return Some("LEVADA_HTTP_LISTEN");
     }
-    // All of them begin alike.
+    // The common prefix would make all names seem similar.
     let name = name.trim_start_matches("LEVADA_");
     let alike = |known: &'a String| {
         let own = known.trim_start_matches("LEVADA_");
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_variable_is_named_with_the_one_that_was_meant() {
+    fn misspelled_variable_is_reported_with_a_suggestion() {
         for (name, meant) in [
             ("LEVADA_HTTP_LISTN", "LEVADA_HTTP_LISTEN"),
             ("LEVADA_DATADIR", "LEVADA_DATA_DIR"),
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_and_what_a_container_platform_sets_is_not_named() {
+    fn known_variables_and_service_links_are_not_reported() {
         let known = known_variables();
         assert!(known.len() > 40);
         assert_eq!(

@@ -11,7 +11,7 @@ use super::listen::Listen;
 use super::values::{self, Meaning};
 use super::{DELETED_NAME_WAIT_SECS_MAX, LogFormat, ON_DEMAND_WINDOW_SECS_MAX, PARTITIONS_MAX};
 
-/// A text that means a `T`.
+/// Deserializes a string, and parses it with `parse_value`.
 fn meant<'de, D: Deserializer<'de>, T>(
     d: D,
     meaning: impl Fn(&str) -> Meaning<T>,
@@ -103,7 +103,7 @@ pub(super) fn queue_name<'de, D: Deserializer<'de>>(d: D) -> Result<QueueName, D
     meant(d, name)
 }
 
-/// A number or a yes or no, which what fills in a template may have put into quotes.
+/// A number or a boolean, which a templating tool may have quoted.
 #[derive(serde::Deserialize)]
 #[serde(untagged, expecting = "expected a string, an integer or a boolean")]
 enum Plain {
@@ -164,8 +164,7 @@ pub(super) fn on_demand_window_secs<'de, D: Deserializer<'de>>(
     within(d, 1, ON_DEMAND_WINDOW_SECS_MAX)
 }
 
-/// Attributes may be written as TOML has them: `VisibilityTimeout = 45`, `FifoQueue = true`, and a
-/// policy as a table.
+/// Attributes can use TOML's own types: `VisibilityTimeout = 45`, `FifoQueue = true`, or a table for a policy.
 pub(super) fn attributes<'de, D: Deserializer<'de>>(
     d: D,
 ) -> Result<BTreeMap<String, String>, D::Error> {

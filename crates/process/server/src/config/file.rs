@@ -1,5 +1,5 @@
-//! The TOML file as it is written: every key optional, no key unknown, every value checked where it
-//! stands, so that the parser can name the line.
+//! The structure of the TOML file. Every key is optional, and unknown keys are rejected. Values are validated during
+//! parsing, so that an error has its line number.
 
 use std::path::PathBuf;
 

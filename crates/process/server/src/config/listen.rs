@@ -1,5 +1,6 @@
-//! Where a node listens, as people write it: `127.0.0.1:4566`, `localhost:4566`, `[::1]:4566`; `:4566` for every address of the machine,
-//! `4566` for another port where the address stays. What is left out, the next one says: the option, the variable, the file, the default.
+//! Parses listen addresses: `127.0.0.1:4566`, `localhost:4566`, `[::1]:4566`, `:4566` for all interfaces, or `4566` to
+//! change only the port. An omitted host or port comes from the next source, in this order: option, variable, file,
+//! default.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 
@@ -8,18 +9,18 @@ use super::values::Meaning;
 pub(super) const EXPECTED: &str =
     "an address and a port such as 127.0.0.1:4566, localhost:4566 or :4566, or just a port";
 
-/// As much of an address as was written.
+/// A listen address whose host or port may be omitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Listen {
-    /// The text, by which a node finds itself among the members.
+    /// The original text, by which a node finds itself among the members.
     pub(super) written: String,
-    /// Its port says nothing.
+    /// Only its IP address is used.
     host: Option<SocketAddr>,
     port: Option<u16>,
 }
 
 impl Listen {
-    /// Reads what somebody wrote. A host's name is looked up: a node listens on addresses.
+    /// Parses an address. A host name is resolved, because a listener needs an IP address.
     pub(super) fn parse(text: &str) -> Meaning<Self> {
         let text = text.trim();
         let (host, port) = match text.parse::<SocketAddr>() {
@@ -36,7 +37,7 @@ impl Listen {
         })
     }
 
-    /// What `below` says is taken where this one says nothing.
+    /// Fills in an omitted host or port from `below`.
     pub(super) fn over(self, below: Option<&Self>) -> Self {
         Self {
             host: self.host.or_else(|| below?.host),
@@ -45,7 +46,7 @@ impl Listen {
         }
     }
 
-    /// The address, with the rest from a default.
+    /// The address, with an omitted host or port taken from `default`.
     pub(super) fn or(&self, default: SocketAddr) -> SocketAddr {
         let mut address = self.host.unwrap_or(default);
         address.set_port(self.port.unwrap_or(default.port()));
@@ -53,7 +54,7 @@ impl Listen {
     }
 }
 
-/// Host and port, of which one may be missing. `*` stands for every address, as nothing before a colon does.
+/// Splits the host and the port, of which one may be missing. `*` and an empty host before a colon mean all interfaces.
 fn split(text: &str) -> Option<(&str, Option<u16>)> {
     if let Ok(port) = text.parse() {
         return Some(("", Some(port)));
@@ -76,7 +77,7 @@ fn ip_of(host: &str) -> Meaning<IpAddr> {
     if host == "*" {
         return Ok(Ipv4Addr::UNSPECIFIED.into());
     }
-    // The same on every machine, whatever its resolver makes of it.
+    // Bypasses the resolver, so that `localhost` is the same on every machine.
     if host.eq_ignore_ascii_case("localhost") {
         return Ok(Ipv4Addr::LOCALHOST.into());
     }
@@ -84,7 +85,7 @@ fn ip_of(host: &str) -> Meaning<IpAddr> {
         return Ok(ip);
     }
     let is_of_name = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    // Without a letter it is a number, which a resolver takes for an address.
+    // A resolver would interpret a name without letters as a numeric address.
     if !host.chars().all(is_of_name) || !host.contains(|c: char| c.is_ascii_alphabetic()) {
         return Err(EXPECTED.into());
     }
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_taken_as_people_write_it() {
+    fn common_address_forms_are_parsed() {
         let default = "127.0.0.1:4566".parse().unwrap();
         for (text, address) in [
             ("10.0.0.1:80", "10.0.0.1:80"),
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_said_by_the_next() {
+    fn omitted_host_or_port_comes_from_the_next_source() {
         let default = "127.0.0.1:4566".parse().unwrap();
         let all = Listen::parse("0.0.0.0:80").unwrap();
         let port = Listen::parse("81").unwrap().over(Some(&all));

@@ -1,4 +1,4 @@
-//! The configuration of a node: a TOML file, what the environment sets instead, and the defaults.
+//! The configuration of a node: a TOML file, overrides from the environment, and the defaults.
 //!
 //! `docs/reference/settings.md` describes every key. Errors report the line number and the expected value.
 
@@ -53,22 +53,23 @@ pub use values::member as member_address;
 /// Where clients are served by default: the port that local AWS tools expect.
 const HTTP_LISTEN_DEFAULT: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 4566);
-/// What a listener for the other nodes is that says only a part: a port that Kubernetes and the examples use, on every address.
+/// The default host and port of the peer listener: all interfaces, and the port that the Kubernetes manifests and the
+/// examples use.
 const PEERS_LISTEN_DEFAULT: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 7100);
 const DATA_DIR_DEFAULT: &str = "./levada-data";
-/// Partitions of a cluster that is made anew.
+/// The default number of partitions in a new cluster.
 const PARTITIONS_DEFAULT: u32 = 24;
-/// More would cost memory and heartbeats without a gain on machines of today.
+/// More partitions would cost memory and heartbeats without any gain on current hardware.
 const PARTITIONS_MAX: u32 = 1_024;
-/// What AWS says: a name can be taken again 60 s after its queue was deleted.
+/// On AWS, a queue's name can be reused 60 s after its deletion.
 const DELETED_NAME_WAIT_SECS_MAX: u32 = 60;
-/// Characters of a token: nobody counts how often one is tried.
+/// The minimum length of a token. Attempts are not rate-limited, so it must resist guessing.
 const TOKEN_BYTES_MIN: usize = 24;
-/// Characters of an access key, as AWS's tools take them.
+/// The lengths of an access key ID that AWS's tools accept.
 const ACCESS_KEY_CHARS_MIN: usize = 16;
 const ACCESS_KEY_CHARS_MAX: usize = 128;
-/// Characters of its secret: nobody counts how often one is tried.
+/// The minimum length of a secret key. Attempts are not rate-limited, so it must resist guessing.
 const SECRET_KEY_CHARS_MIN: usize = 32;
 const ON_DEMAND_WINDOW_SECS_DEFAULT: u32 = 60;
 const ON_DEMAND_WINDOW_SECS_MAX: u32 = 900;
@@ -76,49 +77,50 @@ const ON_DEMAND_WINDOW_SECS_MAX: u32 = 900;
 /// A node's configuration, complete and checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Where the node keeps what it must not forget.
+    /// The directory of the node's durable state.
     pub data_dir: PathBuf,
     /// The account of callers whose access key is not itself an account number.
     pub account: AccountId,
     /// The region of callers whose signature names none.
     pub region: Region,
-    /// What queue URLs begin with; `None`: the host by which the caller came.
+    /// The base of queue URLs. If it is `None`, the request's `Host` header is used.
     pub public_url: Option<String>,
-    /// Where clients are served in plain text.
+    /// The address of the plaintext HTTP listener.
     pub http_listen: SocketAddr,
     /// Whether another machine can reach one of the node's ports.
     pub is_reachable: bool,
-    /// Sites whose pages may call from a browser.
+    /// The origins that may call the node from a browser (CORS).
     pub cors_origins: Vec<Origin>,
-    /// Where and how they are served over TLS, if they are.
+    /// The TLS listener for clients, if there is one.
     pub tls: Option<Tls>,
-    /// The other nodes; `None` for a node that is alone.
+    /// The cluster settings. `None` for a single node.
     pub peers: Option<Peers>,
-    /// Partitions of a cluster that is made anew.
+    /// The number of partitions in a new cluster.
     pub partitions: u32,
-    /// For how long a deleted queue's name stays taken, in seconds.
+    /// How long the name of a deleted queue cannot be reused, in seconds.
     pub deleted_name_wait_secs: u32,
-    /// Whether shards of new streams take no more in a second than AWS's do.
+    /// Whether the shards of new streams have AWS's throughput limits.
     pub kinesis_limits: bool,
-    /// For how long what comes to a stream in on-demand mode is counted before its shards are split or merged, in seconds.
+    /// How long the traffic of an on-demand stream is measured before its shards are split or merged, in seconds.
     pub on_demand_window_secs: u32,
-    /// What leaves the broker for subscriptions of topics.
+    /// Outbound delivery for topic subscriptions.
     pub delivery: Delivery,
-    /// Whether callers must prove who they are, if the cluster has no word of its own yet. `None`: that depends on who can reach it.
+    /// The auth mode, if the cluster has no stored one. With `None`, it depends on whether other machines can reach the
+    /// node.
     pub auth: Option<AuthMode>,
-    /// A key that is good for the root of the node's account.
+    /// An access key for the root of the node's account.
     pub root_key: Option<RootKey>,
-    /// Who may operate the cluster over HTTP.
+    /// Which clients may call the admin API.
     pub admin_callers: AdminCallers,
-    /// What lets callers from elsewhere make backups.
+    /// The token that lets remote clients create backups.
     pub backup_token: Option<Token>,
-    /// What lets callers from elsewhere read metrics.
+    /// The token that lets remote clients read metrics.
     pub metrics_token: Option<Token>,
-    /// What object stores send with their events.
+    /// The token that object stores send with their event notifications.
     pub store_token: Option<Token>,
-    /// Where it is written who changed what.
+    /// The file of the audit log.
     pub audit_file: Option<PathBuf>,
-    /// The stream that gets the same.
+    /// The stream that receives the audit log.
     pub audit_stream: Option<String>,
     /// Service workers do not run, so that an operator can remove a resource that makes them fail.
     pub pause_workers: bool,
@@ -134,11 +136,11 @@ pub struct Config {
     pub function_sandbox: &'static str,
     /// Development mode.
     pub dev: Dev,
-    /// Whether people get a console, and by what right.
+    /// The web console.
     pub console: Console,
-    /// Under which master key the node's data is encrypted, if it is.
+    /// Encryption at rest, if it is enabled.
     pub encryption: Option<Encryption>,
-    /// The store whose buckets delivery streams write into.
+    /// The object store whose buckets delivery streams write to.
     pub s3: S3,
     /// Tiered storage, if it is enabled.
     pub tiering: Option<Tiering>,
@@ -146,9 +148,9 @@ pub struct Config {
     pub scrub: levada_broker::ScrubOptions,
     /// Message tracing.
     pub trace: Trace,
-    /// What runs applications on streams.
+    /// The Flink cluster that runs stream applications.
     pub flink: Flink,
-    /// What is logged.
+    /// Logging.
     pub log: Log,
     /// Queues that are created before the node reports ready.
     pub queues: levada_sqs::DeclaredQueues,
@@ -156,63 +158,64 @@ pub struct Config {
     pub remotes: Vec<levada_host::remote::Remote>,
 }
 
-/// The nodes that make up a cluster at its beginning.
+/// The peer settings, and the initial members of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peers {
     /// Where this node listens for the others.
     pub listen: SocketAddr,
     /// Where the others reach this node.
     pub address: String,
-    /// All of them. A node that is not among them makes no cluster: it asks them to be let in.
+    /// The peer addresses of the initial members. A node that is not among them does not create a cluster, but requests
+    /// to join theirs.
     pub members: Vec<String>,
-    /// A directory of a node that was taken out of the cluster is emptied, and the node asks to be let in again.
+    /// Whether a node that was removed from the cluster clears its data directory and requests to join again.
     pub rejoin: bool,
-    /// What this node fails together with, such as a rack or a site; empty if not said.
+    /// The node's failure domain, such as a rack or a site. Empty if it is not set.
     pub zone: String,
     /// Automatic repair.
     pub repair: RepairOptions,
-    /// By which files the nodes speak TLS to each other, if they do.
+    /// TLS between nodes, if it is enabled.
     pub tls: Option<PeerTls>,
 }
 
-/// The Flink that runs applications on streams.
+/// The Flink cluster that runs stream applications.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Flink {
-    /// Where its REST API is.
+    /// The address of its REST API.
     pub rest: Option<levada_flink::Address>,
-    /// Where its SQL gateway is.
+    /// The address of its SQL gateway.
     pub sql_gateway: Option<levada_flink::Address>,
 }
 
 /// The console at `/console`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Console {
-    /// There is one.
+    /// Whether the console is served.
     pub enabled: bool,
-    /// People can change something by it, and not only look.
+    /// Whether the console allows changes. Otherwise it is read-only.
     pub changes: bool,
 }
 
-/// What is logged, and how.
+/// The logging settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Log {
     /// A level, or directives such as `levada=debug,openraft=info`.
     pub filter: String,
-    /// For people or for machines.
+    /// The output format.
     pub format: LogFormat,
 }
 
-/// The form of a line of the log.
+/// The format of a log line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// A JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// The configuration cannot be used; each says where and what was expected.
+/// An invalid configuration. Each error states the location and the expected value.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ConfigError {
     /// The file cannot be read.
@@ -220,10 +223,10 @@ pub enum ConfigError {
     Unreadable {
         /// The file.
         path: String,
-        /// What the system said.
+        /// The I/O error.
         error: String,
     },
-    /// The file has a mistake.
+    /// The file's content is invalid.
     #[error("invalid configuration file {path}:\n{error}")]
     Mistake {
         /// The file.
@@ -231,7 +234,7 @@ pub enum ConfigError {
         /// Line, column, the line itself, and what was expected.
         error: String,
     },
-    /// An option of the command has a mistake.
+    /// A command-line option is invalid.
     #[error("{name} is {value:?}: expected {expected}")]
     Option {
         /// The option.
@@ -241,7 +244,7 @@ pub enum ConfigError {
         /// What was expected.
         expected: String,
     },
-    /// A variable of the environment has a mistake.
+    /// An environment variable is invalid.
     #[error("the environment variable {name} is {value:?}: expected {expected}")]
     Variable {
         /// The variable.
@@ -251,13 +254,13 @@ pub enum ConfigError {
         /// What was expected.
         expected: String,
     },
-    /// Each setting is right by itself, but not all of them together.
+    /// Each setting is valid, but their combination is not.
     #[error("{0}")]
     Together(String),
 }
 
 impl Config {
-    /// From a file, if there is one, and the environment, which `variable` reads.
+    /// Loads the configuration from an optional file and from the environment, which `variable` reads.
     pub fn load(
         path: Option<&Path>,
         variable: impl Fn(&str) -> Option<String>,
@@ -265,7 +268,7 @@ impl Config {
         Self::load_with(path, variable, &[])
     }
 
-    /// The same, with what the options of a command say before all else.
+    /// Like [`Self::load`], with command-line options that override both.
     pub fn load_with(
         path: Option<&Path>,
         variable: impl Fn(&str) -> Option<String>,
@@ -313,7 +316,7 @@ fn sandbox_mode(text: Option<&str>) -> Result<&'static str, ConfigError> {
     })
 }
 
-/// Fills in the defaults and checks what holds between settings.
+/// Fills in the defaults, and checks the constraints between settings.
 fn complete(
     file: file::File,
     variable: &impl Fn(&str) -> Option<String>,
@@ -324,7 +327,7 @@ fn complete(
     let peers = peers(file.peers, variable)?;
     let account = file.account.unwrap_or(AccountId::DEFAULT);
     let region = file.region.unwrap_or_else(Region::us_east_1);
-    // A node that is alone has forgotten a deleted queue at once. Other nodes may lag.
+    // A single node applies a queue's deletion immediately. In a cluster, other nodes may lag.
     let deleted_name_wait_secs = peers.as_ref().map_or(0, |_| DELETED_NAME_WAIT_SECS_MAX);
     let is_reachable = std::iter::once(http_listen)
         .chain(tls.as_ref().map(|tls| tls.listen))
@@ -388,7 +391,7 @@ fn complete(
     })
 }
 
-/// A token that nobody guesses, and that can stand in a header. It is not repeated in a message.
+/// Checks that a token is long enough and valid in an HTTP header. The error does not quote it.
 fn token(setting: &str, token: Option<String>) -> Result<Option<Token>, ConfigError> {
     let is_fit = |token: &String| {
         token.len() >= TOKEN_BYTES_MIN && token.bytes().all(|b| b.is_ascii_graphic())
@@ -401,7 +404,7 @@ fn token(setting: &str, token: Option<String>) -> Result<Option<Token>, ConfigEr
     Ok(token.map(Token))
 }
 
-/// Both halves of a key, or none. The secret is not repeated in a message.
+/// Checks the root key, whose ID and secret must be set together. The error does not quote the secret.
 fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
     let together = |text: String| Err(ConfigError::Together(text));
     let (access_key, secret) = match (root.access_key, root.secret_key) {
@@ -434,7 +437,7 @@ fn root_key(root: file::Root) -> Result<Option<RootKey>, ConfigError> {
     Ok(Some(RootKey { access_key, secret }))
 }
 
-/// What was written, with a default for what was left out.
+/// The configured address, with a default for an omitted host or port.
 fn listen_at(written: Option<&Listen>, default: SocketAddr) -> SocketAddr {
     written.map_or(default, |listen| listen.or(default))
 }
@@ -489,8 +492,8 @@ fn peers(
     }
 }
 
-/// The member that is this node: the one with the address that it listens on, else the only one whose
-/// host is this machine's name or begins with it, as a StatefulSet's pods are named.
+/// Finds this node among the members: the one with its listen address, or else the only one whose host is or starts
+/// with this machine's name, as for the pods of a StatefulSet.
 fn own_address(members: &[String], listen: &Listen, hostname: Option<&str>) -> Option<String> {
     let address = listen.or(PEERS_LISTEN_DEFAULT).to_string();
     let is_listener = |member: &&String| {

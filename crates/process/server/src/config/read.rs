@@ -1,4 +1,4 @@
-//! Reads a configuration as people save it, and tells where its mistake is.
+//! Reads the configuration file in common text encodings, and reports the location of errors.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use levada_types::text_file;
 use super::ConfigError;
 use super::file::File;
 
-/// Tables whose lines are not repeated in a message: a log has other readers than a configuration.
+/// Tables whose lines are not quoted in errors, because more people can read the log than the configuration.
 const WITH_SECRETS: [&str; 3] = ["[delivery.mail", "[delivery.sms", "[root"];
 
 pub(super) fn read(path: &Path) -> Result<File, ConfigError> {
@@ -24,7 +24,7 @@ pub(super) fn read(path: &Path) -> Result<File, ConfigError> {
     })
 }
 
-/// A mistake with its line, unless that may hold a secret.
+/// Formats a parse error with its line, unless the line may contain a secret.
 fn told(error: &toml::de::Error, text: &str) -> String {
     let shown = error.to_string().trim_end().to_owned();
     let Some(before) = error.span().and_then(|span| text.get(..span.start)) else {
@@ -33,7 +33,7 @@ fn told(error: &toml::de::Error, text: &str) -> String {
     let line_begin = before.rfind('\n').map_or(0, |at| at + 1);
     let line = text[line_begin..].lines().next().unwrap_or_default();
     if !is_among_secrets(before, line) {
-        // What word processors and web pages make of a quote or a space.
+        // Word processors and web pages replace quotes and spaces with these characters.
         let strange = line.chars().find(|c| "\u{a0}“”„‘’".contains(*c));
         return strange.map_or(shown.clone(), |strange| {
             format!(

@@ -125,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn the_secret_can_come_from_a_variable_and_is_not_printed() {
+    fn secret_can_come_from_a_variable_and_is_not_printed() {
         let remotes = load(TABLE).unwrap();
         assert_eq!(remotes[0].credentials.secret_key, "hidden");
         assert!(!format!("{remotes:?}").contains("hidden"));
     }
 
     #[test]
-    fn an_error_names_its_setting() {
+    fn error_names_the_invalid_setting() {
         for (valid, invalid, setting) in [
             ("central", "site1", "name"),
             ("//", "//user:hidden@", "endpoint"),

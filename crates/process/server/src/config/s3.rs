@@ -9,7 +9,7 @@ use super::{ConfigError, Secret, file};
 
 const MAX_BYTES_DEFAULT: u64 = 10 << 30;
 
-/// What is said of the store. What is not said is taken from AWS's own variables.
+/// The object store's settings. Those that are not set come from AWS's environment variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct S3 {
     /// Whether to serve built-in buckets. By default, they are served unless an external store is configured.
@@ -20,9 +20,9 @@ pub struct S3 {
     pub endpoint: Option<String>,
     /// Its region.
     pub region: Option<String>,
-    /// The keys: one does not go without the other.
+    /// The access key ID and the secret key, which must be set together.
     pub keys: Option<(String, Secret)>,
-    /// Which buckets each account may name.
+    /// Which buckets each account may use.
     pub buckets: BucketRules,
 }
 
@@ -101,7 +101,8 @@ impl S3 {
             .then_some(source)
     }
 
-    /// What one of AWS's variables would have to say for the same. `variable` looks up those that there are.
+    /// The value of one of AWS's variables: from the equivalent setting, or else from `variable`, which reads the
+    /// environment.
     pub fn variable(
         &self,
         name: &str,
@@ -112,7 +113,7 @@ impl S3 {
             "AWS_REGION" => self.region.clone(),
             "AWS_ACCESS_KEY_ID" => self.keys.as_ref().map(|(key, _)| key.clone()),
             "AWS_SECRET_ACCESS_KEY" => self.keys.as_ref().map(|(_, secret)| secret.0.clone()),
-            // It belongs to the variables' keys.
+            // The session token belongs to the keys in the environment, not to the configured ones.
             "AWS_SESSION_TOKEN" if self.keys.is_some() => return None,
             _ => None,
         };
@@ -125,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_another_store_disables_built_in_buckets() {
+    fn only_an_external_store_disables_built_in_buckets() {
         for (key, endpoint, expected) in [
             ("", "", None),
             ("test", "", None),
@@ -165,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_come_before_awss_variables() {
+    fn settings_override_aws_variables() {
         let said = S3 {
             endpoint: Some("http://store".to_owned()),
             keys: Some(("own".to_owned(), Secret("secret".to_owned()))),

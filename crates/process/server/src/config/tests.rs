@@ -1,4 +1,4 @@
-//! What a configuration comes to, and what is said of a mistake.
+//! Tests of configuration loading and its error messages.
 
 use std::io::Write as _;
 
@@ -25,7 +25,7 @@ fn mistake(text: &str) -> String {
 }
 
 #[test]
-fn without_a_configuration_a_node_is_alone() {
+fn empty_configuration_gives_a_single_node() {
     let config = Config::load(None, |_| None).unwrap();
     assert_eq!(config.http_listen.to_string(), "127.0.0.1:4566");
     assert_eq!(config.data_dir, Path::new("./levada-data"));
@@ -38,7 +38,7 @@ fn without_a_configuration_a_node_is_alone() {
 }
 
 #[test]
-fn a_deleted_queues_name_is_free_at_once_where_nobody_else_has_to_forget_it() {
+fn deleted_queue_name_wait_is_zero_only_on_a_single_node() {
     let peers = "[peers]\nlisten = \"127.0.0.1:7101\"\nmembers = [\"127.0.0.1:7101\"]\n";
     let wait = |text: &str| load(text, &[]).unwrap().deleted_name_wait_secs;
     assert_eq!((wait(""), wait(peers)), (0, 60));
@@ -47,7 +47,7 @@ fn a_deleted_queues_name_is_free_at_once_where_nobody_else_has_to_forget_it() {
 }
 
 #[test]
-fn the_configurations_of_the_house_are_right() {
+fn example_cluster_configurations_load() {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../cluster-configs/three-node");
     for n in 1..=3 {
         let config = Config::load(Some(&dir.join(format!("node-{n}.toml"))), |_| None).unwrap();
@@ -61,7 +61,7 @@ fn the_configurations_of_the_house_are_right() {
 }
 
 #[test]
-fn the_environment_comes_before_the_file() {
+fn environment_overrides_file() {
     let text = "data_dir = \"a\"\n[http]\nlisten = \"127.0.0.1:1\"";
     let members = "10.0.0.1:7100, 10.0.0.2:7100";
     let config = load(
@@ -89,7 +89,7 @@ fn the_environment_comes_before_the_file() {
 }
 
 #[test]
-fn sites_are_named_in_the_file_or_the_environment() {
+fn cors_origins_come_from_file_or_environment() {
     let origins = |texts: &[&str]| -> Vec<levada_gateway::Origin> {
         texts.iter().map(|text| text.parse().unwrap()).collect()
     };
@@ -110,7 +110,7 @@ fn sites_are_named_in_the_file_or_the_environment() {
 }
 
 #[test]
-fn tls_wants_both_files_or_makes_them() {
+fn tls_requires_both_files_or_self_signed() {
     let none = load("", &[]).unwrap();
     assert_eq!(none.tls, None);
     let made = load("data_dir = \"/d\"\n[http.tls]\nself_signed = true", &[]).unwrap();
@@ -152,7 +152,7 @@ fn tls_wants_both_files_or_makes_them() {
 }
 
 #[test]
-fn a_mistaken_variable_is_named() {
+fn invalid_variable_is_named_in_the_error() {
     for (name, value) in [
         ("LEVADA_HTTP_LISTEN", "70000"),
         ("LEVADA_PEERS_LISTEN", "localhost:"),
@@ -169,7 +169,7 @@ fn a_mistaken_variable_is_named() {
 }
 
 #[test]
-fn an_option_comes_before_the_variable_and_keeps_the_rest_of_an_address() {
+fn option_overrides_variable_and_inherits_omitted_host_or_port() {
     let spoken = |option, variable, value: &str| Spoken {
         option,
         variable,
@@ -199,7 +199,7 @@ fn an_option_comes_before_the_variable_and_keeps_the_rest_of_an_address() {
 }
 
 #[test]
-fn a_file_is_read_however_it_was_saved() {
+fn file_is_read_in_common_text_encodings() {
     let text = "region = \"eu-west-1\"\r\n[http]\r\nlisten = \"localhost:80\"\r\n";
     let utf16 = |unit: fn(u16) -> [u8; 2]| -> Vec<u8> {
         let units = std::iter::once(0xfeff).chain(text.encode_utf16());
@@ -223,7 +223,7 @@ fn a_file_is_read_however_it_was_saved() {
 }
 
 #[test]
-fn a_value_in_quotes_is_the_value() {
+fn quoted_numbers_and_booleans_are_accepted() {
     let plain = load(
         "partitions = 7\n[kinesis]\nlimits = true\n[delivery]\nallow_loopback = false",
         &[],
@@ -253,7 +253,7 @@ fn a_value_in_quotes_is_the_value() {
 }
 
 #[test]
-fn a_secret_is_not_repeated_in_a_message() {
+fn errors_do_not_quote_secrets() {
     for (text, words) in [
         ("[delivery.mail]\npassword = 123454321", "line 2 (not shown"),
         (
@@ -283,7 +283,7 @@ fn a_secret_is_not_repeated_in_a_message() {
 }
 
 #[test]
-fn a_mistake_is_told_with_its_line_and_what_was_expected() {
+fn error_reports_line_and_expected_value() {
     for (text, line, words) in [
         (
             "\n[http]\nlisen = \"127.0.0.1:1\"",
@@ -342,7 +342,7 @@ fn a_mistake_is_told_with_its_line_and_what_was_expected() {
 }
 
 #[test]
-fn peers_must_fit_together() {
+fn inconsistent_peer_settings_are_rejected() {
     let members = "members = [\"a:1\", \"b:1\"]";
     assert!(mistake(&format!("[peers]\n{members}")).contains("peers.listen is not"));
     assert!(mistake("[peers]\nlisten = \"0.0.0.0:1\"").contains("peers.members is not"));
@@ -356,7 +356,7 @@ fn peers_must_fit_together() {
 }
 
 #[test]
-fn a_node_finds_itself_by_what_it_listens_on() {
+fn node_finds_itself_among_members_by_listen_address() {
     for listen in ["localhost:7101", "127.0.0.1:7101"] {
         for own in ["localhost:7101", "127.0.0.1:7101"] {
             let text = format!(
@@ -368,14 +368,14 @@ fn a_node_finds_itself_by_what_it_listens_on() {
 }
 
 #[test]
-fn a_pod_finds_itself_by_its_name() {
+fn pod_finds_itself_among_members_by_hostname() {
     let text = "[peers]\nlisten = \"0.0.0.0:7100\"\nmembers = [\"levada-0.levada:7100\", \"levada-1.levada:7100\", \"levada-10.levada:7100\"]";
     let config = load(text, &[("HOSTNAME", "levada-1")]).unwrap();
     assert_eq!(config.peers.unwrap().address, "levada-1.levada:7100");
 }
 
 #[test]
-fn a_node_that_is_not_among_the_members_asks_to_be_let_in() {
+fn node_outside_the_member_list_requests_to_join() {
     let text = "[peers]\nlisten = \"0.0.0.0:7100\"\nmembers = [\"levada-0.levada:7100\"]";
     let variables = [
         ("LEVADA_PEERS_ADDRESS", "levada-3.levada:7100"),
@@ -396,7 +396,7 @@ fn a_node_that_is_not_among_the_members_asks_to_be_let_in() {
 }
 
 #[test]
-fn queues_may_be_written_as_toml_has_them() {
+fn queue_attributes_accept_native_toml_types() {
     let text = r#"
         [[queues]]
         name = "orders.fifo"
@@ -431,7 +431,7 @@ fn queues_may_be_written_as_toml_has_them() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn missing_file_is_named_in_the_error() {
     let error = Config::load(Some(Path::new("/nowhere/levada.toml")), |_| None).unwrap_err();
     assert!(
         error.to_string().contains("/nowhere/levada.toml"),
@@ -440,7 +440,7 @@ fn a_file_that_is_not_there_is_named() {
 }
 
 #[test]
-fn operators_come_from_this_machine_unless_it_says_otherwise() {
+fn admin_callers_default_to_loopback() {
     assert_eq!(load("", &[]).unwrap().admin_callers, AdminCallers::Loopback);
     let all = load("[admin]\ncallers = \"all\"", &[]).unwrap();
     assert_eq!(all.admin_callers, AdminCallers::All);

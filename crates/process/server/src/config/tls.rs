@@ -1,45 +1,45 @@
-//! `[http.tls]`: where clients are served over TLS, and by which files. `[peers.tls]`: by which files nodes speak it to each other.
+//! `[http.tls]`: the TLS listener for clients. `[peers.tls]`: TLS between nodes.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use super::{ConfigError, file, listen_at};
 
-/// The port of TLS, where only the files are named.
+/// The default port of the TLS listener.
 const PORT_DEFAULT: u16 = 4443;
 
-/// How clients are served over TLS.
+/// The settings of the TLS listener for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tls {
-    /// Where.
+    /// The listen address.
     pub listen: SocketAddr,
-    /// The certificate, and the chain behind it, in PEM form.
+    /// The PEM file with the certificate and its chain.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The certificate's private key.
     pub key: PathBuf,
-    /// A pair of files that is not there is made.
+    /// Whether to generate a self-signed certificate and key if they do not exist.
     pub self_signed: bool,
 }
 
-/// The name that the certificates of all nodes are for, unless another one is set.
+/// The default name for which all node certificates are issued.
 pub const PEER_NAME_DEFAULT: &str = "levada-peers";
 
-/// How nodes speak TLS to each other.
+/// The settings of TLS between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerTls {
-    /// This node's certificate, and the chain behind it, in PEM form.
+    /// The PEM file with this node's certificate and its chain.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The certificate's private key.
     pub key: PathBuf,
-    /// Those who sign the certificates of nodes.
+    /// The certificate authorities that sign node certificates.
     pub ca: PathBuf,
-    /// The name that all of them are for.
+    /// The name for which all node certificates are issued.
     pub name: String,
-    /// Nodes that speak no TLS yet are let in, and spoken to in clear text.
+    /// Whether plaintext connections to and from nodes without TLS are allowed.
     pub allow_plain: bool,
 }
 
-/// Fills in the defaults of `[peers.tls]`. All three files, or none.
+/// Fills in the defaults of `[peers.tls]`. The three files must be set together.
 pub(super) fn complete_peers(file: file::PeerTls) -> Result<Option<PeerTls>, ConfigError> {
     match (file.certificate, file.key, file.ca) {
         (None, None, None) => Ok(None),
@@ -56,7 +56,7 @@ pub(super) fn complete_peers(file: file::PeerTls) -> Result<Option<PeerTls>, Con
     }
 }
 
-/// Fills in the defaults. Nothing that is said means no TLS.
+/// Fills in the defaults of `[http.tls]`. Without any setting, TLS is off.
 pub(super) fn complete(
     file: file::Tls,
     http_listen: SocketAddr,

@@ -1,4 +1,4 @@
-//! What a value means, wherever it is written: in the file or in the environment.
+//! Parses the values of settings, from the file and from the environment.
 
 use std::fmt::Display;
 use std::path::PathBuf;
@@ -8,14 +8,14 @@ use levada_types::{AccountId, Region};
 
 use super::LogFormat;
 
-/// A value, or what was expected instead of the text.
+/// A parsed value, or a description of what was expected.
 pub(super) type Meaning<T> = Result<T, String>;
 
 pub(super) const MEMBER_EXPECTED: &str =
     "a host and a port such as 10.0.0.1:7100 or levada-0.levada:7100";
 /// Source: `CreateStream` in the Kinesis API reference.
 const STREAM_NAME_BYTES_MAX: usize = 128;
-/// Bytes of a zone's name.
+/// The maximum length of a zone's name.
 const ZONE_BYTES_MAX: usize = 64;
 
 pub(super) fn text(text: &str) -> Meaning<String> {
@@ -36,7 +36,7 @@ pub(super) fn stream_name(text: &str) -> Meaning<String> {
     Ok(text.to_owned())
 }
 
-/// A yes or no, as it is written in one place or another.
+/// A boolean in any of its common spellings.
 pub(super) fn flag(text: &str) -> Meaning<bool> {
     match text.trim().to_ascii_lowercase().as_str() {
         "true" | "yes" | "on" | "1" => Ok(true),
@@ -64,7 +64,7 @@ pub(super) fn region(text: &str) -> Meaning<Region> {
     region.or_else(|_| expected("a region such as \"us-east-1\""))
 }
 
-/// A scheme and a host, with nothing behind them.
+/// A URL with a scheme and a host, but no path.
 pub(super) fn base_url(text: &str) -> Meaning<String> {
     let text = text.trim().trim_end_matches('/');
     let host = ["http://", "https://"]
@@ -77,7 +77,7 @@ pub(super) fn base_url(text: &str) -> Meaning<String> {
     Ok(text.to_owned())
 }
 
-/// Where a Flink listens.
+/// The address of a Flink endpoint.
 pub(super) fn flink_address(text: &str) -> Meaning<levada_flink::Address> {
     match levada_flink::Address::parse(text) {
         Ok(address) => Ok(address),
@@ -85,14 +85,14 @@ pub(super) fn flink_address(text: &str) -> Meaning<levada_flink::Address> {
     }
 }
 
-/// A site whose pages may call.
+/// A CORS origin.
 pub(super) fn origin(text: &str) -> Meaning<Origin> {
     let expected =
         "an origin without a path, such as https://app.example.com, or * for all origins";
     text.parse().map_err(|_| expected.to_owned())
 }
 
-/// Several of them, separated by commas.
+/// A comma-separated list of CORS origins.
 pub(super) fn origins(text: &str) -> Meaning<Vec<Origin>> {
     text.split(',').map(origin).collect()
 }
@@ -105,7 +105,7 @@ pub(super) fn is_host_and_port(text: &str) -> bool {
     })
 }
 
-/// Where a node reaches another: looked up whenever it connects. Else, what was expected.
+/// Validates a peer's `HOST:PORT`. The host is resolved for each connection. The error describes what was expected.
 pub fn member(text: &str) -> Meaning<String> {
     let text = text.trim();
     if is_host_and_port(text) {
@@ -114,7 +114,7 @@ pub fn member(text: &str) -> Meaning<String> {
     expected(MEMBER_EXPECTED)
 }
 
-/// Several of them, separated by commas.
+/// A comma-separated list of peer addresses.
 pub(super) fn members(text: &str) -> Meaning<Vec<String>> {
     let one = |text: &str| {
         member(text).map_err(|expected| {
@@ -133,7 +133,7 @@ pub(super) fn zone(text: &str) -> Meaning<String> {
     Ok(zone.to_owned())
 }
 
-/// Who may operate, by its name.
+/// The name of an auth mode.
 pub(super) fn auth(text: &str) -> Meaning<AuthMode> {
     text.parse()
         .or_else(|()| expected("open, report or enforce"))

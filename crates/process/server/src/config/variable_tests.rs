@@ -1,8 +1,8 @@
-//! A setting is the same wherever it is said: in the file, in the environment, in the manual.
+//! Tests that each setting has the same effect in the file and in the environment, and that the documented file loads.
 
 use super::tests::load;
 
-/// What stands in the file before the key, the key with its value, and the variable with its own.
+/// For each setting: the file's preceding text, the key with its value, the variable, and the variable's value.
 #[rustfmt::skip]
 const SETTINGS: [(&str, &str, &str, &str); 55] = [
     ("", "data_dir = 'd'", "LEVADA_DATA_DIR", "d"),
@@ -64,10 +64,10 @@ const SETTINGS: [(&str, &str, &str, &str); 55] = [
 const PEERS: &str = "[peers]\nlisten = '127.0.0.1:1'\nmembers = ['127.0.0.1:1']";
 
 #[test]
-fn a_setting_is_the_same_in_the_file_and_in_the_environment() {
+fn file_key_and_variable_give_the_same_configuration() {
     for (before, said, variable, value) in SETTINGS {
         let of_file = load(&format!("{before}\n{said}\n"), &[]).unwrap();
-        // Some settings make no sense without the other.
+        // Some settings depend on the preceding ones.
         assert_ne!(
             load(before, &[]).ok().as_ref(),
             Some(&of_file),
@@ -82,7 +82,7 @@ fn a_setting_is_the_same_in_the_file_and_in_the_environment() {
 }
 
 #[test]
-fn settings_that_go_together_may_all_be_variables() {
+fn dependent_settings_can_all_be_variables() {
     let peers = [
         ("LEVADA_PEERS_LISTEN", "127.0.0.1:1"),
         ("LEVADA_PEERS_MEMBERS", "127.0.0.1:1"),
@@ -99,7 +99,7 @@ fn settings_that_go_together_may_all_be_variables() {
 }
 
 #[test]
-fn the_file_in_the_manual_is_right() {
+fn documented_example_file_loads() {
     let manual = include_str!("../../../../../docs/operations/configuration.md");
     let file = manual.split_once("```toml\n").unwrap().1;
     let config = load(file.split_once("```").unwrap().0, &[]).unwrap();

@@ -4,18 +4,18 @@ use super::ConfigError;
 use super::listen::Listen;
 use super::values::Meaning;
 
-/// Variables, as they are read.
+/// A function that reads environment variables.
 pub(super) struct Variables<'a>(pub(super) &'a dyn Fn(&str) -> Option<String>);
 
 impl Variables<'_> {
-    /// Puts in what a variable says, if it says anything.
+    /// Sets a setting from a variable, if the variable has a value.
     pub(super) fn set<T>(
         &self,
         name: &'static str,
         to: &mut Option<T>,
         meaning: impl Fn(&str) -> Meaning<T>,
     ) -> Result<(), ConfigError> {
-        // An empty variable is as good as none: that is how container platforms leave one out.
+        // An empty variable counts as unset, because container platforms omit variables that way.
         let Some(value) = (self.0)(name).filter(|value| !value.is_empty()) else {
             return Ok(());
         };
@@ -32,7 +32,7 @@ impl Variables<'_> {
         Ok(())
     }
 
-    /// The same for where a node listens: what the variable leaves out stays as it was.
+    /// Like [`Self::set`], for a listen address. A host or port that the variable omits is unchanged.
     pub(super) fn set_listen(
         &self,
         name: &'static str,

@@ -102,7 +102,7 @@ fn has_extension(path: &Path, extension: &str) -> bool {
         .is_some_and(|actual| actual.eq_ignore_ascii_case(extension))
 }
 
-/// The place of an absolute path in the mirror at `root`.
+/// The location of an absolute path in the mirror at `root`.
 pub(super) fn mirrored(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
 }

@@ -1,4 +1,4 @@
-//! Checks a running cluster, by the documents of `/_levada/status` and `/_levada/report`.
+//! Checks a running cluster, using the responses of `/_levada/status` and `/_levada/report`.
 
 use std::net::IpAddr;
 
@@ -16,8 +16,7 @@ const CLOCK_WRONG_MS: u64 = 10_000;
 /// From this utilization on, the signing threads use more of their cores than all other work.
 const SIGNING_BOTTLENECK_PERCENT: u32 = 50;
 
-/// What is found in a running cluster, good and bad, by the documents of `/_levada/status` and `/_levada/report`. `report` is None if it
-/// is not available.
+/// Returns all findings about a running cluster, including successful checks. `report` is `None` if it is unavailable.
 pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let node = status.node.as_deref().unwrap_or("the node");
@@ -59,14 +58,15 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
     findings
 }
 
-/// Whether a host, with its port, can be no other machine. A name that only begins like one here is a stranger's.
+/// Whether a host, with an optional port, can only be this machine. A name that merely starts like a local one does not
+/// count.
 pub fn is_this_machine(host: &str) -> bool {
     let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
     let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
     name == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// Says it if other machines reach a cluster that lets everybody in.
+/// Warns if other machines can reach a cluster that does not enforce authentication.
 fn who_may_call(status: &Status) -> Option<Finding> {
     let is_elsewhere = |member: &Member| {
         let address = &member.http_address;
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn a_well_cluster_is_fine() {
+    fn healthy_cluster_has_no_warnings() {
         assert_eq!(worst(|_, _| {}).0, Severity::Note);
     }
 
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_member_reports_about_itself_is_a_finding() {
+    fn problems_reported_by_another_member_become_findings() {
         let lost = json!([{ "path": "/data/damaged-1", "lost_partitions": [3, 4] }]);
         let unverified = json!([{ "path": "/d", "unverified_partitions": [5] }]);
         for (key, value, severity, expected) in [
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn each_ill_is_named_and_what_to_do() {
+    fn each_problem_is_reported_with_its_remedy() {
         let down =
             worst(|_, report| report["members"][1] = json!({ "node": "n2", "error": "refused" }));
         assert_eq!(down.0, Severity::Problem);

@@ -1,4 +1,4 @@
-//! What was found, as a document: for `levada doctor --json`, and for the console.
+//! Converts findings to the JSON document for `levada doctor --json` and for the console.
 
 use levada_admin_model::doctor::{self, Diagnosis};
 use levada_admin_model::status::Status;
@@ -10,13 +10,13 @@ use super::{
     Finding, Severity, check_cluster, check_outbox, check_quotas, check_scrub, check_tiering,
 };
 
-/// The worst of all areas.
+/// The highest severity in all areas.
 pub fn worst(areas: &[(&str, Vec<Finding>)]) -> Severity {
     let findings = areas.iter().flat_map(|(_, findings)| findings);
     findings.map(|f| f.severity).max().unwrap_or(Severity::Fine)
 }
 
-/// What a severity is called.
+/// The label of a severity.
 pub const fn mark(severity: Severity) -> &'static str {
     match severity {
         Severity::Fine => "ok",
@@ -26,7 +26,7 @@ pub const fn mark(severity: Severity) -> &'static str {
     }
 }
 
-/// What was found in each area.
+/// The document with the findings of each area.
 pub fn document(areas: &[(&str, Vec<Finding>)]) -> Diagnosis {
     let finding = |area: &str, f: &Finding| doctor::Finding {
         area: area.to_owned(),
@@ -38,7 +38,7 @@ pub fn document(areas: &[(&str, Vec<Finding>)]) -> Diagnosis {
         .iter()
         .flat_map(|(area, findings)| findings.iter().map(move |f| finding(area, f)));
     let worst = match worst(areas) {
-        // Notes alone mean that all is well.
+        // Notes alone do not lower the overall result.
         Severity::Note => Severity::Fine,
         other => other,
     };
@@ -48,7 +48,7 @@ pub fn document(areas: &[(&str, Vec<Finding>)]) -> Diagnosis {
     }
 }
 
-/// What is found in the cluster of this node, by its own documents of status, report and outbox.
+/// Checks this node's cluster, using the node's own status, report and outbox.
 pub(crate) async fn examine(
     status: Status,
     report: Operation,

@@ -1,4 +1,4 @@
-//! Checks the outbox for messages that were not sent: nobody has received them.
+//! Checks the outbox for messages that were never sent.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use levada_admin_model::outbox::EntryList;
 
 use super::Finding;
 
-/// A warning for each reason why messages were not sent, by the first page of `/_levada/outbox/list`.
+/// Returns a warning for each reason why messages were not sent, based on the first page of `/_levada/outbox/list`.
 pub fn check_outbox(page: &EntryList) -> Vec<Finding> {
     let entries = page.entries.iter();
     let mut reasons: BTreeMap<&str, u64> = BTreeMap::new();
@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_not_sent_is_told_with_its_reason() {
+    fn unsent_messages_are_reported_with_their_reason() {
         let check = |page| check_outbox(&serde_json::from_value(page).unwrap());
         let mail = json!({ "not_sent": "set [delivery.mail]" });
         let page = json!({ "entries": [mail, { "not_sent": null }, mail] });

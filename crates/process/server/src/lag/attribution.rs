@@ -101,7 +101,7 @@ pub(super) async fn candidates(
     found
 }
 
-/// Keeps the preferred streams, if there are any.
+/// Retains only the preferred streams, if there are any.
 fn prefer(streams: &mut Vec<Arc<Stream>>, is_preferred: impl Fn(&Stream) -> bool) {
     if streams.len() > 1 && streams.iter().any(|stream| is_preferred(stream)) {
         streams.retain(|stream| is_preferred(stream));

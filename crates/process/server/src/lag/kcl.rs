@@ -96,7 +96,7 @@ pub(super) struct Finder<'a> {
     meter: &'a LagMeter,
     /// The stored matches. None if they are unavailable.
     stored: Option<BTreeMap<String, u64>>,
-    /// The same with the results of this search.
+    /// The stored matches, updated with the results of this search.
     matches: BTreeMap<String, u64>,
     streams: BTreeMap<(AccountId, Region), RegionStreams>,
     found: Found,

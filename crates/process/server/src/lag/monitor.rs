@@ -16,7 +16,8 @@ use super::kcl::{Finder, Found, lease_tables};
 use super::metrics::Samples;
 use super::{managed_consumers, measure};
 
-/// The pause after a round is a multiple of its duration, within limits that give CloudWatch a sample each minute.
+/// The pause after a measurement is a multiple of its duration, within limits that give CloudWatch a sample each
+/// minute.
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(40);

@@ -20,7 +20,7 @@ const RETRIES: RetryPolicy = RetryPolicy {
 };
 /// Leaves space for an object's name within S3's 1,024 bytes of a key.
 const URL_BYTES_MAX: usize = 900;
-/// The length at which the store's error messages are cut.
+/// The length at which the store's error messages are truncated.
 const ERROR_CHARS_MAX: usize = 300;
 
 struct S3Store {

@@ -16,11 +16,11 @@ const VERSION_FILE: &str = "+VERSION";
 const VERSION_BYTES_MAX: u64 = 64;
 /// Directory entries that are visited. A release has about 650.
 const ENTRIES_MAX: usize = 4_096;
-/// The deepest names have three parts, such as `America/Indiana/Knox`.
+/// The deepest names have three components, such as `America/Indiana/Knox`.
 const DEPTH_MAX: usize = 3;
-/// The part of a zone's file that is read. The largest has 4 KiB.
+/// The maximum bytes read from a zone's file. The largest has 4 KiB.
 const ZONE_BYTES_MAX: u64 = 32 << 10;
-/// The part of [`SOURCE_FILE`] that is read. It has about 110 KiB.
+/// The maximum bytes read from [`SOURCE_FILE`], which has about 110 KiB.
 const SOURCE_BYTES_MAX: u64 = 1 << 20;
 
 /// The directory's IANA release, or `unknown`.

@@ -30,7 +30,7 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) enum Freshness {
     /// Collected after the request arrived.
     Current,
-    /// The same, except in a large account, or if a service responds slowly.
+    /// Like `Current`, except in a large account, or if a service responds slowly.
     Recent,
     /// Counts can have any age.
     Names,

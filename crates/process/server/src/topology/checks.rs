@@ -14,7 +14,7 @@ const BACKLOG_AGE_MS: u64 = 5 * 60_000;
 const BLOCKED_MS: u64 = 60_000;
 /// The largest number of findings in a response. Those with the lowest priority are only counted.
 const FINDINGS_MAX: usize = 50;
-/// The findings about one kind of resource that are listed before it is the next kind's turn.
+/// The number of findings about one kind of resource that are listed before those of the next kind.
 const TURN_FINDINGS: usize = 5;
 /// The largest number of notes that name their connection.
 const NOTES_MAX: usize = 5;

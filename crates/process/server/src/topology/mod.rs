@@ -37,7 +37,7 @@ const OPERATIONS: &[AdminOperation] = &[
 struct Request {
     access_key: String,
     region: String,
-    /// An ARN, or a part of a name.
+    /// An ARN, or a substring of a name.
     focus: String,
     /// Whether a large account's response may be up to a minute old.
     allow_stale: bool,

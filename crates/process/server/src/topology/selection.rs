@@ -14,7 +14,8 @@ const EDGES_MAX: usize = 240;
 /// In a larger topology, the limit on starting points and on the neighbors that each resource adds.
 const BRANCHES_MAX: usize = 12;
 
-/// `focus` is an ARN or a part of a name, in any region. If it is empty, the selection starts with the region's unhealthy resources.
+/// `focus` is an ARN or a substring of a name, in any region. If it is empty, the selection starts with the region's
+/// unhealthy resources.
 pub(super) fn select(visible: &Visible<'_>, region: &str, focus: &str) -> Neighborhood {
     let mut starts = starting_points(visible, region, focus);
     let matched = starts.len();

@@ -1,7 +1,7 @@
 //! `trace/recent`: the recent or failed traces of an account or a resource.
 //!
-//! Each round selects candidates on all members, and then collects their digests. A further round replaces the candidates that the
-//! caller may not read, or whose failure is in another branch.
+//! Each pass selects candidates on all members, and then collects their digests. A further pass replaces the candidates
+//! that the caller may not read, or whose failure is in another branch.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +18,7 @@ use super::{Request, access, summary};
 
 const ROUNDS_MAX: usize = 8;
 const COUNT_DEFAULT: usize = 20;
-/// The candidates in a round, if the request's count is lower.
+/// The candidates in a pass, if the request's count is lower.
 const CANDIDATES_MIN: usize = 64;
 /// Longer than any ARN in a step.
 const RESOURCE_BYTES_MAX: usize = 1_024;
@@ -93,12 +93,12 @@ impl Listing<'_> {
         self.selection.failed_traces = Vec::from_iter(keys);
     }
 
-    /// Collects more than `count` traces, or all. Returns false if the rounds did not suffice.
+    /// Collects more than `count` traces, or all. Returns false if it reached the limit of passes.
     async fn collect(&mut self, count: usize) -> bool {
         for round in 1..=ROUNDS_MAX {
             let (candidates, is_exhausted) = self.select().await;
             let has_hidden = !self.authorize(&candidates).await;
-            // Hidden steps may have displaced a node's newer candidates. Later rounds accept that, to ensure progress.
+            // Hidden steps may have displaced a node's newer candidates. Later passes accept that, to ensure progress.
             if has_hidden && !is_exhausted && round <= ROUNDS_MAX / 2 {
                 continue;
             }
@@ -125,7 +125,7 @@ impl Listing<'_> {
         (candidates, is_exhausted)
     }
 
-    /// Excludes unreadable resources from later rounds. Returns whether the caller may read all steps.
+    /// Excludes unreadable resources from later passes. Returns whether the caller may read all steps.
     async fn authorize(&mut self, steps: &[(Step, String)]) -> bool {
         for (step, _) in steps {
             if !self.is_readable.contains_key(&step.resource) {

@@ -1,4 +1,4 @@
-//! Sends a query to the history of every member, and remembers what each says about its gaps.
+//! Sends a query to the history of every member, and records the gaps that each reports.
 
 use bytes::Bytes;
 use futures::future::join_all;

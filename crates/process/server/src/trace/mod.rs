@@ -1,6 +1,7 @@
 //! Looks up and lists traced messages, changes sampling rates and exports spans. The admin operations are a service without API actions.
 //!
-//! A lookup passes through `search`, `tree`, `queue_state`, `repeats`, `skips`, `hints`, `namesakes` and `timeline`.
+//! A lookup passes through `search`, `tree`, `queue_state`, `repeats`, `skips`, `hints`, `similar_names` and
+//! `timeline`.
 
 mod access;
 mod hints;

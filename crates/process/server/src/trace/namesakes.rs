@@ -45,7 +45,7 @@ pub(super) async fn add(
     }
 }
 
-/// The current steps of the messages that nobody has received, each with the time of its arrival.
+/// The current steps of the messages that no consumer has received, each with the time of its arrival.
 fn unread(tree: &Tree) -> Vec<(usize, u64)> {
     let kind = |index: &usize| tree.entries[*index].step.kind;
     let stays = tree.entries.iter().filter_map(|entry| {
@@ -78,7 +78,7 @@ async fn explain(
     let mut polls = Vec::from_iter(responses.flat_map(|(found, _)| found.polls));
     polls.retain(|poll| Node::placeholder(&poll.resource).kind == own.kind);
     polls.sort_by_key(|poll| Reverse(poll.at_ms));
-    // The message only waits for its turn.
+    // The resource has an active consumer, which has not reached the message yet.
     let is_consumer =
         |poll: &Poll| poll.resource == own.id && poll.error.is_empty() && poll.at_ms > arrived_ms;
     if polls.iter().any(is_consumer) {
@@ -122,7 +122,7 @@ fn describe_poll(poll: &Poll, own: &Node, now_ms: u64) -> String {
     format!("The consumer {consumer} polled {place} {ago} ago{result}: check its {mistake}.")
 }
 
-/// The mappings, pipes and delivery streams of a namesake, if the resource itself has none.
+/// The mappings, pipes and delivery streams of a similarly named resource, if the resource itself has none.
 fn describe_routes(graph: &Graph, own: &Node) -> Vec<String> {
     let routes = graph.edges.iter().filter(|edge| !edge.is_dead_letter);
     if routes.clone().any(|edge| edge.from == own.id) {

@@ -1,4 +1,4 @@
-//! Says why steps may be missing, and why an ID is unknown.
+//! Explains why steps may be missing, and why an ID is unknown.
 
 use levada_admin_model::trace::{Note, duration, is_id};
 use levada_host::Host;

@@ -1,4 +1,4 @@
-//! Adds what no request records: where a queued message is now, and what the passage of time did to it.
+//! Adds the steps that no request records: the current state of a queued message, and its timeouts and expiry.
 
 use std::time::Duration;
 
@@ -59,7 +59,7 @@ fn has_left(tree: &Tree, index: usize) -> bool {
     })
 }
 
-/// `None` if the message is gone for an unknown reason.
+/// `None` if the message was removed for an unknown reason.
 async fn state(
     broker: &Broker,
     tree: &Tree,
@@ -180,7 +180,7 @@ async fn current(
     Ok(step)
 }
 
-/// Why a message that nobody deleted or moved is gone.
+/// Why a message was removed although no consumer deleted or moved it.
 fn removal(tree: &Tree, index: usize, queue: &Queue, now_ms: u64) -> Option<TraceStep> {
     // In a standard queue, a dead letter retains its age.
     let mut origin = &tree.entries[index];

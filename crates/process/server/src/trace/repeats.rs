@@ -36,7 +36,7 @@ pub(super) fn collapse(tree: &mut Tree) {
     }
 }
 
-/// A group takes the place of its first step. An outcome therefore follows the attempts that led to it.
+/// A group takes the position of its first step. An outcome therefore follows the attempts that led to it.
 fn merge_siblings(tree: &mut Tree, siblings: Vec<usize>, is_repeated: bool) -> Vec<usize> {
     if siblings.len() < 2 {
         return siblings;

@@ -1,4 +1,4 @@
-//! Collects the steps of a message from all members. Each round follows one level of parents and children.
+//! Collects the steps of a message from all members. Each pass follows one level of parents and children.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,9 +11,9 @@ use super::members::Members;
 
 /// Enough for a recursive loop, which ends after 16 invocations.
 const ROUNDS_MAX: usize = 160;
-/// The encoded size of the steps in one round, from all members. That is about 20,000 steps.
+/// The encoded size of the steps in one pass, from all members. That is about 20,000 steps.
 const ROUND_BYTES_MAX: usize = 4 << 20;
-/// The size of the responses in a round, once a search has collected [`ROUND_BYTES_MAX`]. It still reaches the outcome.
+/// The size of the responses in a pass, once a search has collected [`PASS_BYTES_MAX`]. It still reaches the outcome.
 const LATE_ROUND_BYTES_MAX: usize = 256 << 10;
 /// The size at which a search ends.
 const BYTES_MAX: usize = 2 * ROUND_BYTES_MAX;
@@ -21,7 +21,8 @@ const BYTES_MAX: usize = 2 * ROUND_BYTES_MAX;
 pub(super) struct FoundStep {
     pub(super) step: Step,
     node: String,
-    /// Its place in the last response that had it. That response has all its siblings, in the order of their recording.
+    /// Its position in the last response that had it. That response has all its siblings, in the order of their
+    /// recording.
     order: usize,
 }
 

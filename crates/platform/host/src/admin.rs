@@ -30,7 +30,7 @@ pub struct AdminOperation {
 /// Which accounts may call an admin operation. The operator's account may call all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
-    /// No other.
+    /// Only the operator's account.
     Operator,
     /// Any account. The gateway sets the request's `access_key` to the caller's account.
     OwnAccount,
@@ -62,7 +62,7 @@ impl AdminOperation {
         Self { permission, ..self }
     }
 
-    /// The same operation for another audience.
+    /// The same operation, restricted to `allowed_accounts`.
     pub const fn only_for(self, audience: Audience) -> Self {
         Self { audience, ..self }
     }
@@ -130,22 +130,23 @@ impl AdminCall<'_> {
     }
 }
 
-/// Queues, streams, topics or subscriptions of one answer; the next request goes on behind the last.
+/// The maximum number of queues, streams, topics or subscriptions in one response. The next request continues after the
+/// last one.
 pub const PAGE: usize = 500;
 
-/// Why there is nothing to see.
+/// Why an admin operation failed.
 #[derive(Debug, Error)]
 pub enum ViewError {
-    /// The question makes no sense.
+    /// The request is invalid.
     #[error("{0}")]
     Malformed(String),
-    /// The caller may not do this.
+    /// The caller is not authorized.
     #[error("{0}")]
     Forbidden(String),
-    /// What it names does not exist.
+    /// The requested resource does not exist.
     #[error("{0}")]
     Unknown(String),
-    /// A leader does not answer, or what is stored cannot be read.
+    /// A leader did not respond, or stored data cannot be read.
     #[error("{0}; `levada cluster status` shows which partitions have no leader")]
     Unavailable(#[from] RouteError),
 }
@@ -167,11 +168,11 @@ impl ViewError {
     }
 }
 
-/// Everything that may be asked.
+/// The parameters of an admin request. Each operation uses a subset.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Request {
-    /// Decides the account, as it does in AWS's API.
+    /// Selects the account, as an access key does in the AWS APIs.
     pub access_key: String,
     /// The region.
     pub region: String,
@@ -179,21 +180,21 @@ pub struct Request {
     pub name: Option<String>,
     /// Lists only names that start with this.
     pub prefix: Option<String>,
-    /// Where an earlier answer ended.
+    /// The pagination cursor from the previous response.
     pub after: Option<String>,
     /// The largest number of results.
     pub count: Option<usize>,
-    /// Only what is in this one.
+    /// Restricts the result to this partition.
     pub partition: Option<u32>,
-    /// What would become of it is asked.
+    /// A sample message, event or record to test against filters, or to preview.
     pub record: Option<String>,
-    /// With these attributes.
+    /// The message attributes of `record`.
     pub attributes: BTreeMap<String, serde_json::Value>,
-    /// A filter policy that nobody has yet, and what it looks at.
+    /// A draft filter policy or pattern to test against `record`.
     pub policy: Option<String>,
     /// The policy's `FilterPolicyScope`.
     pub policy_scope: Option<String>,
-    /// The ARN of one of the things that a function is given.
+    /// The ARN of one of a function's event sources.
     pub source: Option<String>,
     /// The position to rewind a function to, or the queue to redrive messages to.
     pub to: Option<String>,
@@ -211,7 +212,7 @@ pub struct Request {
     pub group: Option<String>,
 }
 
-/// One question's surroundings.
+/// The cluster, account and region that an admin request applies to.
 pub struct Scope {
     /// The cluster's data.
     pub broker: Broker,
@@ -248,10 +249,10 @@ impl Request {
     }
 }
 
-/// The message counts of the parts of queues.
+/// The message counts of each queue's partitions.
 pub type Holds = BTreeMap<QueueId, Vec<QueuePart>>;
 
-/// What all parts hold together; `None` if one did not say.
+/// Sums the message counts of a queue's partitions. `None` if one of them did not report its counts.
 pub fn whole(queue: QueueId, holds: &Holds) -> Option<PartHolds> {
     let mut sum = PartHolds::default();
     for part in holds.get(&queue)? {

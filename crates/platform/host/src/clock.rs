@@ -22,7 +22,7 @@ fn format(at_ms: u64, pattern: &str) -> String {
     time.format(pattern).to_string()
 }
 
-/// A time in seconds, with those after the point, as services that speak JSON write it.
+/// A time in fractional seconds, as services with a JSON protocol encode it.
 #[expect(clippy::cast_precision_loss, reason = "times have 42 bits")]
 pub fn seconds(at_ms: u64) -> f64 {
     at_ms as f64 / 1_000.0
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_aws_does() {
+    fn times_are_formatted_as_on_aws() {
         for (secs, text) in [
             (0, "Thu Jan 01 00:00:00 UTC 1970"),
             (951_782_400, "Tue Feb 29 00:00:00 UTC 2000"),

@@ -90,13 +90,13 @@ pub enum ShardPosition {
     At(u64),
     /// At the oldest retained record.
     Oldest,
-    /// Nowhere: it has finished the shard.
+    /// It has finished the shard.
     Finished,
     /// At an unknown position. Its lag is zero if no record has arrived since `since_ms`, and otherwise unknown.
     Unknown {
         /// The earliest time at which it may have started.
         since_ms: u64,
-        /// A sentence for users.
+        /// An explanation for users.
         reason: &'static str,
     },
 }

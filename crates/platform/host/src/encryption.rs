@@ -1,27 +1,28 @@
-//! What queues, topics, streams and their like say of their encryption.
+//! The meaning of the encryption attributes of queues, topics, streams and other resources.
 //!
-//! The bytes are under the node's master key or in clear, whatever an attribute says. Where callers need not prove who they are,
-//! attributes are kept and answered as by AWS, because programs compare them. Where they must, nothing is claimed that is not so.
+//! Stored data is either encrypted with the node's master key or in plaintext, regardless of these attributes. If
+//! authentication is not enforced, they are stored and returned as on AWS, because tools compare them. If it is
+//! enforced, encryption is reported only if data is really encrypted.
 
 use levada_types::{AccountId, Region};
 use levada_wire::AwsError;
 
-/// Why encryption is not turned on.
+/// The error message for enabling encryption without a master key.
 pub const NO_MASTER_KEY: &str = "Encryption at rest is unavailable because this cluster has no master key. Set encryption.key_file (LEVADA_ENCRYPTION_KEY_FILE) to enable it.";
 
-/// What the attributes of encryption mean.
+/// How encryption attributes are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encryption {
-    /// Nothing: they are kept and answered.
+    /// They are stored and returned, but have no effect.
     AsTold,
-    /// There is no master key: they say so, and can't be turned on.
+    /// There is no master key. Encryption is reported as off, and cannot be enabled.
     Absent,
-    /// There is one, and a key of KMS that they name decides who writes and reads.
+    /// There is a master key. The KMS key that the attributes name controls who can write and read.
     Present,
 }
 
 impl Encryption {
-    /// Whether an answer may say that something is encrypted.
+    /// Whether a response may report a resource as encrypted.
     pub fn may_be_claimed(self) -> bool {
         self != Self::Absent
     }
@@ -46,22 +47,22 @@ impl KeyOperation {
     }
 }
 
-/// What a service would ask of KMS for its caller.
+/// The KMS request that a service would make on behalf of its caller.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyUse<'a> {
-    /// An id, an alias, or the ARN of one of them.
+    /// A key ID, an alias, or the ARN of either.
     pub key: &'a str,
-    /// As in ARNs: `sqs`.
+    /// The service name as in ARNs, such as `sqs`.
     pub service: &'a str,
-    /// The account and the region of what names the key.
+    /// The account and region of the resource that uses the key.
     pub place: (AccountId, &'a Region),
-    /// The service's encryption context: a name, and the ARN of what names the key.
+    /// The service's encryption context: a name, and the ARN of the resource that uses the key.
     pub context: (&'a str, &'a str),
-    /// What the caller must be allowed.
+    /// The KMS operations that the caller must be allowed.
     pub operations: &'a [KeyOperation],
 }
 
-/// What is wrong with a key. Each service has errors of its own for these.
+/// Why a key is unusable. Each service maps these to its own errors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyProblem {
     /// It does not exist.
@@ -70,18 +71,18 @@ pub enum KeyProblem {
     AccessDenied,
     /// It is disabled.
     Disabled,
-    /// It is to be deleted, or has no material.
+    /// It is pending deletion, or has no key material.
     InvalidState,
     /// It is not symmetric.
     InvalidUsage,
 }
 
-/// Why a key is not used.
+/// The error of a KMS key check.
 #[derive(Debug)]
 pub struct KeyRefusal {
     /// The kind of error.
     pub problem: KeyProblem,
-    /// As KMS says it.
+    /// The message of the KMS error.
     pub message: String,
 }
 

@@ -1,4 +1,4 @@
-//! Why an action gave no answer, and AWS's code for it.
+//! The error type of API actions, and its conversion to AWS error codes.
 
 use http::StatusCode;
 use levada_broker::{DocumentError, RouteError};
@@ -15,14 +15,14 @@ use levada_wire::message::UuidText;
 
 use crate::quotas::metadata_quota_error;
 
-/// Why an action gave no answer.
+/// Why an action failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// AWS's words for it.
+    /// An AWS error.
     Aws(AwsError),
-    /// Those of DynamoDB, whose errors say more than a code and words.
+    /// A DynamoDB error, which can have further fields besides a code and a message.
     DynamoDb(Box<DynamoDbError>),
-    /// The cluster did not carry it out.
+    /// The cluster failed to execute the request.
     Route(RouteError),
 }
 
@@ -56,7 +56,7 @@ impl From<DynamoDbError> for Failure {
     }
 }
 
-/// AWS's code for why a management call failed.
+/// Maps the error of an IAM operation to its AWS error code.
 impl From<IdentityError> for Failure {
     fn from(error: IdentityError) -> Self {
         let (kind, message) = match error {
@@ -118,7 +118,7 @@ impl Failure {
         (route.encode_error(&error, request_id.as_str()), error)
     }
 
-    /// AWS's code for it. What the log should have, it gets here.
+    /// Converts the failure to an AWS error, and logs it if necessary.
     pub fn into_aws(self, action: &str, request_id: &UuidText) -> AwsError {
         let route = match self {
             Self::Aws(error) => {
@@ -132,7 +132,7 @@ impl Failure {
         };
         match route {
             RouteError::NoSuchQueue => SqsError::queue_does_not_exist().into(),
-            // Streams, tables and topics have words of their own for it, said where they are called.
+            // Streams, tables and topics have their own not-found errors, which their services create at the call site.
             RouteError::NoSuchStream | RouteError::NoSuchTable | RouteError::NoSuchTopic => {
                 AwsError::internal_failure()
             }

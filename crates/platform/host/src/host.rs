@@ -1,4 +1,4 @@
-//! A node as its services see it.
+//! The node as its services see it.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -49,7 +49,7 @@ impl Default for Process {
 }
 
 impl Process {
-    /// Ends long polls and streams, and keeps later ones from waiting.
+    /// Ends long polls and streaming responses, and prevents later ones from waiting.
     pub fn begin_draining(&self) {
         self.draining.send_replace(true);
     }
@@ -59,7 +59,7 @@ impl Process {
         *self.draining.borrow()
     }
 
-    /// The same, for tasks that outlive their request handler.
+    /// Watches [`Self::is_draining`], for tasks that outlive their request handler.
     pub fn watch_draining(&self) -> watch::Receiver<bool> {
         self.draining.subscribe()
     }
@@ -237,7 +237,7 @@ impl Host {
     /// Executes an API request inside the node. It is validated and authorized like any other of `caller`, but not audited.
     ///
     /// # Errors
-    /// The action's own, or its response is a stream.
+    /// The action failed, or its response is a stream.
     pub async fn call(
         &self,
         caller: &Caller,
@@ -301,7 +301,7 @@ impl Host {
         }
     }
 
-    /// Checks that no stranger can deploy code, which a function host would then run.
+    /// Checks that no untrusted client can deploy code, which a function host would then run.
     ///
     /// # Errors
     /// The node is exposed and does not enforce authentication.

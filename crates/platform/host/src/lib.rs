@@ -1,4 +1,4 @@
-//! What a service implements, and what it is given.
+//! The trait that services implement, and the host that they run in.
 //!
 //! Each crate in `crates/services` implements [`Service`]. The [`Host`] gives it the cluster, the clock, authorization and
 //! outbound transports, and connects it to other services through [`ports`]. A request also has a [`Context`] with its caller.

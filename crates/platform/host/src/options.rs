@@ -17,24 +17,24 @@ pub struct Options {
     pub default_account: AccountId,
     /// The region of callers whose signature names none.
     pub default_region: Region,
-    /// What queue URLs begin with, such as `https://queues.example.com`. `None`: the host by which the
-    /// caller came.
+    /// The base of queue URLs, such as `https://queues.example.com`. If it is `None`, the request's `Host` header is
+    /// used.
     pub public_url: Option<String>,
-    /// For how long after its deletion a queue's name stays taken, in milliseconds; 60,000 at most.
+    /// How long the name of a deleted queue cannot be reused, in milliseconds; at most 60,000.
     pub deleted_name_wait_ms: u64,
-    /// What object stores send with their events.
+    /// The token that object stores send with their event notifications.
     pub store_token: Option<Token>,
-    /// Which buckets each account may name.
+    /// Which buckets each account may use.
     pub buckets: BucketRules,
     /// The stream of the default account that receives audit records.
     pub audit_stream: Option<String>,
-    /// Whether shards of new streams take no more in a second than AWS's do.
+    /// Whether the shards of new streams have AWS's throughput limits.
     pub kinesis_limits: bool,
-    /// Whether what this node stores is encrypted.
+    /// Whether this node encrypts its stored data.
     pub has_master_key: bool,
     /// Why callers other than this machine's programs can reach the node, if they can. Uploaded code then runs only under `enforce`.
     pub exposure: Option<&'static str>,
-    /// How long a call waits for a node that is starting. Then it is answered 503.
+    /// How long a call waits for a node that is starting, before it fails with status 503.
     pub start_wait_max: Duration,
     /// The sampling rate of accounts that have not set one.
     pub trace_rate: Rate,
@@ -71,7 +71,7 @@ impl Default for Options {
     }
 }
 
-/// A secret that lets a caller do one thing.
+/// A secret token that grants a caller one kind of access.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token(pub String);
 

@@ -74,7 +74,7 @@ pub trait Queues: Send + Sync {
 /// A message in flight.
 #[derive(Clone, Debug)]
 pub struct Claimed {
-    /// What deletes or releases it.
+    /// The receipt for deleting or releasing it.
     pub receipt: Receipt,
     /// Its message ID.
     pub id: String,

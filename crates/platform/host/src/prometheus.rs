@@ -7,7 +7,7 @@ use std::fmt::{Display, Write as _};
 pub struct Page(pub String);
 
 impl Page {
-    /// Begins a metric family.
+    /// Starts a metric family.
     pub fn family(&mut self, name: &str, kind: &str, help: &str) {
         // Writing to a String does not fail.
         let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");

@@ -1,14 +1,14 @@
-//! What is left to chance: ids, and a choice among many.
+//! Random IDs and numbers.
 
 use levada_wire::message::Uuid;
 use rand::RngExt as _;
 
-/// A new id.
+/// A random UUID.
 pub fn uuid() -> Uuid {
     Uuid::of(rand::rng().random())
 }
 
-/// A number below `count`; 0 if that is 0.
+/// A random number below `count`, or 0 if `count` is 0.
 pub fn below(count: usize) -> usize {
     rand::rng().random_range(0..count.max(1))
 }

@@ -1,12 +1,12 @@
-//! Opaque tokens that clients give back: shard iterators, page tokens, receipt handles, sessions of players. An HMAC seals them, so that
-//! invented and damaged ones are refused.
+//! Opaque tokens that clients send back: shard iterators, page tokens, receipt handles and playback sessions. Each is
+//! signed with an HMAC, so that forged and corrupt tokens are rejected.
 //!
 //! ```text
 //! base64url( kind | fields | HMAC-SHA256 over both )
 //! ```
 //!
-//! The key is made of the cluster's secret, so that any node opens a token of another one, and nobody else makes one. A cluster that has no
-//! secret yet makes it of its number.
+//! The key is derived from the cluster's secret, so any node can verify another node's token, and clients cannot create
+//! one. A cluster that has no secret yet derives the key from its ID.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
@@ -16,13 +16,13 @@ use ring::hmac;
 
 use crate::host::Host;
 
-/// Bytes of the HMAC.
+/// The length of the HMAC.
 const SEAL_BYTES: usize = ring::digest::SHA256_OUTPUT_LEN;
 
-/// What a token is for. One kind is not accepted as another.
+/// The purpose of a token. A token of one kind is not accepted as another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-#[expect(missing_docs, reason = "the names say it")]
+#[expect(missing_docs, reason = "the variant names are self-explanatory")]
 pub enum Kind {
     ShardIterator = 1,
     Shards = 2,
@@ -37,10 +37,10 @@ pub enum Kind {
     TableShardIterator = 11,
 }
 
-/// The key that seals a cluster's tokens.
+/// Signs and verifies a cluster's tokens.
 pub struct Seal {
     key: hmac::Key,
-    /// The one before, as long as there may be tokens of it.
+    /// The previous key, while tokens that were signed with it may still be in use.
     old: Option<hmac::Key>,
 }
 
@@ -55,7 +55,7 @@ impl Seal {
         }
     }
 
-    /// The key of a cluster that has no secret yet.
+    /// The signer of a cluster that has no secret yet.
     pub fn of_cluster(cluster: u64) -> Self {
         let secret = [b"levada kinesis ".as_slice(), &cluster.to_be_bytes()].concat();
         Self {
@@ -64,7 +64,7 @@ impl Seal {
         }
     }
 
-    /// Creates a token.
+    /// Creates a signed token.
     pub fn seal(&self, kind: Kind, fields: &[u8]) -> String {
         let mut bytes = Vec::with_capacity(1 + fields.len() + SEAL_BYTES);
         bytes.push(kind as u8);
@@ -74,8 +74,8 @@ impl Seal {
         BASE64_URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    /// The fields of a token, if it is of this kind and this cluster. Quotes and white space around it, as a shell may
-    /// print them, are ignored.
+    /// Returns the fields of a token, if it has this kind and a valid signature. Surrounding quotes and whitespace,
+    /// which a shell may print, are ignored.
     pub fn open(&self, kind: Kind, text: &str) -> Option<Vec<u8>> {
         let mut bytes = BASE64_URL_SAFE_NO_PAD.decode(unquoted(text)).ok()?;
         let seal = bytes.split_off(bytes.len().checked_sub(SEAL_BYTES)?);
@@ -85,7 +85,7 @@ impl Seal {
     }
 }
 
-/// Reads fields from the front.
+/// Reads a token's fields in order.
 pub struct Fields<'a>(pub &'a [u8]);
 
 impl Fields<'_> {
@@ -96,14 +96,14 @@ impl Fields<'_> {
         Some(u64::from_be_bytes(*head))
     }
 
-    /// What is left, as a text.
+    /// The remaining bytes as a string.
     pub fn text(self) -> Option<String> {
         String::from_utf8(self.0.to_vec()).ok()
     }
 }
 
 impl Host {
-    /// The key that authenticates this cluster's opaque tokens.
+    /// The signer of this cluster's opaque tokens.
     pub fn seal(&self) -> Seal {
         let marks = self.identity().marks();
         Seal::new(self.now_ms(), self.broker().cluster(), marks.as_deref())

@@ -1,5 +1,5 @@
-//! What the `list` and `show` operations of tables, API destinations and remotes share: the request, its authorization, and the
-//! lookup of the routes that use a resource.
+//! Code shared by the `list` and `show` operations of tables, API destinations and remotes: the request, its
+//! authorization, and the lookup of the routes that use a resource.
 
 use levada_admin_model::endpoints::name_in_arn;
 use levada_admin_model::routes::{Usage, UsageRequest};
@@ -15,7 +15,7 @@ struct Request {
     access_key: String,
     region: String,
     name: String,
-    /// A part of a name, or an ARN.
+    /// A substring of a name, or an ARN.
     text: String,
     after: Option<String>,
     count: Option<usize>,

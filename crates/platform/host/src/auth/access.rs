@@ -1,9 +1,9 @@
-//! Whether a caller may do something: by its own policies, and by the policy of what it is asked of.
+//! Authorizes a caller against its identity policies and the resource policy.
 //!
-//! Where callers need not prove who they are, each is the root of the account that it names: it may do everything with what the
-//! account owns, and with what others own as far as their policies say so.
+//! When authentication is off, each caller is the root of the account that it names. It has full access to that
+//! account's resources, and access to other accounts' resources as far as their policies allow.
 //!
-//! Each service asks where it has found what a request is about.
+//! Each service authorizes a request once it has resolved the request's resource.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ use crate::auth::policies::Policies;
 use crate::auth::reports::Reports;
 use crate::clock;
 
-/// Bytes of a header that conditions see. It bounds the work of matching wildcards.
+/// The maximum length of a header value that policy conditions see. It bounds the cost of wildcard matching.
 const HEADER_KEY_BYTES_MAX: usize = 1_024;
 
-/// Decides, and remembers what that takes.
+/// Makes authorization decisions, and caches parsed policies.
 #[derive(Debug)]
 pub struct Access {
     clock: Clock,
@@ -33,18 +33,18 @@ pub struct Access {
     pub reports: Reports,
 }
 
-/// What is asked for, and of what.
+/// An action on a resource, to be authorized.
 #[derive(Clone, Copy, Debug)]
 pub struct AccessRequest<'a> {
-    /// As `sqs:SendMessage`.
+    /// For example `sqs:SendMessage`.
     pub action: &'a str,
-    /// An ARN.
+    /// The resource's ARN.
     pub resource: &'a str,
-    /// Whose it is.
+    /// The account that owns the resource.
     pub owner: AccountId,
-    /// What conditions can look at that only this action has.
+    /// The condition keys that are specific to this action.
     pub keys: &'a [(&'a str, &'a str)],
-    /// The tags of what it is asked of, if that is there.
+    /// The resource's tags, if it exists.
     pub tags: Option<&'a BTreeMap<String, String>>,
 }
 
@@ -69,7 +69,8 @@ impl Access {
         Arc::clone(&self.declared_keys)
     }
 
-    /// Whether no policy has a say: a root deals with what its account owns, and the policy of that denies nothing.
+    /// Whether access is allowed without evaluating policies: the caller is the root of the owning account, and either
+    /// is unauthenticated or faces no `Deny` in the resource policy.
     pub fn is_free(&self, caller: &Caller, owner: AccountId, policy: Option<&str>) -> bool {
         let denies = |text| {
             let policy = self.policies.parsed(text);
@@ -85,11 +86,10 @@ impl Access {
         is_free
     }
 
-    /// Whether the caller may do this. `policy` is the one that is attached to what it is asked of. One that is not understood opens
-    /// nothing.
+    /// Authorizes a request. `policy` is the resource policy. A policy that cannot be parsed grants nothing.
     ///
     /// # Errors
-    /// The kind of policy that keeps the caller from it.
+    /// Access is denied. The error names the kind of policy that denied it.
     pub fn check(
         &self,
         caller: &Caller,
@@ -144,7 +144,7 @@ impl Access {
         }
     }
 
-    /// The request as policies look at it.
+    /// Builds the IAM request for policy evaluation, and passes it to `evaluate`.
     pub fn with_request<T>(
         &self,
         caller: &Caller,
@@ -175,7 +175,8 @@ impl Access {
         })
     }
 
-    /// What conditions can look at. Source: "AWS global condition context keys". docs/operations/policies.md lists them.
+    /// The global condition keys of a request. Source: "AWS global condition context keys". docs/operations/policies.md
+    /// lists them.
     pub fn context_of(&self, caller: &Caller, owner: AccountId) -> iam::Context {
         let mut context = match caller.principal() {
             Some(principal) => context_of_principal(principal, caller.region.partition()),
@@ -239,7 +240,8 @@ impl Access {
         self.permit_first_tags(caller, tag_action, resource)
     }
 
-    /// Keeps keys from `GetSessionToken` and `GetFederationToken` away from IAM, whatever their policies allow. Source: the STS API reference.
+    /// Denies IAM calls to keys from `GetSessionToken` and `GetFederationToken`, whatever their policies allow. Source:
+    /// the STS API reference.
     ///
     /// # Errors
     /// The caller uses such a key.
@@ -262,10 +264,10 @@ impl Access {
         Err(error)
     }
 
-    /// Whether the caller may do what is about its account, and about nothing that has a name.
+    /// Authorizes an account-level action, whose resource is `*`.
     ///
     /// # Errors
-    /// AWS's words for it.
+    /// Access is denied.
     pub fn permit_account(&self, caller: &Caller, action: &str) -> Result<(), AwsError> {
         let asked = AccessRequest {
             action,
@@ -277,18 +279,18 @@ impl Access {
         self.permit(caller, asked)
     }
 
-    /// Whether the caller may do this by its own policies, where nothing else has a say.
+    /// Authorizes an action on a resource that has no resource policy.
     ///
     /// # Errors
-    /// AWS's words for it.
+    /// Access is denied.
     pub fn permit(&self, caller: &Caller, asked: AccessRequest<'_>) -> Result<(), AwsError> {
         self.permit_by(caller, None, asked)
     }
 
-    /// The same of what has a policy of its own.
+    /// Like [`Self::permit`], for a resource that can have a resource policy.
     ///
     /// # Errors
-    /// AWS's words for it.
+    /// Access is denied.
     pub fn permit_by(
         &self,
         caller: &Caller,
@@ -301,11 +303,11 @@ impl Access {
         })
     }
 
-    /// Whether the caller may do what its request takes beside its own action. That is refused only where callers must prove who
-    /// they are.
+    /// Authorizes a further action that a request depends on, such as `iam:PassRole`. It is denied only if
+    /// authentication is enforced.
     ///
     /// # Errors
-    /// AWS's words for it.
+    /// Access is denied.
     pub fn permit_too(
         &self,
         caller: &Caller,
@@ -323,10 +325,10 @@ impl Access {
         }
     }
 
-    /// Whether the caller may give tags to what it makes, if it gives any: that takes the permission to `tag` it.
+    /// Authorizes the action `tag` if the request creates a resource with tags.
     ///
     /// # Errors
-    /// AWS's words for it.
+    /// Access is denied.
     pub fn permit_first_tags(
         &self,
         caller: &Caller,
@@ -347,7 +349,7 @@ impl Access {
     }
 }
 
-/// What a caller is told who may not do something. `action` as the service writes it.
+/// The message of an access-denied error. `action` is spelled as the service spells it.
 pub fn denial(caller: &Caller, action: &str, resource: &str, refusal: Refusal) -> String {
     format!(
         "User: {} is not authorized to perform: {action} on resource: {resource}{}",
@@ -356,7 +358,7 @@ pub fn denial(caller: &Caller, action: &str, resource: &str, refusal: Refusal) -
     )
 }
 
-/// What conditions can look at of who calls, whatever it asks for.
+/// The condition keys that describe the principal, independent of the request.
 pub fn context_of_principal(principal: &Principal, partition: &str) -> iam::Context {
     let mut context = iam::Context::new();
     context.insert("aws:PrincipalAccount", principal.account.to_string());
@@ -400,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_opens_nothing() {
+    fn unknown_condition_operator_grants_nothing() {
         let opened = |condition: &str| {
             format!(
                 r#"{{"Statement": {{"Effect": "Allow", "Principal": {{"AWS": "222222222222"}}, "Action": "SQS:*",
@@ -420,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_see_the_request() {
+    fn conditions_match_request_context_keys() {
         for (condition, wanted) in [
             (r#"{"Bool": {"aws:SecureTransport": "false"}}"#, true),
             (r#"{"Bool": {"aws:SecureTransport": "true"}}"#, false),
@@ -454,7 +456,7 @@ mod tests {
             ),
             (r#"{"StringEquals": {"SNS:Protocol": "sqs"}}"#, true),
             (r#"{"StringEquals": {"sns:Protocol": "http"}}"#, false),
-            // Of a request that nobody sends for somebody else, nothing is known of where it began.
+            // `aws:SourceArn` is absent unless a service makes the request on behalf of a resource.
             (r#"{"Null": {"aws:SourceArn": "true"}}"#, true),
         ] {
             let policy = format!(

@@ -1,4 +1,5 @@
-//! Which buckets an account may name. A node reaches the object store with one key for all accounts, so the store cannot tell them apart.
+//! Restricts which buckets an account may use. A node accesses the object store with one key for all accounts, so the
+//! store cannot distinguish them.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || "-._".contains(c)
 }
 
-/// Whether a text can only mean one bucket when it is put into a URL's path.
+/// Whether `name` identifies exactly one bucket when it is inserted into a URL path.
 pub fn is_bucket_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_name_char)
 }
@@ -41,7 +42,7 @@ impl BucketRules {
         Ok(parsed)
     }
 
-    /// Refuses a bucket that no rule grants to the account.
+    /// Rejects a bucket that no rule grants to the account.
     pub fn permit(&self, account: AccountId, bucket_arn: &str) -> Result<(), AwsError> {
         let bucket = bucket_arn.splitn(6, ':').nth(5).unwrap_or_default();
         let matches = |pattern: &String| match pattern.strip_suffix('*') {

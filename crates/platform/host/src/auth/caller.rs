@@ -1,4 +1,5 @@
-//! Who calls, for which region, and by which host. Whether it is true is for `authentication.rs` to say.
+//! The caller of a request: its account, region and `Host` header. The gateway's `authentication.rs` verifies its
+//! identity.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,14 +16,14 @@ use crate::options::Options;
 use crate::quotas::Charge;
 use crate::web::hostnames::may_be_told;
 
-/// What queue URLs begin with when a client says no host (HTTP/1.0).
+/// The host in queue URLs if the client sent no `Host` header (HTTP/1.0).
 const HOST_UNSAID: &str = "localhost:4566";
 
-/// The trace that a request belongs to: Root, Parent and Sampled are some 90 bytes.
+/// The X-Ray trace header. With `Root`, `Parent` and `Sampled` it has about 90 bytes.
 const TRACE: HeaderName = HeaderName::from_static("x-amzn-trace-id");
-/// The same in W3C Trace Context.
+/// The W3C Trace Context header.
 const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
-/// What is longer is no trace.
+/// A longer trace header is ignored.
 const TRACE_BYTES_MAX: usize = 1_024;
 
 /// The caller of one request.
@@ -32,15 +33,15 @@ pub struct Caller {
     pub account: AccountId,
     /// From the signature's scope, else the default one.
     pub region: Region,
-    /// Whether the request says who it comes from; a link that somebody follows does not.
+    /// Whether the request carries credentials. A followed link, for example, does not.
     pub is_signed: bool,
-    /// Who it has proved to be. None where nobody has to.
+    /// The authenticated identity. `None` if authentication is off.
     proved: Option<Arc<Proved>>,
     host: Option<HeaderValue>,
     is_tls: bool,
-    /// Where the connection comes from; the node itself comes from nowhere.
+    /// The client's IP address. `None` for internal requests.
     address: Option<IpAddr>,
-    /// The address of ours that it came to.
+    /// The local address that accepted the connection.
     local: Option<SocketAddr>,
     trace: Option<HeaderValue>,
     traceparent: Option<HeaderValue>,
@@ -54,30 +55,31 @@ pub struct Caller {
     urls: Option<Arc<(String, String)>>,
 }
 
-/// A tag that a request gives, or without a value one that it takes away.
+/// A tag that a request sets or, if it has no value, removes.
 pub type NamedTag = (String, Option<String>);
 
-/// A caller who has proved who it is.
+/// The state of an authenticated caller.
 #[derive(Debug)]
 pub struct Proved {
     principal: Arc<Principal>,
-    /// What it may not do is noted, and done.
+    /// Whether denials are only reported, and the request is still executed.
     is_reported: bool,
-    /// Some policy was asked.
+    /// Whether the request has been checked against policies.
     is_judged: AtomicBool,
-    /// The tags that its request names.
+    /// The tags in the request.
     tags: OnceLock<Vec<NamedTag>>,
 }
 
 impl Proved {
-    /// Whether some policy was asked, or none has a say. It must have been before an answer leaves.
+    /// Whether the request has been checked against policies, or needs no check. It must be true before a response is
+    /// sent.
     pub fn is_judged(&self) -> bool {
         self.is_judged.load(Ordering::Relaxed)
     }
 }
 
 impl Caller {
-    /// The caller of a request with this head.
+    /// Creates the caller from a request's head.
     pub fn of(
         uri: &Uri,
         headers: &HeaderMap,
@@ -116,7 +118,7 @@ impl Caller {
         }
     }
 
-    /// The node itself, which does as clients do where its configuration says so.
+    /// A caller for requests that the node makes itself, such as those that its configuration requires.
     pub const fn internal(account: AccountId, region: Region) -> Self {
         Self {
             account,
@@ -137,7 +139,7 @@ impl Caller {
         }
     }
 
-    /// The same, which comes from there.
+    /// Sets the client's IP address.
     pub fn from(self, address: IpAddr) -> Self {
         Self {
             address: Some(address),
@@ -173,17 +175,17 @@ impl Caller {
         .filter_map(|(key, value)| Some((key, value.as_ref()?.as_bytes())))
     }
 
-    /// The same, which came to this address of ours.
+    /// Sets the local address that accepted the connection.
     pub fn at(self, local: Option<SocketAddr>) -> Self {
         Self { local, ..self }
     }
 
-    /// The same, who has proved to be this one. What it may not do is only reported, if that is the cluster's wish.
+    /// Marks the caller as authenticated. With `is_reported`, denials are only reported and not enforced.
     pub fn proved(self, principal: Arc<Principal>, is_reported: bool) -> Self {
         Self {
             account: principal.account,
             proved: Some(Arc::new(Proved {
-                // It needs no policy of its own.
+                // The root user needs no identity policy.
                 is_judged: AtomicBool::new(principal.is_root()),
                 principal,
                 is_reported,
@@ -209,46 +211,46 @@ impl Caller {
         }
     }
 
-    /// Who it has proved to be.
+    /// The authenticated principal.
     pub fn principal(&self) -> Option<&Arc<Principal>> {
         self.proved.as_ref().map(|proved| &proved.principal)
     }
 
-    /// Whether what it may not do is only noted.
+    /// Whether denials are only reported, and not enforced.
     pub fn is_reported(&self) -> bool {
         self.proved
             .as_ref()
             .is_some_and(|proved| proved.is_reported)
     }
 
-    /// Notes that some policy was asked, or that none has a say.
+    /// Records that the request has been checked against policies, or needs no check.
     pub fn note_judged(&self) {
         if let Some(proved) = &self.proved {
             proved.is_judged.store(true, Ordering::Relaxed);
         }
     }
 
-    /// Notes the tags that its request names, for every policy that is asked about the request.
+    /// Stores the request's tags for the condition keys of all later policy evaluations.
     pub fn note_tags(&self, tags: Vec<NamedTag>) {
         if let Some(proved) = self.proved.as_ref().filter(|_| !tags.is_empty()) {
-            // What the tagging API passes on to other services names the same.
+            // A request that the tagging API forwards to another service sets the same tags again.
             let _ = proved.tags.set(tags);
         }
     }
 
-    /// Those tags.
+    /// The tags stored by [`Self::set_request_tags`].
     pub fn named_tags(&self) -> &[NamedTag] {
         let tags = self.proved.as_ref().and_then(|proved| proved.tags.get());
         tags.map_or(&[], Vec::as_slice)
     }
 
-    /// Whether its own policies can depend on the tags of what it asks for. Else they need not be looked up.
+    /// Whether the caller's identity policies can depend on resource tags. If not, the tags need not be looked up.
     pub fn depends_on_tags(&self) -> bool {
         self.principal()
             .is_some_and(|principal| !principal.is_unconditional())
     }
 
-    /// What it has proved, for who outlives it. None where nobody has to.
+    /// The authentication state, for code that outlives the caller. `None` if authentication is off.
     pub fn proof(&self) -> Option<Arc<Proved>> {
         self.proved.clone()
     }
@@ -261,7 +263,7 @@ impl Caller {
         }
     }
 
-    /// The trace that the request belongs to; empty if it names none.
+    /// The request's trace header, or empty.
     pub fn trace(&self) -> &[u8] {
         let trace = self.trace.as_ref();
         let text = trace.filter(|trace| trace.to_str().is_ok() && trace.len() <= TRACE_BYTES_MAX);
@@ -272,14 +274,14 @@ impl Caller {
         self.traceparent.as_ref()?.to_str().ok()
     }
 
-    /// Gives a message the trace of the request that sends it, unless it names one itself.
+    /// Copies the request's trace header to a message, unless the message has its own.
     pub fn add_trace(&self, message: &mut StoredMessage) {
         if message.trace_header.is_empty() {
             message.trace_header = Bytes::copy_from_slice(self.trace());
         }
     }
 
-    /// The scheme and host that this caller's queue URLs begin with: those that it came by.
+    /// The scheme and host of this caller's queue URLs: the configured public URL, or else those of the request.
     pub fn base_url(&self, options: &Options) -> String {
         if let Some(urls) = &self.urls {
             return urls.0.clone();
@@ -292,8 +294,8 @@ impl Caller {
         format!("{scheme}://{}", host.unwrap_or(HOST_UNSAID))
     }
 
-    /// The same of links that others are sent. A caller's word for the host is taken if no stranger can have that host; else they
-    /// begin with the address of ours that the caller came to.
+    /// The scheme and host of links that are sent to third parties. The `Host` header is used only if no outsider can
+    /// control that host. Otherwise links use the local address that accepted the connection.
     pub fn link_url(&self, options: &Options) -> String {
         if let Some(urls) = &self.urls {
             return urls.1.clone();
@@ -311,13 +313,13 @@ impl Caller {
         }
     }
 
-    /// `SenderId` of this caller's messages, and its `UserId`. AWS gives the account for its root.
+    /// The `SenderId` of this caller's messages, and its `UserId`. For the root user, AWS uses the account ID.
     pub fn user_id(&self) -> String {
         let principal = self.principal();
         principal.map_or_else(|| self.account.to_string(), |principal| principal.user_id())
     }
 
-    /// What it is called in answers and refusals.
+    /// The caller's ARN in responses and error messages.
     pub fn arn(&self) -> String {
         let partition = self.region.partition();
         match self.principal() {
@@ -326,12 +328,12 @@ impl Caller {
         }
     }
 
-    /// Whether it came by TLS.
+    /// Whether the request arrived over TLS.
     pub const fn is_tls(&self) -> bool {
         self.is_tls
     }
 
-    /// Where it calls from, as far as that is known: IPv4 as such, whatever socket it came by.
+    /// The client's IP address, if known. An IPv4-mapped IPv6 address is returned as IPv4.
     pub fn address(&self) -> Option<IpAddr> {
         self.address.map(|address| address.to_canonical())
     }
@@ -345,7 +347,7 @@ impl Caller {
         )
     }
 
-    /// The ARN of a queue of this caller's.
+    /// The ARN of a queue in the caller's account and region.
     pub fn queue_arn(&self, name: QueueName) -> QueueArn {
         QueueArn {
             region: self.region.clone(),
@@ -384,7 +386,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn twelve_digits_are_the_account() {
+    fn twelve_digit_access_key_selects_the_account() {
         let own = caller(Some("123456789012"), None);
         assert_eq!(
             (own.user_id().as_str(), own.region.as_str()),
@@ -399,13 +401,13 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn an_ipv4_address_is_one_on_any_socket() {
+    fn ipv4_mapped_address_is_returned_as_ipv4() {
         let address = caller(None, None).address();
         assert_eq!(address, Some(IpAddr::from([127, 0, 0, 1])));
     }
 
     #[test]
-    fn urls_begin_with_the_callers_host_unless_one_is_set() {
+    fn base_url_uses_host_header_unless_public_url_is_set() {
         let caller = caller(None, Some("queues:4566"));
         assert_eq!(caller.base_url(&Options::default()), "http://queues:4566");
         let by_tls = Caller {

@@ -1,4 +1,4 @@
-//! Describes the principals for which workers, which run without a caller, evaluate resource policies.
+//! Describes the principals for which workers evaluate resource policies. Workers run without a caller.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::caller::Caller;
 
-/// The principal as whom a worker is authorized by the policy of another account's resource.
+/// The principal that a worker acts as when another account's resource policy authorizes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Requester {
@@ -32,7 +32,8 @@ impl Requester {
         Self::named(&Caller::internal(account, region.clone()).arn())
     }
 
-    /// Who may have created a route that has no stored requester: the root, or any principal of the account that the policy names.
+    /// The possible creators of a route that has no stored requester: the root, or any principal of the account that
+    /// the policy names.
     pub(crate) fn candidates(account: AccountId, region: &Region, policy: &str) -> Vec<Self> {
         let (root, account) = (Self::root(account, region), account.to_string());
         let arns: BTreeSet<_> = policy

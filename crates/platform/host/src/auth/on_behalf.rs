@@ -12,7 +12,7 @@ use crate::host::Host;
 /// The attribute of queues and topics that holds the policy.
 const POLICY: &str = "Policy";
 
-/// Asks for one caller.
+/// Authorization checks for one caller.
 #[derive(Clone, Copy)]
 pub struct OnBehalf<'a> {
     host: &'a Host,
@@ -20,14 +20,14 @@ pub struct OnBehalf<'a> {
 }
 
 impl Host {
-    /// Asks what this caller may have done.
+    /// Returns the checks of what this caller may configure a worker to do.
     pub const fn on_behalf_of<'a>(&'a self, caller: &'a Caller) -> OnBehalf<'a> {
         OnBehalf { host: self, caller }
     }
 }
 
 impl OnBehalf<'_> {
-    /// Refuses a caller who may not hand this role to a service. No role needs nothing.
+    /// Authorizes `iam:PassRole` for passing this role to `service`. An empty ARN needs no permission.
     pub fn pass_role(self, arn: &str, service: &str) -> Result<(), AwsError> {
         let caller = self.caller;
         if arn.is_empty() || caller.principal().is_none() {
@@ -54,7 +54,7 @@ impl OnBehalf<'_> {
         self.host.access.permit_too(caller, None, asked)
     }
 
-    /// Refuses a caller who may not do each of these to a queue.
+    /// Authorizes each of `actions` on a queue.
     pub fn use_queue(self, queue: &Queue, actions: &[&str]) -> Result<(), AwsError> {
         self.host.options.check_region(&queue.region)?;
         let policy = queue.attributes.get(POLICY).map(String::as_str);
@@ -72,7 +72,7 @@ impl OnBehalf<'_> {
         })
     }
 
-    /// Refuses a caller who may not read a stream.
+    /// Authorizes reading a stream.
     pub fn read_stream(self, stream: &Stream) -> Result<(), AwsError> {
         let (region, owner, row) = (&stream.region, stream.account, &stream.row);
         self.host.options.check_region(region)?;

@@ -1,17 +1,17 @@
-//! Policies of queues, topics and streams, parsed once: they are asked with each request.
+//! Caches the parsed policies of queues, topics and streams, because every request evaluates them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use levada_policy::iam::Policy;
 
-/// Policies that stay parsed. Beyond it all are parsed anew.
+/// The maximum number of cached policies. When it is reached, the cache is cleared.
 const KEPT_MAX: usize = 4_096;
 
-/// Their estimated memory.
+/// The maximum estimated memory of the cached policies.
 const KEPT_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// By text. None for what is no policy.
+/// Parsed policies by their text. An invalid policy is cached as `None`.
 #[derive(Debug, Default)]
 pub struct Policies(RwLock<Cache>);
 
@@ -22,7 +22,7 @@ struct Cache {
 }
 
 impl Policies {
-    /// The policy of a text, unless it cannot be understood.
+    /// The parsed policy, or `None` if the text is invalid.
     pub fn parsed(&self, text: &str) -> Option<Arc<Policy>> {
         let kept = self.0.read().unwrap_or_else(PoisonError::into_inner);
         if let Some(policy) = kept.by_text.get(text) {

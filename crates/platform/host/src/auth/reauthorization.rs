@@ -11,9 +11,10 @@ use crate::auth::caller::Caller;
 use crate::failure::Failure;
 use crate::host::Host;
 
-/// The pause between two checks. With [`CHECK_MAX`] it stays below the 10 s that docs/operations/security.md promises.
+/// The interval between two checks. Together with [`CHECK_TIMEOUT`] it stays below the 10 s that
+/// docs/operations/security.md promises.
 pub const REAUTHORIZE_EVERY: Duration = Duration::from_secs(3);
-/// The same for long polls, which are many and mostly idle.
+/// The interval for long polls, which are numerous and mostly idle.
 const POLL_REAUTHORIZE_EVERY: Duration = Duration::from_secs(5);
 /// A check that takes longer counts as failed.
 const CHECK_MAX: Duration = Duration::from_secs(6);

@@ -1,4 +1,4 @@
-//! Who would be refused, if callers had to prove who they are: counted, and logged once in a while for each.
+//! Counts the calls that `enforce` mode would reject, and logs them at a limited rate for each caller.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,16 +8,16 @@ use std::time::{Duration, Instant};
 use levada_wire::AwsError;
 use tracing::warn;
 
-/// How often the same caller is named for the same reason.
+/// The minimum interval between log lines for the same caller and error code.
 const SAID_EVERY: Duration = Duration::from_secs(60);
-/// Callers and reasons that are remembered. Beyond it all of them may be named again.
+/// The maximum number of tracked pairs of caller and error code. When it is reached, all may be logged again.
 const SAID_MAX: usize = 1_024;
 
-/// Notes who would be refused.
+/// Records the calls that `enforce` mode would reject.
 #[derive(Debug, Default)]
 pub struct Reports {
     count: AtomicU64,
-    /// By caller and reason.
+    /// When each pair of caller and error code was last logged.
     said: Mutex<HashMap<(String, &'static str), Instant>>,
 }
 
@@ -27,7 +27,7 @@ impl Reports {
         self.count.load(Ordering::Relaxed)
     }
 
-    /// Somebody is let in who would be refused.
+    /// Records a call that was allowed, but that `enforce` mode would reject.
     pub fn note(&self, caller: &str, action: &str, error: &AwsError) {
         self.count.fetch_add(1, Ordering::Relaxed);
         let mut said = self.said.lock().unwrap_or_else(PoisonError::into_inner);
@@ -41,7 +41,7 @@ impl Reports {
         }
         said.insert(key, now);
         drop(said);
-        // The first line says why; a wrong signature has the whole request behind it.
+        // The first line has the reason. In a signature error, the whole request follows.
         let why = error.message.lines().next().unwrap_or_default();
         warn!(
             caller,

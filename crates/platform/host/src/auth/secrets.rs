@@ -1,6 +1,6 @@
 //! Compares secrets in constant time.
 
-/// Whether that is the token.
+/// Whether `sent` equals `token`, compared in constant time.
 pub fn is_same(token: &str, sent: &[u8]) -> bool {
     let wanted = token.as_bytes();
     let pairs = wanted.iter().zip(sent);

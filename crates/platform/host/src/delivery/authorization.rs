@@ -216,7 +216,7 @@ impl Host {
         }
     }
 
-    /// What AWS would need in addition for this access.
+    /// The additional permission that AWS would require for this access.
     pub(super) fn missing_grant(&self, route: &Route<'_>, target: &TargetInfo) -> Option<String> {
         let action = target.action;
         let need = match route

@@ -121,7 +121,7 @@ impl Host {
         results
     }
 
-    /// Records a delivery that a guard against loops has rejected.
+    /// Records a delivery that loop detection has rejected.
     fn reject(
         &self,
         route: &Route<'_>,

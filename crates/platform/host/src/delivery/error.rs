@@ -135,7 +135,7 @@ const CODES: [(ErrorKind, &str); 4] = [
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct DeliveryError {
-    /// What retry policies decide by.
+    /// The category that retry policies act on.
     pub kind: ErrorKind,
     /// The text for the route's owner.
     pub message: String,
@@ -148,7 +148,7 @@ pub struct DeliveryError {
 }
 
 impl DeliveryError {
-    /// How long the endpoint asks not to be called, at most [`levada_outbound::limits::RETRY_AFTER_MAX`].
+    /// The delay that the endpoint requested before a retry, at most [`levada_outbound::limits::RETRY_AFTER_MAX`].
     pub fn retry_after(&self) -> Option<Duration> {
         self.report.as_ref()?.wait
     }

@@ -2,7 +2,7 @@
 
 use levada_types::AccountId;
 
-/// What a worker moves.
+/// The kind of route that a worker serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RouteKind {
     /// A pipe from a local or remote queue.
@@ -75,7 +75,7 @@ impl RouteKind {
     }
 }
 
-/// Whom a worker's memory is charged to.
+/// The account and kind of route that a worker's memory is charged to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// The kind of route.

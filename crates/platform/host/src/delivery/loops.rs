@@ -36,7 +36,7 @@ pub(super) fn count_hop(
             route.target
         ))
     })?;
-    // The header must not turn a move into one that grows. Its field has a tag and a length.
+    // The added header must not make a move count as storage growth. The 4 bytes are its protobuf tag and length.
     let growth = (trace.len() + 4).saturating_sub(record.trace.len());
     (record.credit, record.trace) = (record.credit.plus(growth), trace);
     Ok(())

@@ -96,7 +96,7 @@ impl State {
         self.update(owner.account);
     }
 
-    /// Tells the account's holders whether it waits, and removes it if it is idle.
+    /// Notifies the account's permit holders whether it has waiting requests, and removes the account if it is idle.
     fn update(&mut self, account: AccountId) {
         let is_waiting = self.waiters.contains_key(&account);
         let own = self.accounts.entry(account).or_default();
@@ -264,7 +264,7 @@ impl Permit {
         }
     }
 
-    /// Whom it is charged to.
+    /// The owner that the permit is charged to.
     pub const fn owner(&self) -> Owner {
         self.owner
     }
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_is_listed_at_its_index() {
+    fn every_route_kind_is_listed_at_its_index() {
         for (index, kind) in RouteKind::ALL.into_iter().enumerate() {
             assert_eq!(kind as usize, index);
         }
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiting_request_signals_holders_and_is_not_overtaken() {
+    fn waiting_request_signals_holders_and_is_not_overtaken() {
         let budget = MemoryBudget::new(100);
         let mut holder = budget.try_acquire(owner(1), 45).unwrap();
         let other = budget.try_acquire(owner(2), 1).unwrap();
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn cancelled_requests_block_nobody() {
+    fn cancelled_requests_do_not_block_others() {
         let budget = MemoryBudget::new(100);
         let holder = budget.try_acquire(owner(1), 45).unwrap();
         let mut waiting: Vec<_> = (0..50_000).map(|_| budget.acquire(owner(1), 20)).collect();
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_above_the_capacity_runs_alone() {
+    fn request_above_capacity_runs_alone() {
         let budget = MemoryBudget::new(100);
         let large = budget.try_acquire(owner(1), 500).unwrap();
         assert!(budget.try_acquire(owner(1), 1).is_none());

@@ -51,7 +51,8 @@ pub struct Record {
 pub struct Parameters {
     /// The `MessageGroupId` for a queue or topic.
     pub group_id: Option<String>,
-    /// Their `MessageDeduplicationId`. Unlike [`Record::deduplication_id`], it overrides content-based deduplication.
+    /// The `MessageDeduplicationId` for a queue or topic. Unlike [`Record::deduplication_id`], it overrides
+    /// content-based deduplication.
     pub deduplication_id: Option<String>,
     /// The `DelaySeconds` for a queue.
     pub delay_secs: Option<i64>,

@@ -153,7 +153,7 @@ pub struct TargetInfo {
     pub region: Region,
     /// Whether it exists.
     pub exists: bool,
-    /// Whether an endpoint outside the cluster receives the records in its place.
+    /// Whether an endpoint outside the cluster receives the records instead.
     pub is_external: bool,
     /// Its policy and tags.
     pub resource: Resource,

@@ -46,7 +46,7 @@ impl Host {
         )
     }
 
-    /// What AWS would need in addition to let the route consume its source.
+    /// The additional permission that AWS would require for the route to consume its source.
     pub fn source_note(&self, route: &Route<'_>) -> Option<String> {
         let permissions = self.source_permissions(route, &Arn::parse(route.target)?)?;
         permissions

@@ -9,7 +9,7 @@ use crate::auth::caller::Caller;
 use crate::auth::resource::Arn;
 use crate::host::Host;
 
-/// Which parts of a [`Record`] a target uses, and therefore which parameters a route to it accepts.
+/// Which fields of a [`Record`] a target uses, and therefore which parameters a route to it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetKind {
     /// Only the body. Rules, schedules and pipes can use such a target without any change.

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn stalled_writes_limit_their_account_for_a_while_and_do_not_block_another() {
+    async fn stalled_writes_delay_only_their_own_account_temporarily() {
         let (window, started) = (WriteWindow::default(), Cell::new(0));
         let [busy, other] = [1, 2].map(|number| AccountId::from_number(number).unwrap());
         let stalled = || async {

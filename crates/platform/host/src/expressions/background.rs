@@ -21,7 +21,7 @@ fn run_once(job: &mut (dyn FnMut() + Send)) {
         return job();
     }
     tokio::task::block_in_place(|| {
-        // A thread of the runtime would not do, because it could not raise its priority again.
+        // A runtime thread cannot be used, because it could not raise its priority again.
         let builder = thread::Builder::new()
             .name("expression".to_owned())
             .stack_size(STACK_BYTES);

@@ -98,7 +98,7 @@ impl<'a> Scanner<'a> {
         self.json.as_bytes().get(self.position).copied()
     }
 
-    /// Consumes one value, and collects the parts that `steps` select.
+    /// Consumes one value, and collects the nested values that `steps` select.
     fn visit(&mut self, steps: &[Step]) {
         let (Some((step, rest)), Some(bracket @ (b'{' | b'['))) =
             (steps.split_first(), self.peek())

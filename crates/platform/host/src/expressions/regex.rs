@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_search_that_keeps_creating_states_is_costly() {
+    fn search_is_costly_only_if_it_creates_many_states() {
         let text: String = (0..10_000).map(|n| format!("{n:b}")).collect();
         assert_eq!(matches("[01]{30}2", &text, 2_000_000), Ok(Ok(false)));
         assert_eq!(

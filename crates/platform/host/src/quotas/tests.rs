@@ -59,7 +59,7 @@ fn accepted(used: usize, interval_ms: usize) -> usize {
 }
 
 #[test]
-fn a_rate_holds_for_any_number_of_nodes() {
+fn rate_limit_holds_for_any_number_of_nodes() {
     for used in 1..=5 {
         let count = accepted(used, 1);
         assert!((2_050..=2_150).contains(&count), "{used} nodes: {count}");
@@ -72,7 +72,7 @@ fn a_rate_holds_for_any_number_of_nodes() {
 }
 
 #[test]
-fn a_large_request_succeeds_and_leaves_a_debt() {
+fn large_request_succeeds_and_leaves_bucket_in_debt() {
     let (mut ledger, now) = (ledger(Quota::BytesPerSecond, 1_000), Instant::now());
     let large = Demand {
         bytes: 1_000_000,

@@ -16,7 +16,7 @@ use crate::delivery::{DeliveryError, ErrorKind};
 
 /// Ten messages of 1 MiB, with escapes.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
-/// Codes that blame the sender, but concern the endpoint or the resource instead of a record.
+/// Error codes that AWS marks as sender faults, but that concern the endpoint or the resource instead of a record.
 const OUTAGE_CODES: [&str; 8] = [
     "InvalidAction",
     "InvalidState",

@@ -71,9 +71,9 @@ impl Default for Link {
 /// What the last receives from a queue have shown.
 #[derive(Default)]
 pub(crate) struct QueueState {
-    /// Whether the last receive returned fewer messages than it asked for.
+    /// Whether the last receive returned fewer messages than it requested.
     pub(super) is_drained: bool,
-    /// When the last receive began, if the drained queue returned nothing.
+    /// When the last receive started, if the drained queue returned nothing.
     pub(super) empty_since: Option<Instant>,
     /// The end of a pause that the endpoint requested, or that a lost lease requires.
     pub(super) resume_at: Option<Instant>,
@@ -98,12 +98,13 @@ impl Window {
         }
     }
 
-    /// The size of a request that leaves room for a second one.
+    /// A request size that leaves capacity for a second request.
     pub(super) fn request_size(&self) -> usize {
         (self.permits.capacity() / 4).max(1)
     }
 
-    /// Records a request that transferred `size` and still holds its permits. `was_cut` means that the window reduced it.
+    /// Records a request that transferred `size` and still holds its permits. `was_reduced` means that the window
+    /// limited its size.
     pub(super) fn adapt(&self, size: usize, elapsed: Duration, was_cut: bool) {
         if elapsed > LATENCY_MAX {
             let in_flight = self.permits.held().max(size) as f64;

@@ -97,7 +97,7 @@ impl Drop for Overdue<'_> {
     }
 }
 
-/// The right to make one receive.
+/// A permit for one receive.
 pub struct ReceiveSlot {
     _permit: FairPermit,
     max: usize,
@@ -188,7 +188,7 @@ impl Resource<'_> {
             });
         })?;
         state.send_modify(|state| {
-            // The first empty receive after a backlog is repeated at once, as a long poll if possible.
+            // The first empty receive after a backlog is repeated immediately, as a long poll if possible.
             state.empty_since = (messages.is_empty() && state.is_drained).then_some(start);
             state.is_drained = messages.len() < slot.max;
             if !messages.is_empty() {

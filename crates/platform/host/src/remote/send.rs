@@ -145,7 +145,7 @@ impl Resource<'_> {
         }
     }
 
-    /// Waits for room on the link before it encodes the request.
+    /// Waits for capacity on the link before it encodes the request.
     async fn request_in_window(&self, records: &[Record], was_cut: bool) -> BatchResult {
         let bytes_max = if self.arn.service == "kinesis" {
             RECORDS_BYTES_MAX

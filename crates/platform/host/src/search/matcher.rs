@@ -69,7 +69,7 @@ impl Matcher {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let (mut before, mut after) =
             (text(&body[start..found.start]), text(&body[found.end..end]));
-        // A cut can split a character.
+        // The excerpt can start in the middle of a character.
         if start > 0 {
             before = format!(
                 "…{}",

@@ -17,7 +17,7 @@ use crate::host::Host;
 use crate::service::Pending;
 
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
-/// Parts of the error codes with which services report a missing resource.
+/// Substrings of the error codes with which services report a missing resource.
 const NOT_FOUND_CODES: [&str; 3] = ["NotFound", "NoSuch", "NonExistent"];
 
 /// Executes authorized and audited requests as the stack's role, or as the caller who started the operation.

@@ -173,7 +173,7 @@ mod tests {
     const NEW_YEAR_MS: i64 = 1_798_761_600_000;
 
     #[test]
-    fn zone_ids_are_parsed_as_java_does() {
+    fn zone_ids_are_parsed_as_in_java() {
         let database = Database::embedded();
         for (ids, expected_secs) in [
             ("UTC Z UT GMT UTC+0 GMT-00:00 Etc/UTC", Some(0)),

@@ -17,7 +17,7 @@ pub struct RemoteParent {
     pub is_sampled: bool,
 }
 
-/// The bits that are all set in the ID of a span that is not exported. A stored context has no room for a flag.
+/// The bits that are all set in the ID of a span that is not exported. A stored context has no space for a flag.
 const UNEXPORTED_BITS: u64 = !0 << 40;
 
 /// Returns a random span ID, which also records whether the span is exported.

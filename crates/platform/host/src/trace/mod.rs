@@ -1,7 +1,8 @@
 //! Records what happens to sampled messages (ADR 77).
 //!
-//! The resource that accepts a message asks its [`Sampler`] for a [`Span`], and stores the span's context with the message. Code that
-//! later handles a message with a context records a [`Step`] as its child. Each node retains its own steps in bounded memory.
+//! The resource that accepts a message gets a [`Span`] from its [`Sampler`], and stores the span's context with the
+//! message. Code that later handles a message with a context records a [`Step`] as its child. Each node retains its own
+//! steps in bounded memory.
 
 mod arrivals;
 mod failures;

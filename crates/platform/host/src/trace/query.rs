@@ -86,7 +86,7 @@ pub struct Poll {
     /// The resource's ARN. It need not exist.
     #[prost(string, tag = "2")]
     pub resource: String,
-    /// Who read.
+    /// The consumer that made the request.
     #[prost(string, tag = "3")]
     pub consumer: String,
     /// The error code, if the request was rejected.
@@ -106,7 +106,7 @@ pub struct Found {
     /// Whether further steps match.
     #[prost(bool, tag = "2")]
     pub is_truncated: bool,
-    /// When the node began to record.
+    /// When the node started recording.
     #[prost(uint64, tag = "3")]
     pub started_ms: u64,
     /// The time of the account's latest evicted step, or 0.

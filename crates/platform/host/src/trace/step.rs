@@ -108,7 +108,7 @@ pub(super) const fn trace_key(trace: [u8; 16]) -> u32 {
     fold((trace >> 64) as u64, trace as u64)
 }
 
-/// A client chooses its trace IDs, which can differ in any part.
+/// A client chooses its trace IDs, which can differ in any of their bits.
 const fn fold(high: u64, low: u64) -> u32 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     ((high.wrapping_mul(ODD) ^ low).wrapping_mul(ODD) >> 32) as u32

@@ -90,7 +90,7 @@ impl Tracer {
         }
     }
 
-    /// Describes a step that ends now. Only those who may read `resource` see it.
+    /// Describes a step that ends now. It is visible only to callers who may read `resource`.
     pub fn finish(&self, span: Span, kind: StepKind, resource: &str) -> StepBuilder<'_> {
         let mut builder = self.builder(span, kind, resource);
         builder.step.duration_ms = self.now_ms().saturating_sub(span.at_ms);

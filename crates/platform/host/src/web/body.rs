@@ -1,4 +1,4 @@
-//! Reading a request's body into one buffer, within bounds of length, memory and time.
+//! Reads a request body into one buffer, with limits on its length, memory and time.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -14,16 +14,16 @@ use tokio::sync::{Mutex, SemaphorePermit};
 use crate::limits::{BODY_READ_MAX, BODY_RESERVE_BYTES_MAX, LINGER_MAX};
 use crate::web::memory::{Full, Room, Share, reserve_working};
 
-/// Why there is no body.
+/// Why a body could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyError {
-    /// Longer than its service is ever sent.
+    /// It exceeds the service's size limit.
     TooLong,
     /// It did not arrive in time.
     TooSlow,
-    /// The connection broke, the framing is wrong, or the client gave up.
+    /// The connection broke, the framing is invalid, or the client aborted.
     CutOff,
-    /// Other bodies fill the memory that there is for them.
+    /// Other bodies have exhausted the memory budget.
     TooMany,
 }
 
@@ -33,7 +33,7 @@ impl From<Full> for BodyError {
     }
 }
 
-/// A body, and its share of the memory that there is for bodies.
+/// A body, with its share of the memory budget.
 #[derive(Debug)]
 pub struct Collected {
     /// The bytes.
@@ -41,8 +41,8 @@ pub struct Collected {
     _share: Option<Share>,
 }
 
-/// Reads a body of at most `longest` bytes to its end. One that says beforehand that it is longer is not read at all; what else
-/// it says costs nothing: bytes are counted when they have come.
+/// Reads a whole body of at most `bytes_max` bytes. A body with a larger `Content-Length` is not read at all. Otherwise
+/// the declared length is not charged: bytes count against the budget as they arrive.
 pub async fn collect(
     mut body: Incoming,
     room: Room<'_>,
@@ -108,7 +108,7 @@ pub async fn linger(mut body: Incoming) {
     let _ = tokio::time::timeout(LINGER_MAX, rest).await;
 }
 
-/// What of a body is counted.
+/// The bytes of a body that have been charged to the budget.
 struct Counted<'a> {
     room: Room<'a>,
     share: Option<Share>,
@@ -124,7 +124,7 @@ impl<'a> Counted<'a> {
         }
     }
 
-    /// So much has come by now.
+    /// Raises the charge to a total of `bytes`.
     fn reach(&mut self, bytes: usize) -> Result<(), Full> {
         if self.room.is_small(bytes) || bytes == self.bytes {
             return Ok(());
@@ -139,8 +139,8 @@ impl<'a> Counted<'a> {
     }
 }
 
-/// What arrived with the head. That is nearly always the whole body: then nothing is copied, and no
-/// timer is set.
+/// Returns the data that arrived with the head. That is nearly always the whole body, so nothing is copied and no timer
+/// is set.
 async fn at_hand(body: &mut Incoming) -> Result<Option<Bytes>, BodyError> {
     let frame = poll_fn(|cx| match Pin::new(&mut *body).poll_frame(cx) {
         Poll::Ready(frame) => Poll::Ready(frame),
@@ -174,7 +174,7 @@ async fn read(
         counted.reach(bytes.len() + data.len())?;
         bytes.extend_from_slice(&data);
     }
-    // A client of HTTP/2 may reset its request and call that no error. What came until then is not what it meant to send.
+    // An HTTP/2 client can reset its stream with `NO_ERROR`. The body is then truncated without an error.
     if announced.is_some_and(|n| n != bytes.len()) {
         return Err(BodyError::CutOff);
     }

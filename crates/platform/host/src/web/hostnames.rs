@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-/// Names that nobody can own on the Internet, and LocalStack's, which is 127.0.0.1 for good.
+/// Suffixes that cannot be registered on the Internet, and LocalStack's domain, which always resolves to 127.0.0.1.
 const LOCAL_SUFFIXES: [&str; 11] = [
     ".localhost",
     ".local",
@@ -17,7 +17,7 @@ const LOCAL_SUFFIXES: [&str; 11] = [
     "localhost.localstack.cloud",
 ];
 
-/// The host of an address, without its port, in small letters.
+/// The host of an address, in lowercase and without its port.
 pub fn host_of(address: &str) -> String {
     let host = match address.strip_prefix('[') {
         Some(v6) => v6.split(']').next().unwrap_or(""),
@@ -26,16 +26,17 @@ pub fn host_of(address: &str) -> String {
     host.trim_end_matches('.').to_ascii_lowercase()
 }
 
-/// Whether it is an address, or a name that no stranger can own.
+/// Whether the host is an IP address, or a name that no outsider can own.
 pub fn is_local(host: &str) -> bool {
     !host.contains('.')
         || host.parse::<IpAddr>().is_ok()
         || LOCAL_SUFFIXES.iter().any(|suffix| host.ends_with(suffix))
 }
 
-/// Whether others may be sent to an address that a caller named: one on this machine or in a network of its owner's. `local` is ours.
+/// Whether an address from a request may be used in links for third parties: it must be on this machine or in a private
+/// network. `local` is the address that accepted the connection.
 pub fn may_be_told(address: &str, local: IpAddr) -> bool {
-    // What stands before an `@` is no host.
+    // The text before an `@` is userinfo, not a host.
     if address.is_empty() || address.contains(['@', '/', '?', '#', '\\']) {
         return false;
     }

@@ -1,7 +1,7 @@
-//! Memory that bodies and answers take, counted for each connection and for the process.
+//! Memory budgets for request and response bodies, for each connection and for the process.
 //!
-//! A connection of HTTP/1 has one request at a time and the number of connections bounds what is small; one of HTTP/2 has
-//! a thousand, so that there the small ones count too.
+//! An HTTP/1 connection has one request at a time, so the connection limit bounds the memory of small bodies. An HTTP/2
+//! connection can have a thousand, so much smaller bodies are counted there.
 
 use std::sync::Arc;
 
@@ -12,18 +12,18 @@ use crate::limits::{
     WORKING_BYTES_MAX,
 };
 
-/// Bytes that may be taken at one time: a permit each.
+/// A memory budget, with one permit for each byte.
 pub type Memory = Arc<Semaphore>;
 
-/// So many bytes.
+/// Creates a budget of `bytes_max` bytes.
 pub fn memory(bytes_max: usize) -> Memory {
     Arc::new(Semaphore::new(bytes_max))
 }
 
-/// The process's memory for what requests expand to: a permit for each byte.
+/// The process's budget for decompressed and decoded requests, with one permit for each byte.
 static WORKING: Semaphore = Semaphore::const_new(WORKING_BYTES_MAX);
 
-/// The process's memory for responses that wait for their turn: a permit for each byte.
+/// The process's budget for responses that are waiting for memory, with one permit for each byte.
 static WAITING: Semaphore = Semaphore::const_new(WAITING_BYTES_MAX);
 
 static SHARD_READS: Semaphore = Semaphore::const_new(SHARD_READS_MAX);
@@ -52,7 +52,7 @@ pub async fn reserve_working(bytes: usize) -> Result<Option<SemaphorePermit<'sta
     }
 }
 
-/// Bytes that are taken, until it is dropped.
+/// Reserved bytes, which are released on drop.
 #[derive(Debug)]
 pub struct Share {
     of_connection: OwnedSemaphorePermit,
@@ -60,29 +60,29 @@ pub struct Share {
 }
 
 impl Share {
-    /// Takes what another one has.
+    /// Merges another reservation into this one.
     pub fn join(&mut self, other: Self) {
         self.of_connection.merge(other.of_connection);
         self.of_process.merge(other.of_process);
     }
 }
 
-/// Others have taken it all.
+/// The memory budget is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Full;
 
-/// Where one request takes from.
+/// The connection and process budgets from which one request reserves memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Room<'a> {
     connection: &'a Memory,
     process: &'a Memory,
-    /// More than any request takes of a connection's: what would need more counts as this.
+    /// The maximum reservation. A larger request is charged this amount.
     largest: usize,
     small: usize,
 }
 
 impl<'a> Room<'a> {
-    /// Of a connection that may have `largest` bytes.
+    /// Creates the budget for a connection that may hold `largest` bytes.
     pub const fn new(
         connection: &'a Memory,
         process: &'a Memory,
@@ -102,7 +102,7 @@ impl<'a> Room<'a> {
         }
     }
 
-    /// Whether so many bytes are not counted.
+    /// Whether a body of this size is exempt from the budget.
     pub const fn is_small(&self, bytes: usize) -> bool {
         bytes <= self.small
     }
@@ -111,7 +111,7 @@ impl<'a> Room<'a> {
         u32::try_from(bytes.min(self.largest)).unwrap_or(u32::MAX)
     }
 
-    /// Takes them, small or not.
+    /// Reserves `bytes` without waiting, even if they are small.
     pub fn take(&self, bytes: usize) -> Result<Share, Full> {
         let permits = self.permits(bytes);
         let take = |memory: &Memory| Arc::clone(memory).try_acquire_many_owned(permits);
@@ -121,20 +121,21 @@ impl<'a> Room<'a> {
         })
     }
 
-    /// Takes them unless they are small, and waits until there is room, in turn with others.
+    /// Reserves `bytes` unless they are small. Waits for capacity in FIFO order.
     pub async fn wait_for(&self, bytes: usize) -> Result<Option<Share>, Full> {
         if self.is_small(bytes) {
             return Ok(None);
         }
         match self.take(bytes) {
             Ok(share) => Ok(Some(share)),
-            // Seldom: put aside, or every request would hold room for it.
+            // Boxed, because waiting is rare and would otherwise enlarge every request's future.
             Err(Full) => Box::pin(self.wait(bytes)).await.map(Some),
         }
     }
 
-    /// Counts a response that is already encoded. Waiting would hold its memory uncounted, so if there is no room, a large response
-    /// to a read is dropped and the caller throttled. Any other is sent, because its request has taken effect.
+    /// Counts a response that is already encoded. Waiting would hold its memory uncounted, so if the budget is
+    /// exhausted, a large response to a read is dropped and the caller throttled. Any other is sent, because its
+    /// request has taken effect.
     pub fn admit(&self, bytes: usize, is_read: bool) -> Result<Option<Share>, Full> {
         if self.is_small(bytes) {
             return Ok(None);
@@ -145,8 +146,8 @@ impl<'a> Room<'a> {
         }
     }
 
-    /// Counts an answer that turned out longer than was thought when `share` was taken for it, as far as there is room: those
-    /// behind it wait.
+    /// Enlarges `share` if a response exceeds the `estimate` that was reserved for it and capacity is available, so
+    /// that later responses wait.
     pub fn correct(&self, share: &mut Option<Share>, thought: usize, bytes: usize) {
         if bytes <= thought || self.is_small(bytes) {
             return;
@@ -180,23 +181,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_takes_its_own_share_and_not_all() {
+    fn reservation_is_limited_by_connection_and_process_budgets() {
         let (one, other, process) = (memory(10), memory(10), memory(15));
         let one = Room::new(&one, &process, 10, true);
         let other = Room::new(&other, &process, 10, true);
         let mut share = one.take(6).unwrap();
         share.join(one.take(4).unwrap());
         assert_eq!(one.take(1).unwrap_err(), Full);
-        assert_eq!(other.take(6).unwrap_err(), Full, "of the process");
+        assert_eq!(
+            other.take(6).unwrap_err(),
+            Full,
+            "the process budget is exhausted"
+        );
         let rest = other.take(5).unwrap();
         drop(share);
-        assert!(one.take(100).is_ok(), "more than there is counts as all");
+        assert!(
+            one.take(100).is_ok(),
+            "an oversized request is charged the connection's whole budget"
+        );
         drop(rest);
         assert_eq!(process.available_permits(), 15);
     }
 
     #[test]
-    fn what_is_longer_than_was_thought_is_counted() {
+    fn bytes_above_the_estimate_are_charged() {
         let (connection, process) = (memory(1 << 20), memory(1 << 20));
         let room = Room::new(&connection, &process, 1 << 20, false);
         let mut share = None;
@@ -209,7 +217,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_answer_waits_for_room_but_not_for_ever() {
+    async fn response_waits_for_memory_until_timeout() {
         let (connection, process) = (memory(1 << 20), memory(1 << 20));
         let room = Room::new(&connection, &process, 1 << 20, false);
         assert!(room.wait_for(SMALL_BYTES_MAX).await.unwrap().is_none());

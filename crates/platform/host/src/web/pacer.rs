@@ -8,7 +8,7 @@ use tokio::time::{Sleep, sleep};
 
 use crate::quotas::Quotas;
 
-/// Paces one stream.
+/// Limits the rate of one stream.
 #[derive(Debug)]
 pub struct Pacer {
     quotas: Quotas,
@@ -17,7 +17,7 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// Creates a pacer for a stream that counts against `account`.
+    /// Creates a limiter for a stream that counts against `account`.
     pub fn new(quotas: &Quotas, account: AccountId) -> Self {
         Self {
             quotas: quotas.clone(),

@@ -1,4 +1,4 @@
-//! HTTP answers: what the wire encoded with the headers of AWS, and the pages of management.
+//! Builds HTTP responses: encoded API responses with AWS's headers, and admin pages.
 
 use std::any::Any;
 use std::pin::Pin;
@@ -21,30 +21,30 @@ use crate::web::memory::Share;
 use crate::web::pacer::Pacer;
 use levada_wire::message::UuidText;
 
-/// What hyper sends.
+/// The response type that hyper sends.
 pub type HttpResponse = Response<ResponseBody>;
 
-/// The body of an answer.
+/// The body of a response.
 #[derive(Debug)]
 pub enum ResponseBody {
-    /// One that is whole when it is sent.
+    /// A body that is complete before it is sent.
     Whole(Pieces),
-    /// One that goes on.
+    /// A streaming body.
     Stream(Frames),
 }
 
-/// The pieces of a body that is whole. Each is given back when it is sent.
+/// The chunks of a buffered body. Each is freed once it is sent.
 #[derive(Debug)]
 pub struct Pieces {
     first: Option<Bytes>,
     rest: vec::IntoIter<Bytes>,
     bytes_left: u64,
-    /// The most that is given at a time.
+    /// The maximum size of a chunk that is passed to the connection.
     piece_bytes_max: usize,
     on_progress: fn(),
 }
 
-/// The end of a long answer. Memory is given back when the last byte has left.
+/// The last chunk of a large response. It releases the memory reservation once it has been sent.
 struct Counted {
     bytes: Bytes,
     _share: Share,
@@ -86,7 +86,7 @@ impl Pieces {
         let mut piece = self.first.take().or_else(|| self.rest.next())?;
         if piece.len() > self.piece_bytes_max {
             let rest = piece.split_off(self.piece_bytes_max);
-            // The end is copied, or a client that does not take it would keep all of the piece here.
+            // The tail is copied. Otherwise a client that does not read it would keep the whole buffer alive.
             self.first = Some(if rest.len() > self.piece_bytes_max {
                 rest
             } else {
@@ -98,15 +98,15 @@ impl Pieces {
     }
 }
 
-/// Frames of an answer as they come. It ends when their sender is dropped.
+/// The frames of a streaming response. The response ends when their sender is dropped.
 #[derive(Debug)]
 pub struct Frames {
     frames: mpsc::Receiver<Bytes>,
     is_cut: Arc<AtomicBool>,
-    /// The request is under way until the answer ends.
+    /// Keeps the request in flight until the response ends.
     under_way: Option<Box<dyn Any + Send + Sync>>,
     pacer: Option<Pacer>,
-    /// A frame that is waiting for the pacer.
+    /// A frame that is waiting for the rate limiter.
     delayed: Option<Bytes>,
 }
 
@@ -123,22 +123,22 @@ impl Frames {
     }
 }
 
-/// Where the frames come from.
+/// The sending half of a streaming response.
 #[derive(Debug)]
 pub struct FrameSender {
-    /// Takes the next frame.
+    /// The channel for the frames.
     pub frames: mpsc::Sender<Bytes>,
     is_cut: Arc<AtomicBool>,
 }
 
 impl FrameSender {
-    /// The answer breaks off, where it would come to its end in good order.
+    /// Aborts the response instead of ending it normally.
     pub fn cut_off(self) {
         self.is_cut.store(true, Ordering::Release);
     }
 }
 
-/// An answer of which at most so many frames wait to be sent.
+/// Creates a streaming body that buffers at most `waiting_max` frames.
 pub fn frames(waiting_max: usize) -> (FrameSender, Frames) {
     let (sender, receiver) = mpsc::channel(waiting_max);
     let is_cut = Arc::new(AtomicBool::new(false));
@@ -156,7 +156,7 @@ pub fn frames(waiting_max: usize) -> (FrameSender, Frames) {
     (sender, frames)
 }
 
-/// The reader took nothing for too long.
+/// The client did not read for too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the client stopped reading the response")]
 pub struct Stalled;
@@ -199,12 +199,12 @@ impl Body for ResponseBody {
     }
 }
 
-/// An answer with that body.
+/// A response with a buffered body.
 fn whole(first: Bytes, rest: Vec<Bytes>) -> HttpResponse {
     Response::new(ResponseBody::Whole(Pieces::new(first, rest)))
 }
 
-/// An answer that goes on.
+/// A streaming response.
 pub fn stream(frames: Frames, content_type: &'static str, request_id: &UuidText) -> HttpResponse {
     let mut answer = Response::new(ResponseBody::Stream(frames));
     let headers = answer.headers_mut();
@@ -215,7 +215,7 @@ pub fn stream(frames: Frames, content_type: &'static str, request_id: &UuidText)
     answer
 }
 
-/// The same answer, which gives back the share of memory when it is sent.
+/// Attaches a memory reservation, which is released once the response is sent.
 pub fn holding(mut answer: HttpResponse, share: Option<Share>) -> HttpResponse {
     if let (ResponseBody::Whole(pieces), Some(share)) = (answer.body_mut(), share) {
         pieces.hold(share);
@@ -231,7 +231,8 @@ pub fn meter(response: &mut HttpResponse, quotas: &Quotas, account: AccountId) {
     }
 }
 
-/// The same answer. If it goes on, so does its request: an hour of it is no idle connection.
+/// Attaches a guard that keeps the request in flight while the response streams, so that its connection does not count
+/// as idle.
 pub fn of_request(mut answer: HttpResponse, under_way: impl Any + Send + Sync) -> HttpResponse {
     if let ResponseBody::Stream(frames) = answer.body_mut() {
         frames.under_way = Some(Box::new(under_way));
@@ -239,7 +240,7 @@ pub fn of_request(mut answer: HttpResponse, under_way: impl Any + Send + Sync) -
     answer
 }
 
-/// The same answer, for a connection of HTTP/2. `on_progress` is called whenever the connection takes a piece.
+/// Splits the body into HTTP/2 frames. `on_progress` is called whenever the connection accepts a chunk.
 pub fn in_frames(mut answer: HttpResponse, on_progress: fn()) -> HttpResponse {
     if let ResponseBody::Whole(pieces) = answer.body_mut() {
         pieces.piece_bytes_max = H2_PIECE_BYTES_MAX;
@@ -248,7 +249,7 @@ pub fn in_frames(mut answer: HttpResponse, on_progress: fn()) -> HttpResponse {
     answer
 }
 
-/// What a HEAD is answered where a GET gets this.
+/// Converts the response to a GET into the response to a HEAD.
 pub fn head_of(answer: HttpResponse) -> HttpResponse {
     let bytes = answer.body().size_hint().exact();
     let mut answer = answer.map(|_| ResponseBody::Whole(Pieces::new(Bytes::new(), Vec::new())));
@@ -259,7 +260,7 @@ pub fn head_of(answer: HttpResponse) -> HttpResponse {
     answer
 }
 
-/// Adds the checksum of the body, by which clients of DynamoDB tell a damaged answer.
+/// Adds the body's checksum, with which DynamoDB clients detect a corrupt response.
 pub fn checked(mut answer: HttpResponse, crc32: u32) -> HttpResponse {
     answer.headers_mut().insert(CRC32, HeaderValue::from(crc32));
     answer
@@ -270,7 +271,7 @@ const CRC32: HeaderName = HeaderName::from_static("x-amz-crc32");
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const QUERY_ERROR: HeaderName = HeaderName::from_static("x-amzn-query-error");
 
-/// An answer of AWS's protocols.
+/// A response in one of AWS's protocols.
 pub fn encoded(encoded: Encoded, request_id: &UuidText) -> HttpResponse {
     let mut answer = whole(encoded.body, encoded.rest);
     *answer.status_mut() =
@@ -300,7 +301,7 @@ pub fn encoded(encoded: Encoded, request_id: &UuidText) -> HttpResponse {
     answer
 }
 
-/// The same, after which the connection is closed: what is left of the request will not be read.
+/// Closes the connection after the response, because the rest of the request will not be read.
 pub fn closing(mut answer: HttpResponse) -> HttpResponse {
     answer
         .headers_mut()
@@ -308,7 +309,7 @@ pub fn closing(mut answer: HttpResponse) -> HttpResponse {
     answer
 }
 
-/// The media type of pages without a form.
+/// The media type of plain text pages.
 pub const TEXT: &str = "text/plain; charset=utf-8";
 
 /// A page for operators.

@@ -27,7 +27,7 @@ const REPORT_INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// How often a node repeats its entries, for peers that restarted or missed a report.
 const FULL_REPORT_INTERVAL: Duration = Duration::from_secs(10);
 const REPORT_ENTRIES_MAX: usize = 256;
-/// A longer ARN or URL is identified by its beginning.
+/// A longer ARN or URL is identified by its prefix.
 const KEY_BYTES_MAX: usize = 640;
 
 /// The target under which a function records the results of its own asynchronous invocations.
@@ -38,7 +38,7 @@ pub const INVOCATION: &str = "invocation";
 pub struct RouteFailure {
     /// When it failed.
     pub at_ms: u64,
-    /// Why.
+    /// The error message.
     pub message: String,
 }
 
